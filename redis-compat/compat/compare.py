@@ -191,6 +191,8 @@ def client_fields(frame):
 CLIENT_FIELDS_NEW = (b"lib-name", b"lib-ver", b"watch", b"omem-shared", b"omem-unshared", b"io-thread",
                      b"tot-net-in", b"tot-net-out", b"tot-cmds", b"read-events", b"avg-pipeline-len-sum",
                      b"avg-pipeline-len-cnt")
+# The names of the fields that only Tarn has begin like this.
+CLIENT_FIELDS_OWN = (b"cmd-usec", b"wait")
 
 
 def same_client(reference, subject, argument):
@@ -201,7 +203,8 @@ def same_client(reference, subject, argument):
     for frame in (reference, subject):
         try:
             sides.append([[(n, v if n in valued else None) for n, v in line
-                           if n not in CLIENT_FIELDS_NEW] for line in client_fields(frame)])
+                           if n not in CLIENT_FIELDS_NEW and not n.startswith(CLIENT_FIELDS_OWN)]
+                          for line in client_fields(frame)])
         except ValueError:
             return False
     return sides[0] == sides[1]

@@ -187,7 +187,9 @@ class Pair:
             if tarn_program is None:
                 self.subject = Server(REDIS_SERVER, known, "redis-server (self-test)")
             else:
-                self.subject = Server(tarn_program, newest, "tarn-server", workers)
+                # The slow log of Redis has no waits, and on a busy machine any command may wait.
+                own = ("--slow-wait-threshold", "-1")
+                self.subject = Server(tarn_program, (*own, *newest), "tarn-server", workers)
         except StartError:
             self.reference.kill()
             raise

@@ -24,6 +24,7 @@ void executor_reset_statistics(struct executor *executor) {
         executor->statistics[i] = (struct command_statistics){0};
     }
     memset(executor->errors, 0, sizeof(executor->errors));
+    memset(executor->waits, 0, sizeof(executor->waits));
     executor->errors_count = 0;
     executor->error_replies = 0;
     executor->commands_processed = 0;

@@ -11,6 +11,7 @@
 
 #include "base/histogram.h"
 #include "commands/command.h"
+#include "execute/wait_causes.h"
 
 #include <stdint.h>
 
@@ -27,6 +28,14 @@ struct command_statistics {
     uint64_t rejected;              /* refused before the run */
     uint64_t failed;                /* answered an error */
     struct histogram *durations_ns; /* NULL until first timed, or with latency-tracking off */
+    uint64_t waits;                 /* a command that waits for two causes counts twice */
+    uint64_t wait_us[WAIT_CAUSES];  /* not a part of duration_us */
+};
+
+/* The waits of all commands for one cause. */
+struct wait_statistics {
+    uint64_t total_us;
+    struct histogram durations_us;
 };
 
 /* Errors by their first word, for INFO errorstats. Those without one, or with one of
@@ -49,6 +58,7 @@ struct executor {
     bool times_all;
     bool tracks_latency;
     int64_t (*clock_us)(void);
+    struct wait_statistics waits[WAIT_CAUSES];
 };
 
 void executor_init(struct executor *executor, const struct command_table *commands,

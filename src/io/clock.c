@@ -35,6 +35,10 @@ int64_t clock_monotonic_us(void) {
     return read_us(CLOCK_MONOTONIC);
 }
 
+int64_t clock_coarse_us(void) {
+    return read_us(CLOCK_MONOTONIC_COARSE);
+}
+
 void clock_condition_init(pthread_cond_t *condition) {
     pthread_condattr_t attributes;
     int failed = pthread_condattr_init(&attributes);

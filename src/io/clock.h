@@ -15,6 +15,8 @@ int64_t clock_wall_us(void);
 /* Since some moment of the past, never backwards; stands still while the machine is suspended
  * (CLOCK_MONOTONIC). For durations. */
 int64_t clock_monotonic_us(void);
+/* The same as of the kernel's last tick, which is up to 10 ms ago. Several times cheaper. */
+int64_t clock_coarse_us(void);
 
 /* A condition variable for waits with a time limit. The limit is by clock_monotonic_us(), so a wall
  * clock that is set back makes no wait longer. */

@@ -64,6 +64,12 @@ void admission_reject(struct worker *worker, struct connection *connection,
     refused(worker, connection, command, reply_at);
 }
 
+/* Answers ADMISSION_HELD, and notes what the request waits for. */
+static enum admission held_for(struct worker *worker, enum wait_cause cause) {
+    worker->hold_cause = cause;
+    return ADMISSION_HELD;
+}
+
 /* ---- who asks, and what for ---- */
 
 /* A web browser was made to talk to us: what follows may be commands that somebody wrote into a
@@ -406,7 +412,7 @@ static enum admission without_lease(struct worker *worker, struct connection *co
                                     const struct command_entry *entry) {
     const struct cluster *cluster = worker->node->cluster;
     if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
-        return ADMISSION_HELD;
+        return held_for(worker, WAIT_FOR_CLUSTER);
     }
     if (cluster_reads_without_lease(worker, entry->command)) {
         return ADMISSION_GRANTED;
@@ -428,7 +434,7 @@ static enum admission for_moves(struct worker *worker, struct connection *connec
         admission_reject(worker, connection, request->command, DOWN);
         return ADMISSION_REFUSED;
     }
-    return ADMISSION_HELD;
+    return held_for(worker, WAIT_FOR_MOVE);
 }
 
 /* Refuses a request that another node has to serve, or that none can. As in Redis, the error is
@@ -445,7 +451,7 @@ static enum admission for_slots(struct worker *worker, struct connection *connec
     struct buffer error = BUFFER_EMPTY;
     const enum cluster_admission admission = cluster_admit(worker, connection, request, &error);
     if (LIKELY(admission != CLUSTER_REFUSED)) {
-        return admission == CLUSTER_HELD ? ADMISSION_HELD : ADMISSION_GRANTED;
+        return admission == CLUSTER_HELD ? held_for(worker, WAIT_FOR_MOVE) : ADMISSION_GRANTED;
     }
     buffer_append_byte(&error, '\0');
     if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
@@ -489,7 +495,7 @@ for_level(struct worker *worker, struct connection *connection, const struct req
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
-           : answer == FEATURES_WAIT  ? ADMISSION_HELD
+           : answer == FEATURES_WAIT  ? held_for(worker, WAIT_FOR_CLUSTER)
                                       : ADMISSION_REFUSED;
 }
 
@@ -535,7 +541,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
         return ADMISSION_REFUSED;
     }
     if (waits_for_loading(worker, entry)) {
-        return ADMISSION_HELD;
+        return held_for(worker, WAIT_FOR_LOADING);
     }
     if (needs_lease(worker, entry)) {
         enum admission admission = without_lease(worker, connection, entry);
@@ -548,7 +554,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     }
     return key_holds_wait(worker->node, connection, request) &&
                    !long_restore_has_begun(connection, request)
-               ? ADMISSION_HELD
+               ? held_for(worker, WAIT_FOR_MOVE)
                : for_features(worker, connection, request);
 }
 
@@ -572,7 +578,7 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
         return ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {
-        return ADMISSION_HELD;
+        return held_for(worker, WAIT_FOR_MEMORY);
     }
     /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
     if (long_restore_has_begun(connection, request)) {

@@ -13,7 +13,7 @@ enum admission {
     ADMISSION_GRANTED,
     ADMISSION_REFUSED,   /* the reply says why */
     ADMISSION_SUSPENDED, /* CLIENT PAUSE holds it */
-    ADMISSION_HELD,      /* it waits for the end of loading, for a key that is held, for memory */
+    ADMISSION_HELD,      /* it waits for worker.hold_cause */
 };
 
 #define ADMISSION_OUT_OF_MEMORY "OOM command not allowed when used memory > 'maxmemory'."

@@ -85,12 +85,24 @@ static inline void note_sizes(struct worker *worker, const struct connection *co
     }
 }
 
+/* Answers DISPATCH_HOLD, and notes what the request waits for. */
+static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cause) {
+    worker->hold_cause = cause;
+    return DISPATCH_HOLD;
+}
+
 /* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
 static int64_t finish(struct worker *worker, struct connection *connection,
                       const struct queued_command *command, const struct execution_timer *timer) {
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, timer);
-    worker->is_late |= duration_us >= WORKER_LATE_US;
+    if (UNLIKELY(duration_us != 0)) {
+        worker->is_late |= duration_us >= WORKER_LATE_US;
+        /* The time of EXEC or of a script includes that of its commands. */
+        if ((connection->flags & CONNECTION_IN_GROUP) == 0) {
+            connection->waits.run_us += (uint64_t)duration_us * timer->weight;
+        }
+    }
     if (UNLIKELY(hot_keys_count_down(worker))) {
         hot_keys_note(worker, &(struct hot_run){.connection = connection,
                                                 .command = command,
@@ -212,7 +224,7 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
     if (call.restoring->is_unfinished) {
         connection->commands--;
         long_restore_pause(worker, connection->requests->restore);
-        return DISPATCH_HOLD;
+        return hold_for(worker, WAIT_FOR_NOTHING);
     }
     connection->flags |= CONNECTION_FOLLOWS;
     int64_t duration_us = finish(worker, connection, command, &timer);
@@ -370,7 +382,10 @@ static enum dispatch_outcome run_waiting(struct worker *worker, struct connectio
     }
     connection->commands--;
     if (session.waits) {
-        return DISPATCH_HOLD;
+        return hold_for(worker, WAIT_FOR_STORE);
+    }
+    if ((connection->flags & CONNECTION_WAITED) != 0) {
+        waits_end_hold(worker, connection);
     }
     if (session.blocked != NULL) {
         if (!queued_command_copy(&session.blocked->command, command)) {
@@ -410,7 +425,7 @@ static enum dispatch_outcome run_script(struct worker *worker, struct connection
     bool needs_token = !was_alone && (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
     if (needs_token && !write_token_take(worker)) {
         connection->commands--;
-        return DISPATCH_HOLD;
+        return hold_for(worker, WAIT_FOR_STORE);
     }
     struct session session;
     connection->commands -= !run_session(worker, connection, command, &session);
@@ -423,7 +438,7 @@ static enum dispatch_outcome run_script(struct worker *worker, struct connection
     if (UNLIKELY(session.needs_stop)) {
         return DISPATCH_STOP;
     }
-    return session.waits ? DISPATCH_HOLD : DISPATCH_DONE;
+    return session.waits ? hold_for(worker, WAIT_FOR_STORE) : DISPATCH_DONE;
 }
 
 /* ASKING holds for the next command, which may be MULTI: then up to EXEC. */
@@ -556,7 +571,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
                                      const struct request *request, bool is_stopped,
                                      const struct route *route, struct reply_mark *mark) {
     if (UNLIKELY(route->kind == ROUTE_TRAVEL || route->kind == ROUTE_WAIT)) {
-        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : DISPATCH_HOLD;
+        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : hold_for(worker, WAIT_FOR_STORE);
     }
     if (UNLIKELY(request_is_queued(connection, request))) {
         queue(worker, connection, request);
@@ -564,7 +579,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     }
     if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0) &&
         !plan_queue(worker, connection)) {
-        return DISPATCH_HOLD;
+        return hold_for(worker, WAIT_FOR_CLUSTER);
     }
     enum admission admission = admission_for_memory(worker, connection, request);
     if (UNLIKELY(admission == ADMISSION_REFUSED)) {
@@ -577,7 +592,9 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     if (route->kind == ROUTE_STOP) {
         return DISPATCH_STOP;
     }
-    connection->commands += connection->gather.store_count == 0; /* A gather's parts are one. */
+    if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
+        connection_count_command(connection, request->command);
+    }
     size_t bytes_before = reply_bytes(&connection->reply);
     size_t text_before = mark->at;
     enum dispatch_outcome outcome = execute(worker, connection, request, is_stopped, route, mark);
@@ -590,12 +607,16 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     return outcome;
 }
 
-static void end_reply(const struct worker *worker, struct connection *connection,
+/* The command has its reply. Does what few connections need then. */
+static void end_reply(struct worker *worker, struct connection *connection,
                       struct reply_mark mark) {
     const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
                              CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
-                             CONNECTION_ASKING | CONNECTION_CACHING;
+                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED;
     if (UNLIKELY((connection->flags & unusual) != 0)) {
+        if ((connection->flags & CONNECTION_WAITED) != 0) {
+            waits_end_hold(worker, connection);
+        }
         apply_reply_mode(worker, connection, mark);
     }
 }
@@ -646,6 +667,7 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, &timer);
+    connection->waits.run_us += (uint64_t)duration_us * timer.weight;
     if (UNLIKELY(duration_us >= worker->note_from_us)) {
         note_duration(worker, connection, command, duration_us);
     }
@@ -655,6 +677,6 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     if (UNLIKELY(reader != 0)) {
         tracking_end_wait(connection, command, reader);
     }
-    connection->commands++;
+    connection_count_command(connection, command->command);
     worker->work.requests++;
 }

@@ -16,7 +16,7 @@ enum dispatch_outcome {
     DISPATCH_STOP,    /* it must run while all other workers stand still */
     DISPATCH_SUSPEND, /* CLIENT PAUSE holds it */
     DISPATCH_BLOCK,   /* its reply comes later, and it is copied: blocking.h */
-    DISPATCH_HOLD,    /* it cannot begin yet: it is tried again with the next tick */
+    DISPATCH_HOLD,    /* it waits for worker.hold_cause, and is tried again with the next tick */
 };
 
 /* Runs the connection's next request if its route lets it run on this worker now. is_stopped: all

@@ -114,14 +114,23 @@ void gate_add(struct worker *worker) {
     }
 }
 
+/* The worker may write the frame itself. If the disk stalls it there, no gate sees the wait. */
 void gate_append(struct worker *worker) {
     struct node *node = worker->node;
-    if (oplog_batch_bytes(&worker->batch) != 0) {
-        settle(worker, oplog_append(node->log, &worker->batch, worker->now_ms));
-    } else if (node->log != NULL && UNLIKELY(worker->appended > oplog_end_position(node->log))) {
-        oplog_seal(node->log, worker->now_ms);
-    } else {
+    bool has_effects = oplog_batch_bytes(&worker->batch) != 0;
+    if (!has_effects &&
+        (node->log == NULL || LIKELY(worker->appended <= oplog_end_position(node->log)))) {
         return;
+    }
+    int64_t began_us = clock_coarse_us();
+    if (has_effects) {
+        settle(worker, oplog_append(node->log, &worker->batch, worker->now_ms));
+    } else {
+        oplog_seal(node->log, worker->now_ms);
+    }
+    int64_t took_us = clock_coarse_us() - began_us;
+    if (UNLIKELY(took_us > WAITS_STALL_US) && node->log_gates) {
+        waits_count_stall(worker, took_us);
     }
     if (node->worker_count == 1) {
         gate_tell_reader(node);
@@ -165,7 +174,9 @@ static int due_error(struct worker *worker) {
     return worker->gated_due_us <= clock_monotonic_us() ? error : 0;
 }
 
+/* The connection's output so far waits for nothing any more. */
 static void let_pass(struct connection *connection) {
+    connection->waits.answered = connection->commands;
     connection->gate = 0;
     connection->flags &= ~(unsigned)(CONNECTION_HAS_WRITTEN | CONNECTION_FOLLOWS);
 }
@@ -197,6 +208,7 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
         return false;
     }
     connection->is_gated = true;
+    connection->waits.gated_since_us = worker->executor.clock_us();
     list_push_back(&worker->gated, &connection->write_link);
     due_error(worker); /* It may have failed before, and tell of nothing new. */
     return true;
@@ -252,7 +264,9 @@ static void deny_answers(struct worker *worker, struct connection *connection, i
     }
 }
 
+/* Ends the connection's wait at the gate, and writes its output. */
 static void let_go(struct connection *connection) {
+    waits_end_gated(connection);
     list_remove(&connection->write_link);
     connection->is_gated = false;
     let_pass(connection);

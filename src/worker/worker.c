@@ -92,8 +92,11 @@ static void take_turn(struct worker *worker, struct connection *connection) {
     }
 }
 
-/* At home, and all parsed requests have run. */
+/* At home, and all parsed requests have run. Without a log no reply waits at a gate. */
 static void requests_finished(struct worker *worker, struct connection *connection) {
+    if (worker->node->log != NULL) {
+        waits_keep_key(connection);
+    }
     connection_requests_done(connection);
     connection_mark_output(connection);
     if (connection->closes) {
@@ -132,10 +135,12 @@ static bool may_write(const struct worker *worker, const struct connection *conn
 }
 
 /* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
- * first, and may need a stop. A write waits for room in the log or in an image. */
+ * first, and may need a stop. A write waits for room in the log or in an image. If the answer is
+ * true, worker.hold_cause says why. */
 static bool must_hold(struct worker *worker, const struct connection *connection,
                       struct request *request, uint64_t stores) {
     if (!serving_step(worker)) {
+        worker->hold_cause = WAIT_FOR_STORE;
         return true;
     }
     if (!may_write(worker, connection, request)) {
@@ -145,8 +150,10 @@ static bool must_hold(struct worker *worker, const struct connection *connection
         atomic_store(&worker->awaits_log, true);
         worker->writes_held += !request->is_late;
         request->is_late = true;
+        worker->hold_cause = WAIT_FOR_LOG;
         return log_is_full(worker->node);
     }
+    worker->hold_cause = WAIT_FOR_SNAPSHOT;
     return cutting_holds_back(worker, request) ||
            cutting_holds(worker, connection, request, stores & worker->locks.usable);
 }
@@ -174,8 +181,9 @@ static void find_route(struct worker *worker, struct connection *connection,
     worker->running = connection;
 }
 
-/* Its next request waits; the replies so far do not. */
+/* The connection's next request waits for worker.hold_cause. The replies so far may leave. */
 static void hold(struct worker *worker, struct connection *connection) {
+    waits_hold(worker, connection, worker->hold_cause);
     list_push_back(&worker->held, &connection->run_link);
     if (connection->home == worker) {
         connection_mark_output(connection); /* It may take long. */
@@ -185,9 +193,13 @@ static void hold(struct worker *worker, struct connection *connection) {
 /* Runs the parsed requests for as long as they may run here. */
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
+    if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
+        waits_retry(worker, connection);
+    }
     while (list->next < list->count) {
         if (UNLIKELY((connection->home == worker && connection->closes) ||
                      (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0)) {
+            waits_hold(worker, connection, WAIT_FOR_NOTHING);
             list->next = list->count;
             break;
         }
@@ -235,6 +247,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
             }
             return;
         case DISPATCH_SUSPEND:
+            waits_hold(worker, connection, WAIT_FOR_PAUSE);
             if (connection->home != worker) {
                 mail_send(worker, connection, connection->home->index);
             } else {
@@ -461,12 +474,16 @@ static void skip_readers(struct worker *worker) {
  * half done waits for the script's end. */
 static void run_busy(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
+    if ((connection->flags & CONNECTION_WAITED) != 0) {
+        waits_retry(worker, connection);
+    }
     while (list->next < list->count && !connection->closes) {
         struct request *request = &list->items[list->next];
         if (!request->is_known) {
             look_ahead_know(worker, connection, request);
         }
         struct route route = {0};
+        worker->hold_cause = WAIT_FOR_STORE;
         if (connection->gather.store_count != 0 ||
             dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE) {
             hold(worker, connection);

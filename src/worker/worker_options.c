@@ -360,6 +360,17 @@ static const struct option rows[] = {
                 "all, -1 none.",
     },
     {
+        .name = "slow-wait-threshold",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct worker_options, slow_wait_threshold),
+        .min = -1,
+        .max = INT64_MAX,
+        .default_text = "10000",
+        .help = "Microseconds from which the slow log remembers that a command waited, for example "
+                "for the disk or a quorum; -1 remembers no waits. A wait must reach "
+                "slowlog-log-slower-than, too.",
+    },
+    {
         .name = "slowlog-max-len",
         .alias = "commandlog-slow-execution-max-len",
         .type = OPTION_INTEGER,

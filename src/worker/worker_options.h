@@ -38,6 +38,7 @@ struct worker_options {
     int notify_keyspace_events; /* of enum event_class; 0 is off */
 
     int64_t slowlog_log_slower_than;        /* microseconds; 0 is every command, -1 is none */
+    int64_t slow_wait_threshold;            /* microseconds; -1 is none */
     int64_t slowlog_max_len;                /* entries */
     int64_t commandlog_request_larger_than; /* bytes; -1 is none */
     int64_t commandlog_large_request_max_len;

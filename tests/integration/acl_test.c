@@ -124,8 +124,8 @@ START_TEST(a_config_set_that_fails_leaves_the_passwords_alone) {
 END_TEST
 
 START_TEST(the_slow_log_shows_no_password) {
-    struct server server =
-        server_start(server_worker_options[_i], "--slowlog-log-slower-than 0", NULL);
+    struct server server = server_start(server_worker_options[_i], "--slowlog-log-slower-than 0",
+                                        "--slow-wait-threshold -1", NULL);
     redisContext *admin = server_connect(&server);
     EXPECT(admin, "+OK", "ACL SETUSER ann >secret");
     EXPECT_PART(admin, "[ACL SETUSER (redacted) (redacted)]", "SLOWLOG GET 1");

@@ -44,7 +44,7 @@ START_TEST(client_list_shows_the_connections_of_all_workers_by_id) {
     expect_lines(list.bytes, " flags=P db=0 sub=1 psub=0 ssub=0 multi=-1 ", 1);
     expect_lines(list.bytes, " flags=x db=5 sub=0 psub=0 ssub=0 multi=1 ", 1);
     expect_lines(list.bytes, " flags=e ", 1);
-    expect_lines(list.bytes, " lib-name=tester lib-ver=\n", 1);
+    expect_lines(list.bytes, " lib-name=tester lib-ver= tot-cmds=", 1);
     list = client_ask(others[0], "CLIENT LIST TYPE pubsub");
     expect_lines(list.bytes, "id=", 1);
     snprintf(text, sizeof(text), "CLIENT LIST ID %ld %ld", client_id(others[4]),
@@ -261,8 +261,8 @@ START_TEST(the_largest_connections_are_closed_beyond_maxmemory_clients) {
 END_TEST
 
 START_TEST(the_slow_log_keeps_commands_of_all_workers) {
-    struct server server =
-        server_start(server_worker_options[_i], "--slowlog-log-slower-than 0", NULL);
+    struct server server = server_start(server_worker_options[_i], "--slowlog-log-slower-than 0",
+                                        "--slow-wait-threshold -1", NULL);
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "CLIENT SETNAME tester");
     EXPECT(client, "+OK", "SLOWLOG RESET");

@@ -169,7 +169,8 @@ END_TEST
 START_TEST(each_worker_measures_as_the_options_say) {
     /* On a busy machine any command can be slow by the default threshold. */
     struct server server =
-        server_start(server_worker_options[_i], "--slowlog-log-slower-than 1000000000", NULL);
+        server_start(server_worker_options[_i], "--slowlog-log-slower-than 1000000000",
+                     "--slow-wait-threshold -1", NULL);
     redisContext *clients[3]; /* one for each worker */
     for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
         clients[i] = server_connect(&server);

@@ -31,7 +31,7 @@ START_TEST(sections_are_those_that_were_asked_for) {
     static const char *const defaults[] = {"Server",     "Clients", "Memory",      "Persistence",
                                            "Stats",      "CPU",     "Replication", "Modules",
                                            "Errorstats", "Cluster", "Keyspace",    "Hotkeys"};
-    static const char *const others[] = {"Commandstats", "Latencystats", "Workers"};
+    static const char *const others[] = {"Commandstats", "Latencystats", "Waits", "Workers"};
     char *text = info(client, "default");
     char *all = info(client, "everything");
     char *two = info(client, "cpu clients");
@@ -84,7 +84,7 @@ START_TEST(what_happened_on_all_workers_is_summed) {
     char *text = info(clients[0], "commandstats");
     ck_assert_msg(strstr(text, "cmdstat_get:calls=60,") != NULL, "%s", text);
     ck_assert_msg(strstr(text, "cmdstat_incr:calls=1,") != NULL, "%s", text);
-    ck_assert_msg(strstr(text, "failed_calls=1\r\n") != NULL, "%s", text);
+    ck_assert_msg(strstr(text, "failed_calls=1") != NULL, "%s", text);
     free(text);
     EXPECT(clients[0], "# Keyspace\r\ndb0:keys=30,expires=0,avg_ttl=0,subexpiry=0\r\n",
            "INFO keyspace");

@@ -71,7 +71,7 @@ START_TEST(statistics_count_each_command_of_a_script_once) {
     const char *llen = strstr(commands.bytes, "cmdstat_llen:calls=3,");
     ck_assert(get != NULL && llen != NULL);
     ck_assert_int_eq(strncmp(strstr(get, "rejected"), "rejected_calls=3,", 17), 0);
-    ck_assert_int_eq(strncmp(strstr(llen, "failed"), "failed_calls=3\r", 15), 0);
+    ck_assert_int_eq(strncmp(strstr(llen, "failed"), "failed_calls=3", 14), 0);
     const struct reply_text errors = client_ask(client, "INFO errorstats");
     ck_assert_ptr_nonnull(strstr(errors.bytes, "errorstat_ERR:count=3\r\n"));
     ck_assert_ptr_nonnull(strstr(errors.bytes, "errorstat_WRONGTYPE:count=3\r\n"));

@@ -172,7 +172,15 @@ static bool is_about(const struct latency_event *event, const char *word) {
     return strstr(event->name, word) != NULL;
 }
 
+/* What may help against events of this kind. */
 static void append_advice(struct buffer *text, const struct latency_event *event) {
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
+        if (is_about(event, "wait-") && is_about(event, wait_cause_name(cause))) {
+            buffer_format(text, "- Waits for %s: %s\n", wait_cause_name(cause),
+                          wait_cause_advice(cause));
+            return;
+        }
+    }
     if (is_about(event, "command")) {
         buffer_append_string(
             text, "- Commands: SLOWLOG GET shows which ones; LATENCY HISTOGRAM how often. Commands "

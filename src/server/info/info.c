@@ -1,6 +1,6 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the section "workers" and the fields that begin with "tarn_". A section is a function, and a
- * field a call in it: protocol/info_fields.h.
+ * the sections "waits" and "workers", and the fields that begin with "tarn_". A section is a
+ * function, and a field a call in it: protocol/info_fields.h.
  */
 #include "server/info/info.h"
 
@@ -32,6 +32,7 @@ static const struct section sections[] = {
     {"commandstats", "Commandstats", info_command_stats, false},
     {"errorstats", "Errorstats", info_error_stats, true},
     {"latencystats", "Latencystats", info_latency_stats, false},
+    {"waits", "Waits", info_waits, false},
     {"cluster", "Cluster", info_cluster, true},
     {"workers", "Workers", info_workers, false},
     {"keyspace", "Keyspace", info_keyspace, true},

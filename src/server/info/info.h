@@ -21,10 +21,11 @@ void info_hot_keys(struct buffer *info, struct server *server);
 void info_append_hot_keys(struct buffer *info, const struct session *session);
 /* info_persistence.c */
 void info_persistence(struct buffer *info, struct server *server);
-/* info_lines.c: one line per command, error, worker, database. */
+/* info_lines.c: one line per command, error, cause of waits, worker, database. */
 void info_command_stats(struct buffer *info, struct server *server);
 void info_latency_stats(struct buffer *info, struct server *server);
 void info_error_stats(struct buffer *info, struct server *server);
+void info_waits(struct buffer *info, struct server *server);
 void info_workers(struct buffer *info, struct server *server);
 void info_keyspace(struct buffer *info, struct server *server);
 /* The addresses at which the server listens. */

@@ -49,28 +49,80 @@ void info_command_statistics(const struct node *node, size_t number, struct comm
         sum->timed_calls += one->timed_calls;
         sum->rejected += one->rejected;
         sum->failed += one->failed;
+        sum->waits += one->waits;
+        for (int cause = 0; cause < WAIT_CAUSES; cause++) {
+            sum->wait_us[cause] += one->wait_us[cause];
+        }
         if (one->durations_ns != NULL) {
             histogram_merge(durations, one->durations_ns);
         }
     }
 }
 
+/* The fields behind those of Redis, for a command that has waited. */
+static void append_command_waits(struct buffer *text, const struct command_statistics *sum) {
+    uint64_t total_us = 0;
+    for (int cause = 0; cause < WAIT_CAUSES; cause++) {
+        total_us += sum->wait_us[cause];
+    }
+    buffer_format(text, ",waits=%llu,wait_usec=%llu", (unsigned long long)sum->waits,
+                  (unsigned long long)total_us);
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
+        if (sum->wait_us[cause] != 0) {
+            buffer_format(text, ",wait_%s_usec=%llu", wait_cause_name(cause),
+                          (unsigned long long)sum->wait_us[cause]);
+        }
+    }
+}
+
+/* A line for each command that has run, was refused, or has waited. */
 void info_command_stats(struct buffer *text, struct server *server) {
     const struct node *node = &server->node;
     struct command_statistics sum;
     struct histogram durations;
     for (size_t i = 0; i < command_table_count(node->commands); i++) {
         info_command_statistics(node, i, &sum, &durations);
-        if (sum.calls == 0 && sum.rejected == 0 && sum.failed == 0) {
+        if (sum.calls == 0 && sum.rejected == 0 && sum.failed == 0 && sum.waits == 0) {
             continue;
         }
         uint64_t duration_us = info_command_duration_us(&sum);
         buffer_format(text,
                       "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
-                      "failed_calls=%llu\r\n",
+                      "failed_calls=%llu",
                       command_table_at(node->commands, i)->full_name, (unsigned long long)sum.calls,
                       (unsigned long long)duration_us, memory_figures_ratio(duration_us, sum.calls),
                       (unsigned long long)sum.rejected, (unsigned long long)sum.failed);
+        if (sum.waits != 0) {
+            append_command_waits(text, &sum);
+        }
+        buffer_append(text, "\r\n", 2);
+    }
+}
+
+/* A line for each cause of waits, over all commands. */
+void info_waits(struct buffer *text, struct server *server) {
+    const struct node *node = &server->node;
+    unsigned clients[WAIT_FOR_NOTHING + 1] = {0};
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            clients[waits_current(LIST_ENTRY(link, struct connection, link)).cause]++;
+        }
+    }
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
+        struct wait_statistics sum = {0};
+        for (uint32_t i = 0; i < node->worker_count; i++) {
+            const struct wait_statistics *one = &node->workers[i]->executor.waits[cause];
+            sum.total_us += one->total_us;
+            histogram_merge(&sum.durations_us, &one->durations_us);
+        }
+        buffer_format(text,
+                      "wait_%s:commands=%llu,usec=%llu,p50_usec=%llu,p99_usec=%llu,max_usec=%llu,"
+                      "clients_waiting=%u\r\n",
+                      wait_cause_name(cause), (unsigned long long)sum.durations_us.total,
+                      (unsigned long long)sum.total_us,
+                      (unsigned long long)histogram_quantile(&sum.durations_us, 0.5),
+                      (unsigned long long)histogram_quantile(&sum.durations_us, 0.99),
+                      (unsigned long long)sum.durations_us.max, clients[cause]);
     }
 }
 

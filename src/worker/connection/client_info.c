@@ -141,6 +141,7 @@ void client_info_append_link(struct buffer *text, const struct client_link *link
 void client_info_append_line(struct buffer *text, const struct connection *connection,
                              bool has_lost) {
     append(text, connection, has_lost);
+    waits_append_fields(text, connection);
     buffer_append_byte(text, '\n');
 }
 

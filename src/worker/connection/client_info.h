@@ -15,11 +15,11 @@
 #include "worker/connection/client_links.h"
 #include "worker/connection/connection.h"
 
-/* Appends "id=1 addr=... lib-ver=" and a newline: a line of CLIENT LIST. has_lost: a key that it
- * watches has changed; who does not know says false. */
+/* Appends "id=1 addr=... lib-ver=", the fields of waits.h and a newline: a line of CLIENT LIST.
+ * has_lost: a key that it watches has changed; who does not know says false. */
 void client_info_append_line(struct buffer *text, const struct connection *connection,
                              bool has_lost);
-/* The same without the newline, for a connection whose command runs on WORKER, at home or not. */
+/* The same up to "lib-ver=", for a connection whose command runs on WORKER, at home or not. */
 void client_info_append_running(struct buffer *text, const struct worker *worker,
                                 const struct connection *connection);
 /* The letters of its field `flags`, in Redis' order. */

@@ -47,6 +47,8 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
 void connection_free(struct connection *connection) {
     ASSERT(!connection->is_away);
     struct worker *home = connection->home;
+    quorum_gate_abandon(connection);
+    waits_abandon(connection);
     pubsub_forget(connection);
     monitor_leave(connection);
     tracker_close(connection);

@@ -29,6 +29,7 @@
 #include "io/transport.h"
 #include "protocol/parser.h"
 #include "protocol/reply.h"
+#include "worker/connection/waits.h"
 #include "worker/worker_options.h"
 
 #define REQUESTS_MAX 32 /* that are parsed ahead */
@@ -123,6 +124,7 @@ enum connection_flag {
     CONNECTION_ASKING = 1 << 24,        /* the next command was sent here by ASK */
     CONNECTION_READONLY = 1 << 25,      /* it reads from replicas of a cluster, too */
     CONNECTION_SERVED = 1 << 26,  /* its output answers as a primary: the lease is to be checked */
+    CONNECTION_WAITED = 1 << 27,  /* its next request has been held: waits.h */
     CONNECTION_CACHING = 1 << 29, /* CLIENT CACHING holds for the next command */
 };
 
@@ -234,6 +236,9 @@ struct connection {
     int64_t last_active_ms;
     uint64_t read_bytes;
     uint64_t written_bytes;
+
+    /* Travels, too. It stands last because a request touches little of it. */
+    struct client_waits waits;
 };
 
 /* Takes the transport, which may have no socket: then the connection is never watched. */
@@ -292,6 +297,13 @@ void connection_pushed(struct connection *connection);
 void connection_take_deferred(struct connection *connection);
 /* Back home: takes over what was deferred. */
 void connection_arrived(struct connection *connection);
+
+/* Counts a command of the connection, and leaves it in the trail: waits.h. */
+static inline void connection_count_command(struct connection *connection,
+                                            const struct command_entry *command) {
+    connection->waits.trail.rows[connection->commands++ % WAITS_TRAIL_COMMANDS] =
+        (uint16_t)command->number;
+}
 
 /* Bytes that are to be sent. */
 static inline size_t connection_output_bytes(const struct connection *connection) {

@@ -35,6 +35,8 @@ struct held_reply {
 struct held_output {
     struct list link;
     struct reply reply;
+    struct wait_batch batch;
+    int64_t since_us;
     uint32_t count;
     uint32_t next; /* the first that has not passed */
     struct held_reply items[];
@@ -52,6 +54,8 @@ struct quorum_gate {
     uint32_t marks_count;
     uint32_t marks_capacity;
     int32_t leased_slot; /* of the running request: quorum_gate_note_leased() */
+    bool lacks_log;      /* at the last look, this node's log lacked the first held reply */
+    int64_t logged_us;   /* when that last ended */
 };
 
 #define MARKS_MIN 8
@@ -136,6 +140,28 @@ static void output_free(struct held_output *output) {
     list_remove(&output->link);
     reply_free(&output->reply);
     memory_free(output);
+}
+
+/* Counts the output's wait, which ends now: for this node's log until that had what the output
+ * shows, and for the quorum from then on. */
+static void count_wait(const struct quorum_gate *gate, const struct held_output *output) {
+    struct worker *home = gate->connection->home;
+    int64_t now_us = home->executor.clock_us();
+    int64_t logged_us = gate->lacks_log ? now_us : gate->logged_us;
+    logged_us = logged_us > output->since_us ? logged_us : output->since_us;
+    waits_count(
+        home, gate->connection, &output->batch,
+        (struct wait_span){WAIT_FOR_LOG, .since_us = output->since_us, .until_us = logged_us});
+    waits_count(home, gate->connection, &output->batch,
+                (struct wait_span){WAIT_FOR_QUORUM, .since_us = logged_us, .until_us = now_us});
+}
+
+void quorum_gate_abandon(struct connection *connection) {
+    if (connection->quorum != NULL) {
+        LIST_FOR_EACH(link, &connection->quorum->outputs) {
+            count_wait(connection->quorum, LIST_ENTRY(link, struct held_output, link));
+        }
+    }
 }
 
 void quorum_gate_free(struct connection *connection) {
@@ -292,6 +318,8 @@ static struct held_output *output_take(struct connection *connection) {
     reply_init(&output->reply, connection->reply.protocol);
     reply_append_part(&output->reply, &connection->reply, gate->passed, marked_end(gate));
     reply_rewind(&connection->reply, gate->passed);
+    output->batch = waits_take_batch(connection);
+    output->since_us = connection->home->executor.clock_us();
     output->count = count;
     output->next = 0;
     memcpy(output->items, gate->marks, count * sizeof(output->items[0]));
@@ -388,10 +416,12 @@ static void take(struct worker *worker, struct connection *connection) {
     quorum_gate_mark(worker, connection, false); /* What no request ended: errors of the parser. */
     gate_carry(worker, connection);
     if (gate->marks_count == 0) {
+        connection->waits.answered = connection->commands;
         return;
     }
     ask(worker->node, gate);
     if (list_is_empty(&gate->outputs) && all_may_pass(worker, gate)) {
+        connection->waits.answered = connection->commands;
         gate->passed = marked_end(gate);
         gate->marks_count = 0;
         return;
@@ -493,6 +523,22 @@ static int64_t look_us(const struct held_reply *reply) {
                : reply->due_us;
 }
 
+/* Notes whether the first held reply, which may not pass, lacks this node's log. If so, the log's
+ * progress wakes the worker, which then sees when the wait for the quorum begins. */
+static void look_at_log(struct worker *worker, struct quorum_gate *gate) {
+    const struct held_reply *reply = first_held(gate);
+    bool lacks_log = worker->node->log != NULL && reply->position != UINT64_MAX &&
+                     !log_holds(worker->node, reply);
+    if (lacks_log) {
+        atomic_store(&worker->awaits_log, true);
+        lacks_log = !log_holds(worker->node, reply);
+    }
+    if (gate->lacks_log && !lacks_log) {
+        gate->logged_us = worker->executor.clock_us();
+    }
+    gate->lacks_log = lacks_log;
+}
+
 /* Lets go of what of the output may pass or is due. True: that was all. */
 static bool pass_output(struct worker *worker, struct connection *connection,
                         struct held_output *output) {
@@ -512,14 +558,17 @@ static bool pass_output(struct worker *worker, struct connection *connection,
     return true;
 }
 
+/* Moves held replies to the connection's output, up to the first one that must still wait. */
 static void pass(struct worker *worker, struct connection *connection) {
     struct quorum_gate *gate = connection->quorum;
     bool was_full = quorum_gate_is_full(connection);
     while (!list_is_empty(&gate->outputs)) {
         struct held_output *output = LIST_ENTRY(gate->outputs.next, struct held_output, link);
         if (!pass_output(worker, connection, output)) {
+            look_at_log(worker, gate);
             break;
         }
+        count_wait(gate, output);
         gate->held_bytes -= output_bytes(output);
         gate->held_count -= output->count;
         output_free(output);
@@ -546,6 +595,7 @@ bool quorum_gate_holds(struct worker *worker, struct connection *connection) {
         return connection_output_bytes(connection) == 0;
     }
     list_remove(&gate->link);
+    gate->lacks_log = false;
     if (!is_wanted(connection)) {
         connection->flags &= ~(unsigned)CONNECTION_QUORUM;
         connection->passed_bytes = connection_output_bytes(connection);
@@ -566,6 +616,14 @@ void quorum_gate_emptied(struct connection *connection) {
 
 bool quorum_gate_is_empty(const struct connection *connection) {
     return connection->quorum == NULL || list_is_empty(&connection->quorum->outputs);
+}
+
+struct wait_span quorum_gate_current_wait(const struct connection *connection) {
+    const struct quorum_gate *gate = connection->quorum;
+    return (struct wait_span){
+        .cause = gate->lacks_log ? WAIT_FOR_LOG : WAIT_FOR_QUORUM,
+        .since_us = LIST_ENTRY(gate->outputs.next, struct held_output, link)->since_us,
+    };
 }
 
 bool quorum_gate_is_full(const struct connection *connection) {
@@ -589,8 +647,13 @@ void quorum_gate_open_step(struct worker *worker) {
     LIST_FOR_EACH(link, &worker->quorum_gates) {
         struct connection *connection = LIST_ENTRY(link, struct quorum_gate, link)->connection;
         const struct held_reply *reply = first_held(connection->quorum);
-        if (!connection->is_away && (may_pass(worker, reply) || is_due(worker, reply))) {
+        if (connection->is_away) {
+            continue;
+        }
+        if (may_pass(worker, reply) || is_due(worker, reply)) {
             connection_mark_output(connection);
+        } else if (connection->quorum->lacks_log) {
+            look_at_log(worker, connection->quorum);
         }
     }
 }

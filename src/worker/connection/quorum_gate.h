@@ -58,6 +58,8 @@ uint32_t quorum_gate_members(const struct node *node);
 void quorum_gate_choose(struct connection *connection, const struct quorum_choice *choice);
 /* The options may have changed, or the connection is new. At home, or under a stop of all. */
 void quorum_gate_configure(struct connection *connection);
+/* The client leaves: counts the waits of the replies that are held. At home. */
+void quorum_gate_abandon(struct connection *connection);
 void quorum_gate_free(struct connection *connection);
 
 /* For connections with CONNECTION_QUORUM. */
@@ -80,6 +82,8 @@ void quorum_gate_emptied(struct connection *connection);
 
 /* Nothing of the connection's output is held. */
 bool quorum_gate_is_empty(const struct connection *connection);
+/* The wait of the oldest held reply, as waits_current(). There must be one. */
+struct wait_span quorum_gate_current_wait(const struct connection *connection);
 /* Too much is held for more requests to run. */
 bool quorum_gate_is_full(const struct connection *connection);
 /* Bytes that are held, with what is noted of them. */

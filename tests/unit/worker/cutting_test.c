@@ -230,6 +230,7 @@ START_TEST(a_write_waits_that_would_make_the_cut_keep_a_huge_string) {
     worker_tick(node.worker);
     workers_tick(node.logged.workers, 0);
     peer_expect(&peer, ":26000001\r\n+OK\r\n");
+    ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_SNAPSHOT);
     ck_assert_uint_eq(atomic_load(&node.cutting->writes_held), 1);
     ck_assert_uint_eq(atomic_load(&node.cutting->kept), 0);
     char got[8] = "";

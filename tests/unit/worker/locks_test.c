@@ -158,6 +158,7 @@ START_TEST(nobody_travels_to_a_stalled_worker_or_heeds_its_reservation) {
     peer_say(&peer, "SET c 1\r\n");
     workers_tick(workers, 0);
     peer_expect(&peer, "");
+    ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_STORE);
     make_free(workers);
     worker_tick(workers_at(workers, 0)); /* Its timer wakes it. */
     peer_expect(&peer, "+OK\r\n");

@@ -261,6 +261,7 @@ START_TEST(large_values_wait_until_small_keys_have_made_room_for_them) {
         peer_expect(&peers[i], "+OK\r\n$-1\r\n");
         close(peers[i].fd);
     }
+    ck_assert_uint_gt(workers_at(workers, 0)->executor.waits[WAIT_FOR_MEMORY].total_us, 0);
     workers_free(workers);
 }
 END_TEST
