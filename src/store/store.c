@@ -42,6 +42,7 @@ struct store *store_new(const struct store_plan *plan) {
     heap_init(&store->heap);
     store->options = plan->options;
     store->secret = plan->secret;
+    store->shapes.secret = plan->secret;
     store->slot_first = plan->slot_first;
     store->slot_count = plan->slot_count;
     store->database_count = plan->database_count;
@@ -97,6 +98,7 @@ void store_free(struct store *store) {
     tracked_keys_free_step(store, SIZE_MAX);
     libraries_clear(&store->libraries);
     libraries_clear(&store->incoming_libraries);
+    shapes_free(&store->shapes);
     heap_free_all(&store->heap);
     memory_free(store->eviction_pool);
     memory_free(store->slot_bytes);

@@ -24,6 +24,7 @@
 #include "base/heap.h"
 #include "base/random.h"
 #include "store/entry.h"
+#include "store/hash/shapes.h"
 #include "store/libraries.h"
 #include "store/slot.h"
 #include "store/store_options.h"
@@ -139,6 +140,7 @@ struct store {
     int64_t *slot_bytes;  /* memory of each, by slot - slot_first; NULL: not counted */
     uint32_t charged;     /* index of the slot that the heap's changes belong to: slot_memory.h */
     size_t settled_bytes; /* of the heap, that have been given to slots */
+    struct shapes shapes; /* the field names that its small hashes share */
 };
 
 /* The options stay the caller's and must outlive the store. */

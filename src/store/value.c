@@ -1,6 +1,7 @@
 #include "store/value.h"
 
 #include "io/background.h"
+#include "store/hash/shaped_hash.h"
 #include "store/image/cut.h"
 
 const char *value_type_name(enum value_type type) {
@@ -157,6 +158,8 @@ static void content_free(struct store *store, struct entry *entry) {
         block_free(store, entry_block(entry));
     } else if (entry_kind_is_large(entry_kind(entry))) {
         large_free(store, entry);
+    } else if (entry_is_shaped_hash(entry)) {
+        shapes_release(&store->shapes, shaped_hash_shape(entry));
     }
 }
 

@@ -473,6 +473,84 @@ size_t listpack_delete(unsigned char *pack, size_t position, size_t count) {
     return position_or_end(pack, position);
 }
 
+size_t listpack_body_bytes(struct span text) {
+    struct plan plan = plan_text(text);
+    return plan_body_bytes(&plan);
+}
+
+void listpack_body_write(unsigned char *place, struct span text) {
+    struct plan plan = plan_text(text);
+    memcpy(place, plan.prefix, plan.prefix_bytes);
+    if (plan.string.length != 0) {
+        memcpy(place + plan.prefix_bytes, plan.string.bytes, plan.string.length);
+    }
+}
+
+size_t listpack_bodies_bytes(const unsigned char *bodies, size_t count) {
+    size_t size = 0;
+    for (; count != 0; count--) {
+        size += body_bytes(bodies + size);
+    }
+    return size;
+}
+
+bool listpack_has_names(const unsigned char *pairs, const unsigned char *names) {
+    if (stored_count(pairs) != 2 * stored_count(names)) {
+        return false;
+    }
+    const unsigned char *pair = pairs + HEADER_BYTES;
+    for (const unsigned char *name = names + HEADER_BYTES; *name != ENCODING_END;) {
+        size_t size = element_bytes(name);
+        if (element_bytes(pair) != size || memcmp(pair, name, size) != 0) {
+            return false;
+        }
+        name += size;
+        pair += size + element_bytes(pair + size);
+    }
+    return true;
+}
+
+size_t listpack_take_values(const unsigned char *pairs, unsigned char *values) {
+    size_t size = 0;
+    for (const unsigned char *place = pairs + HEADER_BYTES; *place != ENCODING_END;) {
+        place += element_bytes(place);
+        size_t body = body_bytes(place);
+        memmove(values + size, place, body);
+        size += body;
+        place += body + backwards_bytes(body);
+    }
+    return size;
+}
+
+size_t listpack_joined_bytes(const unsigned char *names, const unsigned char *values) {
+    size_t size = listpack_bytes(names);
+    for (unsigned left = stored_count(names); left != 0; left--) {
+        size_t body = body_bytes(values);
+        size += body + backwards_bytes(body);
+        values += body;
+    }
+    return size;
+}
+
+void listpack_join(unsigned char *pairs, const unsigned char *names, const unsigned char *values) {
+    ASSERT(2 * stored_count(names) < COUNT_UNKNOWN);
+    unsigned char *place = pairs + HEADER_BYTES;
+    for (const unsigned char *name = names + HEADER_BYTES; *name != ENCODING_END;) {
+        size_t size = element_bytes(name);
+        size_t body = body_bytes(values);
+        memcpy(place, name, size);
+        memcpy(place + size, values, body);
+        place += size + body;
+        backwards_write(place, body);
+        place += backwards_bytes(body);
+        name += size;
+        values += body;
+    }
+    *place++ = ENCODING_END;
+    bytes_store_u32(pairs, (uint32_t)(place - pairs));
+    bytes_store_u16(pairs + COUNT_PLACE, (uint16_t)(2 * stored_count(names)));
+}
+
 /* One element of a pack that nobody has vouched for, of which `size` bytes are left before the end
  * byte: its bytes, or 0 when it is broken. */
 static size_t element_check(const unsigned char *place, size_t size) {

@@ -68,6 +68,28 @@ void listpack_replace(unsigned char *pack, size_t position, struct span text);
 /* Removes count elements from position on. Answers the position that follows, or LISTPACK_END. */
 size_t listpack_delete(unsigned char *pack, size_t position, size_t count);
 
+/* ---- bodies ----
+ * A body is an element without the size behind it. A run of bodies can only be read forwards.
+ * listpack_text() reads a body, too. */
+
+/* Bytes of the body of this text, and that body. */
+size_t listpack_body_bytes(struct span text);
+void listpack_body_write(unsigned char *place, struct span text);
+/* Bytes of the first `count` bodies of a run. */
+size_t listpack_bodies_bytes(const unsigned char *bodies, size_t count);
+
+/* A pack of pairs (name, value, name, value) can be kept in two parts: a pack of its names, and the
+ * bodies of its values. */
+
+/* True if the pairs have these names and no others, in the same order and encoding. */
+bool listpack_has_names(const unsigned char *pairs, const unsigned char *names);
+/* Writes the bodies of the values, and answers their bytes. They may overwrite the pack, from its
+ * first element on. */
+size_t listpack_take_values(const unsigned char *pairs, unsigned char *values);
+/* Bytes of the pack of pairs, and that pack. There are fewer than 32768 names. */
+size_t listpack_joined_bytes(const unsigned char *names, const unsigned char *values);
+void listpack_join(unsigned char *pairs, const unsigned char *names, const unsigned char *values);
+
 /* True if bytes[0..size) is a well-formed pack, every length checked. */
 bool listpack_is_valid(const unsigned char *bytes, size_t size);
 

@@ -2,6 +2,7 @@
 
 #include "store/hash/expiring_value.h"
 #include "store/hash/hash_value.h"
+#include "store/hash/shaped_hash.h"
 
 static bool is_expiring(const struct place *place) {
     return place->cell != NULL && entry_is_expiring_hash(table_cell_element(*place->cell));
@@ -15,8 +16,13 @@ static int64_t put_timed(struct place *place, const struct effect *effect, int64
     return is_new;
 }
 
+/* Sets a field, and answers 1 if it is new. A new hash begins with a shape if there is one. */
 int64_t hash_effect_put(struct place *place, const struct effect *effect) {
     if (place->cell == NULL) {
+        if (!effect->is_table && shaped_hash_add(place, &(struct field){.name = effect->field,
+                                                                        .value = effect->value})) {
+            return 1;
+        }
         place->cell =
             hash_value_new(place->store, place->database, place->slot, place->hash, place->key);
     }

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "store/entry_pack.h"
 #include "store/fields.h"
+#include "store/hash/shaped_hash.h"
 #include "structures/sequence.h"
 
 #define NO_STAMP 0xff
@@ -323,6 +324,7 @@ void expiring_value_begin(struct place *place) {
         return;
     }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
+        shaped_hash_leave(store, place->cell);
         rewrite_pack(store, place->cell, ENTRY_EXPIRING_PACK);
     } else {
         rewrite_large(store, place->cell, ENTRY_EXPIRING_LARGE,
@@ -339,6 +341,7 @@ void expiring_value_end(struct place *place) {
     }
     if (is_pack(entry)) {
         rewrite_pack(store, place->cell, ENTRY_HASH_PACK);
+        shaped_hash_enter(store, place->cell);
     } else if (store->open_cut == NULL) {
         struct large_expiring *large = large_of(entry);
         ASSERT(large->order.root == NULL);

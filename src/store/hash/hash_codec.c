@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "store/entry_pack.h"
 #include "store/hash/hash_value.h"
+#include "store/hash/shaped_hash.h"
 #include "store/type.h"
 #include "structures/ziplist.h"
 
@@ -19,12 +20,19 @@ void hash_codec_encode_element(struct span field, struct span value, bool compre
 
 uint64_t hash_codec_encode(const struct entry *entry, uint64_t position, bool compresses,
                            struct buffer *payload) {
-    if (entry_kind(entry) == ENTRY_HASH_PACK) {
-        buffer_append_byte(payload, RDB_TYPE_HASH_PACK);
-        rdb_string_append(payload, entry_content(entry), compresses);
-        return 0;
+    if (entry_kind(entry) != ENTRY_HASH_PACK) {
+        return value_encode_elements(entry, position, compresses, payload);
     }
-    return value_encode_elements(entry, position, compresses, payload);
+    buffer_append_byte(payload, RDB_TYPE_HASH_PACK);
+    if (entry_is_shaped_hash(entry)) {
+        struct buffer pack = BUFFER_EMPTY;
+        shaped_hash_append_pack(entry, &pack);
+        rdb_string_append(payload, buffer_span(&pack), compresses);
+        buffer_free(&pack);
+    } else {
+        rdb_string_append(payload, entry_content(entry), compresses);
+    }
+    return 0;
 }
 
 /* ---- building ---- */

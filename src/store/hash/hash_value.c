@@ -2,6 +2,7 @@
 
 #include "store/entry_pack.h"
 #include "store/fields.h"
+#include "store/hash/shaped_hash.h"
 #include "structures/listpack.h"
 
 _Static_assert(HASH_SCRATCH_BYTES >= LISTPACK_NUMBER_TEXT_MAX, "a scratch holds any number");
@@ -41,7 +42,13 @@ static bool pack_delete(struct store *store, uint64_t *cell, struct span field) 
     return true;
 }
 
-static void pack_each(const unsigned char *pack, hash_visit *visit, void *context) {
+/* Visits all fields of a small hash, with a shape or without. */
+static void pack_each(const struct entry *entry, hash_visit *visit, void *context) {
+    if (entry_is_shaped_hash(entry)) {
+        shaped_hash_each(entry, visit, context);
+        return;
+    }
+    const unsigned char *pack = entry_pack(entry);
     char scratches[2][HASH_SCRATCH_BYTES];
     for (size_t position = listpack_first(pack); position != LISTPACK_END;) {
         struct span field = listpack_text(pack, position, scratches[0]);
@@ -68,7 +75,7 @@ static void convert_visit(struct span name, struct span value, void *context) {
 static struct table *convert(struct store *store, uint64_t *cell) {
     struct table *table = hash_fields_new(store);
     struct conversion conversion = {.store = store, .table = table};
-    pack_each(entry_pack(table_cell_element(*cell)), convert_visit, &conversion);
+    pack_each(table_cell_element(*cell), convert_visit, &conversion);
     entry_pack_leave(store, cell, table);
     return table;
 }
@@ -118,6 +125,9 @@ bool hash_fields_add(struct store *store, struct table *table, struct span field
 /* ---- hashes ---- */
 
 size_t hash_value_length(const struct entry *entry) {
+    if (entry_is_shaped_hash(entry)) {
+        return shaped_hash_shape(entry)->count;
+    }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         return listpack_count(entry_pack(entry)) / 2;
     }
@@ -127,6 +137,9 @@ size_t hash_value_length(const struct entry *entry) {
 
 bool hash_value_get(const struct store *store, const struct entry *entry, struct span field,
                     char *scratch, struct span *value) {
+    if (entry_is_shaped_hash(entry)) {
+        return shaped_hash_get(entry, field, scratch, value);
+    }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         const unsigned char *pack = entry_pack(entry);
         size_t position = listpack_find(pack, listpack_first(pack), field, 1);
@@ -162,6 +175,14 @@ uint64_t *hash_value_new(struct store *store, uint32_t database, uint16_t slot, 
 bool hash_value_put(struct store *store, uint64_t *cell, struct span field, struct span value) {
     struct entry *entry = table_cell_element(*cell);
     struct field put = {.name = field, .value = value};
+    if (entry_is_shaped_hash(entry)) {
+        enum shaped_change change = shaped_hash_put(store, cell, &put);
+        if (LIKELY(change != SHAPED_REFUSED)) {
+            return change == SHAPED_FIELD_MISSING;
+        }
+        shaped_hash_leave(store, cell);
+        return pack_put(store, cell, &put);
+    }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         return pack_put(store, cell, &put);
     }
@@ -171,12 +192,21 @@ bool hash_value_put(struct store *store, uint64_t *cell, struct span field, stru
 
 void hash_value_make_table(struct store *store, uint64_t *cell) {
     if (entry_kind(table_cell_element(*cell)) == ENTRY_HASH_PACK) {
+        shaped_hash_leave(store, cell);
         convert(store, cell);
     }
 }
 
 bool hash_value_delete(struct store *store, uint64_t *cell, struct span field) {
     struct entry *entry = table_cell_element(*cell);
+    if (entry_is_shaped_hash(entry)) {
+        enum shaped_change change = shaped_hash_delete(store, cell, field);
+        if (LIKELY(change != SHAPED_REFUSED)) {
+            return change == SHAPED_FIELD_FOUND;
+        }
+        shaped_hash_leave(store, cell);
+        return pack_delete(store, cell, field);
+    }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         return pack_delete(store, cell, field);
     }
@@ -196,7 +226,7 @@ void hash_value_each(const struct entry *entry, hash_visit *visit, void *context
 uint64_t hash_value_walk(const struct entry *entry, uint64_t position, hash_visit *visit,
                          void *context) {
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
-        pack_each(entry_pack(entry), visit, context);
+        pack_each(entry, visit, context);
         return 0;
     }
     return fields_walk(hash_value_table(entry), position, visit, context);
@@ -205,7 +235,7 @@ uint64_t hash_value_walk(const struct entry *entry, uint64_t position, hash_visi
 uint64_t hash_value_scan(const struct store *store, const struct entry *entry, uint64_t position,
                          hash_visit *visit, void *context) {
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
-        pack_each(entry_pack(entry), visit, context);
+        pack_each(entry, visit, context);
         return 0;
     }
     ASSERT(entry_kind(entry) == ENTRY_HASH_TABLE);
@@ -213,6 +243,10 @@ uint64_t hash_value_scan(const struct store *store, const struct entry *entry, u
 }
 
 void hash_value_random(const struct entry *entry, struct random *random, struct element *element) {
+    if (entry_is_shaped_hash(entry)) {
+        shaped_hash_random(entry, random, element);
+        return;
+    }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         const unsigned char *pack = entry_pack(entry);
         uint64_t index = random_below(random, listpack_count(pack) / 2);

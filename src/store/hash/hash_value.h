@@ -1,5 +1,6 @@
 /* Hashes: a list pack in the entry while small (hash-max-listpack-entries, -value), then a table of
- * fields of its own. Once a table, always a table, as in Redis.
+ * fields of its own. Once a table, always a table, as in Redis. A small hash with the same field
+ * names as many others keeps only its values (shaped_hash.h); to clients it is a list pack.
  *
  * The functions that change take the cell, since the entry may move; they keep the heap's count and
  * the cell true. A hash without fields does not exist: whoever removes the last one removes the

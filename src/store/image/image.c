@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/varint.h"
 #include "store/features.h"
+#include "store/hash/shaped_hash.h"
 #include "store/payload/value_codec.h"
 #include "store/stream/stream_type.h"
 #include "store/value.h"
@@ -123,6 +124,16 @@ static void note_type(struct image_chunk *chunk, enum value_type type) {
     }
 }
 
+/* Writes a collection that is in its entry. A shaped hash is written as a list pack. */
+static void write_pack(struct buffer *bytes, const struct entry *entry) {
+    if (entry_is_shaped_hash(entry)) {
+        write_number(bytes, shaped_hash_pack_bytes(entry));
+        shaped_hash_append_pack(entry, bytes);
+    } else {
+        write_span(bytes, entry_content(entry));
+    }
+}
+
 void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
     struct image_key key = image_key_of(entry, has_access);
     note_type(chunk, key.type);
@@ -142,7 +153,7 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry, boo
     default:
         ASSERT(!entry_kind_is_large(entry_kind(entry)));
         write_key(&chunk->bytes, value_types[key.type]->image_kind, &key);
-        write_span(&chunk->bytes, entry_content(entry));
+        write_pack(&chunk->bytes, entry);
     }
 }
 

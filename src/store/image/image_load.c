@@ -1,3 +1,4 @@
+#include "store/hash/shaped_hash.h"
 #include "store/image/image.h"
 #include "store/slot_memory.h"
 #include "store/value.h"
@@ -146,6 +147,7 @@ static enum image_status load_elements(struct load *load) {
     }
     if (!record->is_more) {
         set_key_data(load);
+        shaped_hash_enter(load->store, load->cell);
     }
     if (type->earliest != NULL) {
         store_elements_expire(load->store, record->database, record->slot,
@@ -164,6 +166,7 @@ static void load_pack(struct load *load) {
     if (UNLIKELY(!type->fits_pack(load->store->options, &size))) {
         type->unpack(load->store, load->cell);
     }
+    shaped_hash_enter(load->store, load->cell);
 }
 
 static enum image_status load_new(struct load *load) {

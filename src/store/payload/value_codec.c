@@ -6,6 +6,7 @@
 #include "store/hash/expiring_value.h"
 #include "store/hash/hash_codec.h"
 #include "store/hash/hash_decoding.h"
+#include "store/hash/shaped_hash.h"
 #include "store/image/cut.h"
 #include "store/list/list_codec.h"
 #include "store/payload/payload_translation.h"
@@ -266,9 +267,10 @@ enum rdb_status value_extent_find(struct value_extent *extent, struct span bytes
 size_t value_encoded_bytes_max(const struct entry *entry) {
     size_t size = 1 + 2 * RDB_STRING_MORE_BYTES_MAX;
     if (value_type_of(entry) != VALUE_STRING && !entry_kind_is_large(entry_kind(entry))) {
+        size += entry_is_shaped_hash(entry) ? shaped_hash_pack_bytes(entry)
+                                            : entry_content(entry).length;
         /* Numbers of a pack may be written as text, which is longer by so much at most. */
-        return size + entry_content(entry).length +
-               value_elements(entry) * RDB_STRING_MORE_BYTES_MAX;
+        return size + value_elements(entry) * RDB_STRING_MORE_BYTES_MAX;
     }
     size_t content_bytes = value_content_bytes(entry, SIZE_MAX);
     if (value_type_of(entry) != VALUE_STRING && type_of(entry)->has_packed_strings) {
@@ -461,6 +463,9 @@ struct value_content value_content_take(struct place *place) {
         entry_empty(entry);
     } else {
         content.bytes = entry_content(entry);
+        if (entry_is_shaped_hash(entry)) { /* The entry that gets the bytes needs a reference. */
+            shapes_hold(&place->store->shapes, shaped_hash_shape(entry));
+        }
     }
     return content;
 }
@@ -494,6 +499,7 @@ static void put_collection(struct place *place, const struct value_content *cont
     };
     place->cell = store_add(place->store, place->database, place->slot, place->hash,
                             entry_new(&place->store->heap, &plan));
+    shaped_hash_enter(place->store, place->cell);
 }
 
 void value_content_put(struct place *place, const struct value_content_put *put) {
