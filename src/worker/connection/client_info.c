@@ -129,7 +129,7 @@ void client_info_append_link(struct buffer *text, const struct client_link *link
                   "id=%llu addr=%s laddr=%s fd=%d name= age=%lld idle=%lld flags=%c db=0 sub=0 "
                   "psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 "
                   "obl=%llu oll=0 omem=0 tot-mem=%llu events=r cmd=%s user=%s redir=-1 resp=2 "
-                  "lib-name= lib-ver=\n",
+                  "lib-name= lib-ver= tot-cmds=0 cmd-usec=0 wait-usec=0\n",
                   (unsigned long long)link->id, link->peer, link->own, link->fd,
                   (long long)(clock_monotonic_us() / 1000 - link->created_ms) / 1000,
                   (long long)(clock_monotonic_us() / 1000 - link->heard_ms) / 1000,

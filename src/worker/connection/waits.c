@@ -159,14 +159,14 @@ void waits_end_hold(struct worker *worker, struct connection *connection) {
 
 /* ---- replies ---- */
 
-/* A last request that was refused or queued is not in the trail. Its key is not the trail's. */
+/* A request that was refused or queued is not in the trail. Its key is not the trail's. */
 void waits_keep_key(struct connection *connection) {
     const struct request_list *list = connection->requests;
     struct wait_trail *trail = &connection->waits.trail;
-    if (list == NULL || list->count == 0) {
+    if (list == NULL || list->count != 1) {
         return;
     }
-    const struct request *last = &list->items[list->count - 1];
+    const struct request *last = &list->items[0];
     if (last->is_known && last->command != NULL &&
         last->command->number == trail->rows[(connection->commands - 1) % WAITS_TRAIL_COMMANDS]) {
         keep_key(trail, connection, last, connection->commands);

@@ -72,7 +72,8 @@ void waits_end_hold(struct worker *worker, struct connection *connection);
 
 /* ---- replies ---- */
 
-/* All parsed requests have run: keeps the key of the last one for SLOWLOG. */
+/* All parsed requests have run. If that was only one, keeps its key for SLOWLOG. A pipeline does
+ * not pay for the copy. */
 void waits_keep_key(struct connection *connection);
 /* Returns the commands that ran since the last batch, or since replies passed a gate. */
 struct wait_batch waits_take_batch(struct connection *connection);

@@ -112,7 +112,7 @@ START_TEST(a_pipeline_waits_once_for_its_client_and_once_for_each_command) {
     ck_assert_uint_eq(peer.connection->waits.wait_us[WAIT_FOR_LOG], SECOND_US);
     ck_assert_int_eq(slow_count(&logged), 1);
     expect_part(&logged, &other, "SLOWLOG GET\r\n",
-                "GET\r\n$1\r\nb\r\n$41\r\n... (waited for log, last of 64 commands)\r\n");
+                "GET\r\n$41\r\n... (waited for log, last of 64 commands)\r\n");
     logged_free(&logged);
     close(peer.fd);
     close(other.fd);
