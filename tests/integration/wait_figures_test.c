@@ -68,6 +68,7 @@ START_TEST(a_pause_is_a_wait_and_the_timeout_of_blpop_is_none) {
     redisContext *admin = server_connect(&server);
     redisContext *client = server_connect(&server);
     EXPECT(admin, "+OK", "CLIENT PAUSE 1000000 WRITE");
+    server_expect_log(&server, "CLIENT PAUSE holds writes for 1000000 ms: asked by id=");
     client_send(client, "BLPOP jobs 0");
     expect_part_soon(admin, " waiting-for=pause ", "CLIENT LIST");
     server_sleep_ms(WAIT_AT_LEAST_MS);

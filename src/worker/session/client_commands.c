@@ -1,5 +1,6 @@
 #include "worker/session/client_commands.h"
 
+#include "base/logger.h"
 #include "base/memory.h"
 #include "io/clock.h"
 #include "worker/connection/client_info.h"
@@ -7,6 +8,7 @@
 
 /* ---- CLIENT PAUSE and UNPAUSE ---- */
 
+/* The log names the client, since it may be gone when somebody asks why others have waited. */
 static void pause_command(struct session *session) {
     struct node *node = session_node(session);
     int64_t now_ms = clock_monotonic_us() / 1000;
@@ -37,6 +39,11 @@ static void pause_command(struct session *session) {
         reply_error(session->reply, "ERR timeout is out of range");
         return;
     }
+    const struct connection *connection = session->connection;
+    log_notice("CLIENT PAUSE holds %s for %lld ms: asked by id=%llu addr=%s name=%s",
+               mode == PAUSE_WRITE ? "writes" : "all commands", (long long)duration_ms,
+               (unsigned long long)connection->id, connection->peer,
+               connection->name == NULL ? "" : connection->name);
     /* A pause that is on may become longer and stricter, not the opposite. */
     if (atomic_load(&node->pause_mode) != PAUSE_NONE &&
         atomic_load(&node->pause_until_ms) > now_ms) {
