@@ -61,6 +61,13 @@ class Reading(unittest.TestCase):
         found.nodes[B].info = {"tarn_cluster_weakness": few}
         self.assertEqual(weaknesses(found), [few])
 
+    def test_a_failed_node_that_answers_is_not_to_be_started_again(self):
+        found = cluster(NODES.replace("slave", "slave,fail"))
+        self.assertIn("10.0.0.3:7002 has failed", [finding.text for finding in findings(found)])
+        found.nodes[C].info = {"redis_version": "7.2.0"}
+        self.assertIn("10.0.0.3:7002 runs, but the other nodes do not hear from it",
+                      [finding.text for finding in findings(found)])
+
     def test_zones_come_from_the_shards(self):
         shards = [[b"slots", [0, 5], b"nodes", [[b"id", b"a", b"availability-zone", b"rack-1"],
                                                 [b"id", b"b", b"port", 7000]]]]

@@ -87,6 +87,9 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
             continue
         if node.problem and "fail" not in node.flags:
             yield Finding(node.problem, "start it again, or look at the network between you and it")
+        elif node.failed and node.info:
+            yield Finding(f"{node.address} runs, but the other nodes do not hear from it",
+                          "see its log and theirs, and check its cluster port")
         elif node.failed and not node.slots:
             yield Finding(f"{node.address} has failed", f"start it again, or: tarn-cluster remove {node.address}")
         # -1: it has never had a connection.
