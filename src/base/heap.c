@@ -8,20 +8,35 @@ _Static_assert(sizeof(struct heap_slab) <= 64, "the slab header fits one cache l
 
 #define SLAB_HEADER_BYTES ((size_t)64)
 
-static uint32_t class_of(size_t size_bytes) {
-    if (size_bytes <= HEAP_FINE_BYTES_MAX) {
-        return (uint32_t)((size_bytes + HEAP_FINE_STEP_BYTES - 1) / HEAP_FINE_STEP_BYTES);
-    }
-    size_t beyond = size_bytes - HEAP_FINE_BYTES_MAX;
-    return (uint32_t)(HEAP_FINE_CLASSES - 1 +
-                      (beyond + HEAP_COARSE_STEP_BYTES - 1) / HEAP_COARSE_STEP_BYTES);
+struct size_class {
+    uint32_t number;
+    uint32_t object_bytes;
+};
+
+/* The class for a size beyond that of `base`, where classes are step_bytes apart. */
+static inline struct size_class class_behind(struct size_class base, size_t step_bytes,
+                                             size_t size_bytes) {
+    size_t steps = (size_bytes - base.object_bytes + step_bytes - 1) / step_bytes;
+    return (struct size_class){base.number + (uint32_t)steps,
+                               base.object_bytes + (uint32_t)(steps * step_bytes)};
 }
 
-static size_t class_bytes(uint32_t class) {
-    if (class < HEAP_FINE_CLASSES) {
-        return class * HEAP_FINE_STEP_BYTES;
+/* The smallest class that holds a small size. A free object needs room for an address. */
+static inline struct size_class class_of(size_t size_bytes) {
+    if (size_bytes <= HEAP_EXACT_BYTES_MAX) {
+        uint32_t exact = (uint32_t)(size_bytes < sizeof(void *) ? sizeof(void *) : size_bytes);
+        return (struct size_class){exact, exact};
     }
-    return HEAP_FINE_BYTES_MAX + (class - HEAP_FINE_CLASSES + 1) * HEAP_COARSE_STEP_BYTES;
+    if (size_bytes <= HEAP_CLOSE_BYTES_MAX) {
+        return class_behind((struct size_class){HEAP_EXACT_BYTES_MAX, HEAP_EXACT_BYTES_MAX},
+                            HEAP_CLOSE_STEP_BYTES, size_bytes);
+    }
+    if (size_bytes <= HEAP_FINE_BYTES_MAX) {
+        return class_behind((struct size_class){HEAP_CLOSE_CLASS_MAX, HEAP_CLOSE_BYTES_MAX},
+                            HEAP_FINE_STEP_BYTES, size_bytes);
+    }
+    return class_behind((struct size_class){HEAP_FINE_CLASS_MAX, HEAP_FINE_BYTES_MAX},
+                        HEAP_COARSE_STEP_BYTES, size_bytes);
 }
 
 static bool is_small(size_t size_bytes) {
@@ -58,36 +73,38 @@ void heap_free_all(struct heap *heap) {
     ASSERT(heap->held_bytes == 0);
 }
 
-size_t heap_class_bytes(size_t size_bytes) {
+size_t heap_packed_bytes(size_t size_bytes) {
 #ifdef TARN_SANITIZED
     /* The sanitizer lends no byte more than was asked for. */
     return size_bytes;
 #else
-    return is_small(size_bytes) ? class_bytes(class_of(size_bytes))
+    return is_small(size_bytes) ? class_of(size_bytes).object_bytes
                                 : memory_class_bytes(size_bytes);
 #endif
 }
 
-static struct heap_slab *slab_new(struct heap *heap, uint32_t class) {
+/* Opens an empty slab for the class. */
+static struct heap_slab *slab_new(struct heap *heap, struct size_class class) {
     struct region *region;
     struct heap_slab *slab = regions_take(&heap->regions, &region);
-    size_t size = class_bytes(class);
-    size_t count = (HEAP_SLAB_BYTES - SLAB_HEADER_BYTES) / size;
+    size_t count = (HEAP_SLAB_BYTES - SLAB_HEADER_BYTES) / class.object_bytes;
     *slab = (struct heap_slab){
         .fresh = (char *)slab + SLAB_HEADER_BYTES,
-        .end = (char *)slab + SLAB_HEADER_BYTES + count * size,
-        .class = class,
+        .end = (char *)slab + SLAB_HEADER_BYTES + count * class.object_bytes,
+        .class = (uint16_t) class.number,
+        .object_bytes = (uint16_t) class.object_bytes,
         .region = region,
     };
-    list_push_front(&heap->open[class], &slab->link);
+    list_push_front(&heap->open[class.number], &slab->link);
     heap->held_bytes += HEAP_SLAB_BYTES;
     return slab;
 }
 
+/* Takes an object from the first open slab of the size's class. */
 static void *small_alloc(struct heap *heap, size_t size_bytes) {
-    uint32_t class = class_of(size_bytes);
-    size_t size = class_bytes(class);
-    struct list *open = &heap->open[class];
+    struct size_class class = class_of(size_bytes);
+    size_t size = class.object_bytes;
+    struct list *open = &heap->open[class.number];
     struct heap_slab *slab = list_is_empty(open) ? slab_new(heap, class)
                                                  : LIST_ENTRY(open->next, struct heap_slab, link);
     void *object = slab->free;
@@ -105,12 +122,13 @@ static void *small_alloc(struct heap *heap, size_t size_bytes) {
     return object;
 }
 
+/* Gives the object back to its slab, and an empty slab to its region (invariant 3). */
 static void small_free(struct heap *heap, void *object, size_t size_bytes) {
     struct heap_slab *slab = (void *)((uintptr_t)object & ~(uintptr_t)(HEAP_SLAB_BYTES - 1));
-    ASSERT(slab->class == class_of(size_bytes));
+    ASSERT(slab->class == class_of(size_bytes).number);
     ASSERT(slab->used > 0);
     struct list *open = &heap->open[slab->class];
-    heap->used_bytes -= class_bytes(slab->class);
+    heap->used_bytes -= slab->object_bytes;
     memcpy(object, &slab->free, sizeof(slab->free));
     slab->free = object;
     slab->used--;
@@ -122,18 +140,7 @@ static void small_free(struct heap *heap, void *object, size_t size_bytes) {
     }
 }
 
-void *heap_try_alloc(struct heap *heap, size_t size_bytes) {
-    if (is_small(size_bytes)) {
-        return small_alloc(heap, size_bytes);
-    }
-    void *object = memory_try_alloc(size_bytes);
-    if (object != NULL) {
-        heap_account(heap, memory_class_bytes(size_bytes));
-    }
-    return object;
-}
-
-void *heap_alloc(struct heap *heap, size_t size_bytes) {
+void *heap_packed_alloc(struct heap *heap, size_t size_bytes) {
     if (is_small(size_bytes)) {
         return small_alloc(heap, size_bytes);
     }
@@ -141,7 +148,7 @@ void *heap_alloc(struct heap *heap, size_t size_bytes) {
     return memory_alloc(size_bytes);
 }
 
-void heap_free(struct heap *heap, void *object, size_t size_bytes) {
+void heap_packed_free(struct heap *heap, void *object, size_t size_bytes) {
     if (is_small(size_bytes)) {
         small_free(heap, object, size_bytes);
         return;
@@ -150,11 +157,11 @@ void heap_free(struct heap *heap, void *object, size_t size_bytes) {
     memory_free(object);
 }
 
-void *heap_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes) {
+void *heap_packed_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes) {
     if (object == NULL) {
-        return heap_alloc(heap, new_bytes);
+        return heap_packed_alloc(heap, new_bytes);
     }
-    if (heap_class_bytes(old_bytes) == heap_class_bytes(new_bytes)) {
+    if (heap_packed_bytes(old_bytes) == heap_packed_bytes(new_bytes)) {
         return object;
     }
     if (!is_small(old_bytes) && !is_small(new_bytes)) {
@@ -162,8 +169,44 @@ void *heap_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new
         heap_account(heap, memory_class_bytes(new_bytes));
         return memory_realloc(object, new_bytes);
     }
-    void *moved = heap_alloc(heap, new_bytes);
+    void *moved = heap_packed_alloc(heap, new_bytes);
     memcpy(moved, object, old_bytes < new_bytes ? old_bytes : new_bytes);
-    heap_free(heap, object, old_bytes);
+    heap_packed_free(heap, object, old_bytes);
     return moved;
+}
+
+/* ---- aligned objects ---- */
+
+/* In a class whose size is a multiple of 8, every object is aligned. The allocator aligns all. */
+static size_t aligned(size_t size_bytes) {
+    return is_small(size_bytes)
+               ? (size_bytes + HEAP_FINE_STEP_BYTES - 1) & ~(HEAP_FINE_STEP_BYTES - 1)
+               : size_bytes;
+}
+
+size_t heap_class_bytes(size_t size_bytes) {
+    return heap_packed_bytes(aligned(size_bytes));
+}
+
+void *heap_alloc(struct heap *heap, size_t size_bytes) {
+    return heap_packed_alloc(heap, aligned(size_bytes));
+}
+
+void *heap_try_alloc(struct heap *heap, size_t size_bytes) {
+    if (is_small(size_bytes)) {
+        return small_alloc(heap, aligned(size_bytes));
+    }
+    void *object = memory_try_alloc(size_bytes);
+    if (object != NULL) {
+        heap_account(heap, memory_class_bytes(size_bytes));
+    }
+    return object;
+}
+
+void heap_free(struct heap *heap, void *object, size_t size_bytes) {
+    heap_packed_free(heap, object, aligned(size_bytes));
+}
+
+void *heap_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes) {
+    return heap_packed_realloc(heap, object, aligned(old_bytes), aligned(new_bytes));
 }

@@ -1,8 +1,17 @@
 /* A heap: small allocations of one worker, packed into slabs.
  *
  * Entries are millions, and most are smaller than a hundred bytes. The allocator's size classes
- * there are sixteen and more bytes apart; these are eight apart up to HEAP_FINE_BYTES_MAX, so that
- * an entry wastes less than eight bytes. Sizes above HEAP_SMALL_BYTES_MAX go to memory.h.
+ * there are sixteen and more bytes apart. These are closer, most of all for packed objects: bytes
+ * that need no alignment, such as entries and fields.
+ *
+ *   SIZES UP TO            DISTANCE OF THE CLASSES: packed   aligned
+ *   HEAP_EXACT_BYTES_MAX                            1        8
+ *   HEAP_CLOSE_BYTES_MAX                            4        8
+ *   HEAP_FINE_BYTES_MAX                             8        8
+ *   HEAP_SMALL_BYTES_MAX                            64       64
+ *
+ * Larger sizes go to memory.h. Each class in use has a slab that is partly empty, so more classes
+ * would cost a small data set more than they save.
  *
  *   slab: HEAP_SLAB_BYTES, aligned to its size, a piece of a region (regions.h)
  *   +--------+----------+----------+----------+---
@@ -31,13 +40,21 @@
 #include <stdint.h>
 
 #define HEAP_SLAB_BYTES REGION_PIECE_BYTES
+#define HEAP_EXACT_BYTES_MAX ((size_t)32)
+#define HEAP_CLOSE_BYTES_MAX ((size_t)256)
 #define HEAP_FINE_BYTES_MAX ((size_t)512)
 #define HEAP_SMALL_BYTES_MAX ((size_t)2048)
+#define HEAP_CLOSE_STEP_BYTES ((size_t)4)
 #define HEAP_FINE_STEP_BYTES ((size_t)8)
 #define HEAP_COARSE_STEP_BYTES ((size_t)64)
-#define HEAP_FINE_CLASSES (HEAP_FINE_BYTES_MAX / HEAP_FINE_STEP_BYTES + 1)
+/* Numbers of the largest class with each distance. */
+#define HEAP_CLOSE_CLASS_MAX                                                                       \
+    (HEAP_EXACT_BYTES_MAX + (HEAP_CLOSE_BYTES_MAX - HEAP_EXACT_BYTES_MAX) / HEAP_CLOSE_STEP_BYTES)
+#define HEAP_FINE_CLASS_MAX                                                                        \
+    (HEAP_CLOSE_CLASS_MAX + (HEAP_FINE_BYTES_MAX - HEAP_CLOSE_BYTES_MAX) / HEAP_FINE_STEP_BYTES)
 #define HEAP_CLASSES                                                                               \
-    (HEAP_FINE_CLASSES + (HEAP_SMALL_BYTES_MAX - HEAP_FINE_BYTES_MAX) / HEAP_COARSE_STEP_BYTES)
+    (HEAP_FINE_CLASS_MAX + (HEAP_SMALL_BYTES_MAX - HEAP_FINE_BYTES_MAX) / HEAP_COARSE_STEP_BYTES + \
+     1)
 
 struct heap_slab {
     struct list link; /* among the open slabs of its class */
@@ -45,7 +62,8 @@ struct heap_slab {
     char *fresh;      /* first object that was never used */
     char *end;        /* where no object fits any more */
     uint32_t used;    /* live objects */
-    uint32_t class;
+    uint16_t class;
+    uint16_t object_bytes;
     struct region *region;
 };
 
@@ -60,6 +78,8 @@ void heap_init(struct heap *heap);
 /* Every object must have been freed. */
 void heap_free_all(struct heap *heap);
 
+/* ---- objects that are aligned to 8 bytes ---- */
+
 /* The bytes that an allocation of size_bytes occupies. */
 size_t heap_class_bytes(size_t size_bytes);
 
@@ -71,6 +91,15 @@ void *heap_try_alloc(struct heap *heap, size_t size_bytes);
 void heap_free(struct heap *heap, void *object, size_t size_bytes);
 /* Content is kept up to the smaller size; the object may move. */
 void *heap_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes);
+
+/* ---- the same for packed objects, which may begin at any address ---- */
+
+size_t heap_packed_bytes(size_t size_bytes);
+void *heap_packed_alloc(struct heap *heap, size_t size_bytes);
+void heap_packed_free(struct heap *heap, void *object, size_t size_bytes);
+void *heap_packed_realloc(struct heap *heap, void *object, size_t old_bytes, size_t new_bytes);
+
+/* ---- counting ---- */
 
 /* Memory that an entry holds but that comes from elsewhere (blocks) is counted here. */
 static inline void heap_account(struct heap *heap, size_t size_bytes) {

@@ -124,6 +124,43 @@ START_TEST(heap_classes_hold_their_sizes_and_waste_less_than_their_step) {
 }
 END_TEST
 
+/* Packed objects share classes and slabs with aligned ones, which stay aligned. */
+START_TEST(heap_packed_objects_of_every_size_keep_their_content_and_waste_little) {
+    enum { SIZES = HEAP_SMALL_BYTES_MAX + 2, EACH = 3 };
+    static struct object packed[SIZES * EACH];
+    static struct object aligned[SIZES * EACH];
+    struct heap heap;
+    heap_init(&heap);
+    struct random random;
+    random_seed(&random, 1);
+    for (size_t i = 0; i < UNIT_COUNT(packed); i++) {
+        size_t size = 1 + i / EACH;
+        size_t before = heap.used_bytes;
+        packed[i] = (struct object){.bytes = heap_packed_alloc(&heap, size), .size = size};
+        size_t taken = heap.used_bytes - before;
+        size_t waste_max = size <= HEAP_EXACT_BYTES_MAX ? 0 : HEAP_CLOSE_STEP_BYTES - 1;
+        REQUIRE(!HAS_SLABS || taken == heap_packed_bytes(size));
+        REQUIRE(!HAS_SLABS || size < sizeof(void *) || size > HEAP_CLOSE_BYTES_MAX ||
+                taken - size <= waste_max);
+        object_fill(&packed[i], &random);
+        object_new(&aligned[i], &heap, size, &random);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(packed); i++) {
+        struct object *object = &packed[i];
+        object->bytes = heap_packed_realloc(&heap, object->bytes, object->size, object->size + 1);
+        object_check(object);
+        object->size++;
+        object_fill(object, &random);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(packed); i++) {
+        object_check(&packed[i]);
+        heap_packed_free(&heap, packed[i].bytes, packed[i].size);
+        object_free(&aligned[i], &heap);
+    }
+    heap_free_all(&heap);
+}
+END_TEST
+
 START_TEST(heap_slabs_are_packed_and_go_back_when_they_are_empty) {
     enum { OBJECTS = 20000, SIZE = 100 };
     static struct object objects[OBJECTS];
@@ -227,6 +264,7 @@ int main(void) {
     const TTest *tests[] = {
         heap_objects_keep_their_content_and_are_counted_whatever_the_order,
         heap_classes_hold_their_sizes_and_waste_less_than_their_step,
+        heap_packed_objects_of_every_size_keep_their_content_and_waste_little,
         heap_slabs_are_packed_and_go_back_when_they_are_empty,
         heap_gives_room_that_was_freed_before_it_asks_for_more,
         heap_realloc_stays_in_its_place_within_a_size_class,
