@@ -36,7 +36,7 @@ static enum effect_replay_status emit(struct call *call, const struct image_reco
 static struct entry *entry_of(const struct call *call, const struct image_record *record) {
     const struct store *store = call_store(call, record->slot);
     const struct span key = record->key.key;
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(store, record->database, record->slot, store_hash(store, key), key);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }

@@ -24,7 +24,7 @@ static void make_way(struct store *store, const struct image_record *record) {
     }
     struct span key = record->key.key;
     uint64_t hash = store_hash(store, key);
-    uint64_t *cell = store_find(store, record->database, record->slot, hash, key);
+    struct table_cell *cell = store_find(store, record->database, record->slot, hash, key);
     if (cell != NULL) {
         store_remove(store, record->database, record->slot, hash, cell);
     }

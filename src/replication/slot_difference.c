@@ -39,9 +39,9 @@ static void compare(void *element, void *context) {
     const struct entry *entry = element;
     struct span key = entry_key(entry);
     uint64_t hash = store_hash(difference->store, key);
-    const uint64_t *cell = difference->other == NULL
-                               ? NULL
-                               : table_find(difference->other, hash, entry_equals_key, &key);
+    const struct table_cell *cell =
+        difference->other == NULL ? NULL
+                                  : table_find(difference->other, hash, entry_equals_key, &key);
     /* What both have is looked at once. */
     bool is_same =
         cell != NULL && (!difference->is_old ||

@@ -91,7 +91,7 @@ static uint64_t show_table(struct walk *walk, uint32_t database, uint16_t slot) 
         }
         struct span name = entry_key(key.entry);
         uint64_t hash = store_hash(walk->store, name);
-        uint64_t *cell = store_find(walk->store, database, slot, hash, name);
+        struct table_cell *cell = store_find(walk->store, database, slot, hash, name);
         ASSERT(cell != NULL);
         store_remove(walk->store, database, slot, hash, cell);
     }

@@ -16,15 +16,17 @@ static inline const unsigned char *entry_pack(const struct entry *entry) {
 }
 
 /* The pack gets a room of so many bytes. Answers where it is now. */
-unsigned char *entry_pack_resize(struct store *store, uint64_t *cell, size_t size_bytes);
+unsigned char *entry_pack_resize(struct store *store, struct table_cell *cell, size_t size_bytes);
 /* As in structures/listpack.h. Text must not point into the pack. */
-void entry_pack_insert(struct store *store, uint64_t *cell, size_t position, struct span text);
-void entry_pack_replace(struct store *store, uint64_t *cell, size_t position, struct span text);
-void entry_pack_delete(struct store *store, uint64_t *cell, size_t position, size_t count);
+void entry_pack_insert(struct store *store, struct table_cell *cell, size_t position,
+                       struct span text);
+void entry_pack_replace(struct store *store, struct table_cell *cell, size_t position,
+                        struct span text);
+void entry_pack_delete(struct store *store, struct table_cell *cell, size_t position, size_t count);
 
 /* What the entry holds becomes large: that address. */
-void entry_pack_leave(struct store *store, uint64_t *cell, const void *large);
+void entry_pack_leave(struct store *store, struct table_cell *cell, const void *large);
 /* The other way round: what was large is the caller's, to free it. */
-void entry_pack_enter(struct store *store, uint64_t *cell, struct span pack);
+void entry_pack_enter(struct store *store, struct table_cell *cell, struct span pack);
 
 #endif

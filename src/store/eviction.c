@@ -224,7 +224,7 @@ static bool is_same_address(const void *element, const void *sought) {
 static struct entry *candidate_entry(const struct store *store,
                                      const struct eviction_candidate *candidate) {
     const struct table *table = store_table(store, candidate->database, candidate->slot);
-    const uint64_t *cell =
+    const struct table_cell *cell =
         table == NULL ? NULL
                       : table_find(table, candidate->hash, is_same_address, candidate->entry);
     if (cell == NULL) {

@@ -65,7 +65,7 @@ static void field_free(void *element, void *store) {
     heap_free(&((struct store *)store)->heap, element, bytes_of(element));
 }
 
-static void field_set(struct heap *heap, uint64_t *cell, struct span value) {
+static void field_set(struct heap *heap, struct table_cell *cell, struct span value) {
     char *element = table_cell_element(*cell);
     struct field field = field_read(element);
     size_t old_bytes = bytes_of(element);
@@ -109,14 +109,14 @@ void *fields_add(struct store *store, struct table *table, uint64_t hash,
     return element;
 }
 
-void *fields_replace(struct store *store, struct table *table, uint64_t hash, uint64_t *cell,
-                     struct span value) {
+void *fields_replace(struct store *store, struct table *table, uint64_t hash,
+                     struct table_cell *cell, struct span value) {
     cut_before_field_change(store, table, hash);
     field_set(&store->heap, cell, value);
     return table_cell_element(*cell);
 }
 
-void *fields_set(struct store *store, struct table *table, uint64_t hash, uint64_t *cell,
+void *fields_set(struct store *store, struct table *table, uint64_t hash, struct table_cell *cell,
                  const struct field *field, struct span front) {
     cut_before_field_change(store, table, hash);
     void *element = front.length != 0 ? field_new_marked(&store->heap, field, front)
@@ -132,7 +132,8 @@ void *fields_set(struct store *store, struct table *table, uint64_t hash, uint64
     return element;
 }
 
-void fields_remove(struct store *store, struct table *table, uint64_t hash, uint64_t *cell) {
+void fields_remove(struct store *store, struct table *table, uint64_t hash,
+                   struct table_cell *cell) {
     cut_before_field_change(store, table, hash);
     void *element = table_cell_element(*cell);
     table_remove(table, &store->heap, hash, cell);
@@ -142,7 +143,7 @@ void fields_remove(struct store *store, struct table *table, uint64_t hash, uint
 
 bool fields_put(struct store *store, struct table *table, const struct field *field) {
     uint64_t hash = fields_hash(store, field->name);
-    uint64_t *cell = fields_find(table, hash, field->name);
+    struct table_cell *cell = fields_find(table, hash, field->name);
     if (cell != NULL) {
         fields_replace(store, table, hash, cell, field->value);
         return false;

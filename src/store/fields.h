@@ -70,7 +70,8 @@ static inline uint64_t fields_hash(const struct store *store, struct span name) 
 struct table_elements fields_elements(const struct store *store);
 
 /* The cell of the field, or NULL. */
-static inline uint64_t *fields_find(const struct table *table, uint64_t hash, struct span name) {
+static inline struct table_cell *fields_find(const struct table *table, uint64_t hash,
+                                             struct span name) {
     return table_find(table, hash, field_has_name, &name);
 }
 
@@ -80,14 +81,15 @@ void *fields_add(struct store *store, struct table *table, uint64_t hash,
                  const struct field *field);
 /* Puts a value in the place of the field's, in the same allocation if its size class allows;
  * answers where it is. value must not point into the field. */
-void *fields_replace(struct store *store, struct table *table, uint64_t hash, uint64_t *cell,
-                     struct span value);
+void *fields_replace(struct store *store, struct table *table, uint64_t hash,
+                     struct table_cell *cell, struct span value);
 /* Puts a field in the place of the cell's; NULL: there is none yet. What `front` has, if anything,
  * stands before the value, and the field is marked. Always a new allocation, which it answers: so
  * the value may point into the old one. */
-void *fields_set(struct store *store, struct table *table, uint64_t hash, uint64_t *cell,
+void *fields_set(struct store *store, struct table *table, uint64_t hash, struct table_cell *cell,
                  const struct field *field, struct span front);
-void fields_remove(struct store *store, struct table *table, uint64_t hash, uint64_t *cell);
+void fields_remove(struct store *store, struct table *table, uint64_t hash,
+                   struct table_cell *cell);
 /* Both in one: true when the field is new. */
 bool fields_put(struct store *store, struct table *table, const struct field *field);
 

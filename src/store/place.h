@@ -10,7 +10,7 @@ struct place {
     struct store *store;
     struct span key;
     uint64_t hash;
-    uint64_t *cell; /* NULL: no such key; true while change_count is the store's */
+    struct table_cell *cell; /* NULL: no such key; true while change_count is the store's */
     uint32_t database;
     uint32_t change_count;
     uint16_t slot;

@@ -118,7 +118,7 @@ void store_tick(struct store *store, int64_t now_ms) {
 }
 
 bool store_has(const struct store *store, uint32_t database, struct span key, int64_t now_ms) {
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(store, database, slot_of_key(key), store_hash(store, key), key);
     if (cell == NULL) {
         return false;
@@ -138,8 +138,8 @@ static void take_steps(struct store *store, struct table *table) {
     }
 }
 
-uint64_t *store_add(struct store *store, uint32_t database_index, uint16_t slot, uint64_t hash,
-                    struct entry *entry) {
+struct table_cell *store_add(struct store *store, uint32_t database_index, uint16_t slot,
+                             uint64_t hash, struct entry *entry) {
     struct database *database = store->databases[database_index];
     if (UNLIKELY(database == NULL)) {
         database = database_new(store);
@@ -147,7 +147,7 @@ uint64_t *store_add(struct store *store, uint32_t database_index, uint16_t slot,
     }
     uint32_t index = slot - store->slot_first;
     struct table *table = &database->slots[index];
-    uint64_t *cell = table_insert(table, &store->heap, hash, entry);
+    struct table_cell *cell = table_insert(table, &store->heap, hash, entry);
     if (table->element_count == 1) {
         database->non_empty[index / 64] |= UINT64_C(1) << index % 64;
     }
@@ -170,7 +170,7 @@ uint64_t *store_add(struct store *store, uint32_t database_index, uint16_t slot,
 }
 
 struct entry *store_take(struct store *store, uint32_t database_index, uint16_t slot, uint64_t hash,
-                         uint64_t *cell) {
+                         struct table_cell *cell) {
     struct database *database = store->databases[database_index];
     uint32_t index = slot - store->slot_first;
     struct table *table = &database->slots[index];
@@ -193,7 +193,7 @@ struct entry *store_take(struct store *store, uint32_t database_index, uint16_t 
 }
 
 void store_remove(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                  uint64_t *cell) {
+                  struct table_cell *cell) {
     value_free(store, store_take(store, database, slot, hash, cell));
 }
 

@@ -182,8 +182,8 @@ static inline struct table *store_table(const struct store *store, uint32_t data
     return found == NULL ? NULL : &found->slots[slot - store->slot_first];
 }
 
-static inline uint64_t *store_find(const struct store *store, uint32_t database, uint16_t slot,
-                                   uint64_t hash, struct span key) {
+static inline struct table_cell *store_find(const struct store *store, uint32_t database,
+                                            uint16_t slot, uint64_t hash, struct span key) {
     const struct table *table = store_table(store, database, slot);
     return table == NULL ? NULL : table_find(table, hash, entry_equals_key, &key);
 }
@@ -193,14 +193,14 @@ bool store_has(const struct store *store, uint32_t database, struct span key, in
 
 /* Takes in an entry whose key is not there yet; answers its cell. The table takes its steps of
  * growth after the insertion. */
-uint64_t *store_add(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                    struct entry *entry);
+struct table_cell *store_add(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
+                             struct entry *entry);
 /* Takes the entry of this cell out and frees it with its value. */
 void store_remove(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                  uint64_t *cell);
+                  struct table_cell *cell);
 /* Takes it out without freeing: it is the caller's. */
 struct entry *store_take(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                         uint64_t *cell);
+                         struct table_cell *cell);
 /* The entry's expiry changed from one to the other (ENTRY_NO_EXPIRY: none): keeps the counts
  * true. */
 void store_expiry_changed(struct store *store, uint32_t database, uint16_t slot, int64_t old_ms,

@@ -81,7 +81,7 @@ static uint32_t find_reader(const struct tracked_key *key, uint64_t reader) {
 
 /* Adds a reader to the key in `cell`, which moves if it needs more room. Answers as
  * tracked_keys_add(). */
-static uint32_t add_reader(struct store *store, uint64_t *cell, uint64_t reader) {
+static uint32_t add_reader(struct store *store, struct table_cell *cell, uint64_t reader) {
     struct tracked_key *key = table_cell_element(*cell);
     const uint32_t count = key->readers_count;
     const uint32_t at = find_reader(key, reader);
@@ -146,7 +146,8 @@ uint32_t tracked_keys_add(const struct place *place, uint64_t reader) {
                                              (size_t)store->slot_count * sizeof(struct table));
     }
     const size_t bytes_before = store->heap.used_bytes;
-    uint64_t *cell = table_find(table_of(store, place->slot), place->hash, key_is, &place->key);
+    struct table_cell *cell =
+        table_find(table_of(store, place->slot), place->hash, key_is, &place->key);
     const uint32_t count = cell == NULL ? add_key(place, reader) : add_reader(store, cell, reader);
     tracked->heap_bytes += store->heap.used_bytes - bytes_before;
     return count;
@@ -159,7 +160,7 @@ struct tracked_key *tracked_keys_take(const struct place *place) {
         return NULL;
     }
     struct table *table = table_of(store, place->slot);
-    uint64_t *cell = table_find(table, place->hash, key_is, &place->key);
+    struct table_cell *cell = table_find(table, place->hash, key_is, &place->key);
     if (cell == NULL) {
         return NULL;
     }

@@ -89,9 +89,9 @@ struct type {
     struct span empty; /* a pack without elements: what value_begin() makes */
     /* Adds an element; of types without a table they come in the order of a walk. One that has the
      * same name is replaced: then false. */
-    bool (*add)(struct store *store, uint64_t *cell, struct span name, struct span value);
+    bool (*add)(struct store *store, struct table_cell *cell, struct span name, struct span value);
     /* Makes a pack large. */
-    void (*unpack)(struct store *store, uint64_t *cell);
+    void (*unpack)(struct store *store, struct table_cell *cell);
     /* Elements of this size may be a pack by the limits of now. */
     bool (*fits_pack)(const struct store_options *options, const struct pack_size *size);
     /* The bytes, which may come from outside, are a pack with elements. Names that come twice need

@@ -169,9 +169,7 @@ void value_free(struct store *store, struct entry *entry) {
 }
 
 size_t value_memory_bytes(const struct store *store, const struct entry *entry, size_t samples) {
-    size_t size = heap_class_bytes(entry_bytes(entry));
-    /* A key's share of its bucket at the load that tables grow at. */
-    size += sizeof(struct table_bucket) * 2 / TABLE_GROW_HALVES;
+    size_t size = heap_packed_bytes(entry_bytes(entry)) + TABLE_ELEMENT_BYTES;
     if (entry_kind(entry) == ENTRY_BLOCK) {
         size += block_occupied_bytes(entry_block(entry));
     } else if (entry_kind_is_large(entry_kind(entry))) {
@@ -208,8 +206,9 @@ static void plan_string(struct entry_plan *plan, const struct string_put *put) {
     }
 }
 
-uint64_t *value_string_put(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                           struct span key, uint64_t *cell, const struct string_put *put) {
+struct table_cell *value_string_put(struct store *store, uint32_t database, uint16_t slot,
+                                    uint64_t hash, struct span key, struct table_cell *cell,
+                                    const struct string_put *put) {
     struct entry_plan plan = {
         .expiry_ms = put->expiry_ms,
         .access = store_access_new(store),
@@ -281,7 +280,8 @@ static void patch_bytes(char *bytes, size_t old_length, size_t offset, struct sp
     memcpy(bytes + offset, patch.bytes, patch.length);
 }
 
-bool value_string_patch(struct store *store, uint64_t *cell, size_t offset, struct span bytes) {
+bool value_string_patch(struct store *store, struct table_cell *cell, size_t offset,
+                        struct span bytes) {
     struct entry *entry = table_cell_element(*cell);
     char scratch[NUMBER_TEXT_BYTES_MAX];
     struct span old = value_string(entry, scratch);
@@ -318,7 +318,7 @@ bool value_string_patch(struct store *store, uint64_t *cell, size_t offset, stru
     return true;
 }
 
-bool value_string_reserve(struct store *store, uint64_t *cell, size_t length) {
+bool value_string_reserve(struct store *store, struct table_cell *cell, size_t length) {
     struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
     if (length < BLOCK_BYTES_MIN && (entry == NULL || entry_kind(entry) != ENTRY_BLOCK)) {
         return true;
@@ -342,7 +342,7 @@ bool value_string_reserve(struct store *store, uint64_t *cell, size_t length) {
     return true;
 }
 
-void value_string_set_integer(struct store *store, uint64_t *cell, int64_t number) {
+void value_string_set_integer(struct store *store, struct table_cell *cell, int64_t number) {
     struct entry *entry = table_cell_element(*cell);
     if (entry_kind(entry) == ENTRY_INTEGER) {
         entry_set_fixed(entry, (uint64_t)number);

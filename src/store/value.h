@@ -49,19 +49,21 @@ struct string_put {
 
 /* Puts a string in the place of the cell's entry (whatever its type), or adds an entry when cell is
  * NULL. The expiry becomes expiry_ms. Answers the cell. Text that is an integer is kept as one. */
-uint64_t *value_string_put(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                           struct span key, uint64_t *cell, const struct string_put *put);
+struct table_cell *value_string_put(struct store *store, uint32_t database, uint16_t slot,
+                                    uint64_t hash, struct span key, struct table_cell *cell,
+                                    const struct string_put *put);
 
 /* Overwrites bytes from offset on, growing the string with zeros as needed. The cell holds a
  * string. False: no memory, unchanged. */
-bool value_string_patch(struct store *store, uint64_t *cell, size_t offset, struct span bytes);
+bool value_string_patch(struct store *store, struct table_cell *cell, size_t offset,
+                        struct span bytes);
 
 /* Makes sure that the next patch, which brings the string to length bytes, will find its memory: a
  * large one gets its room now. cell is NULL for a string that is yet to come; then memory is tried,
  * not kept. False: no memory, unchanged. */
-bool value_string_reserve(struct store *store, uint64_t *cell, size_t length);
+bool value_string_reserve(struct store *store, struct table_cell *cell, size_t length);
 
 /* Puts a number in the place of the cell's string, keeping its expiry. */
-void value_string_set_integer(struct store *store, uint64_t *cell, int64_t number);
+void value_string_set_integer(struct store *store, struct table_cell *cell, int64_t number);
 
 #endif

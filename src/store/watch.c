@@ -27,7 +27,8 @@ static uint64_t element_hash(const void *element, const void *context) {
     return hash_of(watch->database, key_of(watch), watches->secret);
 }
 
-static uint64_t *find(const struct watch_table *watches, uint32_t database, struct span key) {
+static struct table_cell *find(const struct watch_table *watches, uint32_t database,
+                               struct span key) {
     struct sought sought = {.database = database, .key = key};
     return table_find(&watches->table, hash_of(database, key, watches->secret), equal, &sought);
 }
@@ -47,7 +48,7 @@ void watch_table_init(struct watch_table *watches, uint64_t secret) {
 /* One more watcher. NULL: no memory. */
 static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32_t database,
                           struct span key) {
-    uint64_t *cell = find(watches, database, key);
+    struct table_cell *cell = find(watches, database, key);
     if (cell != NULL) {
         struct watch *watch = table_cell_element(*cell);
         watch->watchers++;
@@ -96,13 +97,13 @@ void watch_release(struct watch_table *watches, struct heap *heap, struct watch 
 
 void watch_drop(struct watch_table *watches, struct heap *heap, uint32_t database,
                 struct span key) {
-    const uint64_t *cell = find(watches, database, key);
+    const struct table_cell *cell = find(watches, database, key);
     ASSERT(cell != NULL);
     watch_release(watches, heap, table_cell_element(*cell));
 }
 
 uint64_t watch_version(const struct watch_table *watches, uint32_t database, struct span key) {
-    const uint64_t *cell = find(watches, database, key);
+    const struct table_cell *cell = find(watches, database, key);
     ASSERT(cell != NULL);
     const struct watch *watch = table_cell_element(*cell);
     return watch->version;
@@ -129,7 +130,7 @@ static void touch_one(struct watch_table *watches, struct watch *watch, unsigned
 }
 
 void watch_touch(struct watch_table *watches, uint32_t database, struct span key, unsigned touch) {
-    const uint64_t *cell = find(watches, database, key);
+    const struct table_cell *cell = find(watches, database, key);
     if (cell != NULL) {
         touch_one(watches, table_cell_element(*cell), touch);
     }

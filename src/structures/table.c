@@ -2,17 +2,19 @@
 
 #include "base/memory.h"
 
+#include <string.h>
+
 #define BUCKET_BYTES sizeof(struct table_bucket)
 #define SEGMENT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
-#define SEGMENT_BYTES (SEGMENT_BUCKETS * BUCKET_BYTES)
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
-#define LAST_CELL (TABLE_BUCKET_CELLS - 1)
+#define LINE_BYTES 64
+#define CHILD_CELLS_MIN 2
 
-_Static_assert(sizeof(struct table_bucket) == 64, "a bucket is a cache line");
+_Static_assert(sizeof(struct table_bucket) == LINE_BYTES, "a bucket is a cache line");
 _Static_assert(sizeof(struct table) == 16, "slot headers are small");
 
 struct group {
-    struct table_bucket *segments[GROUP_SEGMENTS];
+    void *segments[GROUP_SEGMENTS];
 };
 
 struct directory {
@@ -34,12 +36,6 @@ static size_t directory_bytes(uint32_t groups) {
     return sizeof(struct directory) + groups * sizeof(struct group *);
 }
 
-/* The buckets that the flat array of a table with `count` buckets has room for. */
-static uint32_t flat_capacity(uint32_t count) {
-    size_t capacity = heap_class_bytes(count * BUCKET_BYTES) / BUCKET_BYTES;
-    return capacity > TABLE_FLAT_BUCKETS ? TABLE_FLAT_BUCKETS : (uint32_t)capacity;
-}
-
 static void directory_begin(struct table *table, struct heap *heap) {
     struct group *group = heap_alloc(heap, sizeof(struct group));
     group->segments[0] = table->root;
@@ -57,7 +53,7 @@ static void directory_end(struct table *table, struct heap *heap) {
     heap_free(heap, directory, directory_bytes(directory->groups_capacity));
 }
 
-/* Makes room for bucket number `index`, the first of a segment. */
+/* Begins the segment whose first bucket has number `index`, without room for a bucket yet. */
 static void segment_add(struct table *table, struct heap *heap, uint32_t index) {
     struct directory *directory = table->root;
     uint32_t group_index = index >> (TABLE_SEGMENT_BITS + TABLE_GROUP_BITS);
@@ -72,135 +68,197 @@ static void segment_add(struct table *table, struct heap *heap, uint32_t index) 
     if (segment_index == 0) {
         directory->groups[group_index] = heap_alloc(heap, sizeof(struct group));
     }
-    directory->groups[group_index]->segments[segment_index] = heap_alloc(heap, SEGMENT_BYTES);
+    directory->groups[group_index]->segments[segment_index] = NULL;
 }
 
-static void segment_remove(struct table *table, struct heap *heap, uint32_t index) {
+/* Where the address of the array is kept that has bucket number `index`. */
+static void **segment_of(struct table *table, uint32_t index) {
+    if (index < TABLE_FLAT_BUCKETS) {
+        return &table->root;
+    }
     struct directory *directory = table->root;
-    uint32_t group_index = index >> (TABLE_SEGMENT_BITS + TABLE_GROUP_BITS);
-    uint32_t segment_index = (index >> TABLE_SEGMENT_BITS) & (GROUP_SEGMENTS - 1);
-    struct group *group = directory->groups[group_index];
-    heap_free(heap, group->segments[segment_index], SEGMENT_BYTES);
-    if (segment_index == 0) {
-        heap_free(heap, group, sizeof(struct group));
-    }
+    struct group *group = directory->groups[index >> (TABLE_SEGMENT_BITS + TABLE_GROUP_BITS)];
+    return &group->segments[(index >> TABLE_SEGMENT_BITS) & (GROUP_SEGMENTS - 1)];
 }
 
-/* Adds an empty bucket at the end; answers it. */
+/* Adds an empty bucket at the end; answers it. Other buckets of its segment may move. */
 static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
-    uint32_t index = table->bucket_count;
+    uint32_t index = table->bucket_count++;
     ASSERT(index < UINT32_C(1) << 31);
-    if (index == 0) {
-        table->root = heap_alloc(heap, BUCKET_BYTES);
-    } else if (index < TABLE_FLAT_BUCKETS) {
-        if (index == flat_capacity(index)) {
-            table->root =
-                heap_realloc(heap, table->root, index * BUCKET_BYTES, (index + 1) * BUCKET_BYTES);
-        }
-    } else {
-        if (index == TABLE_FLAT_BUCKETS) {
-            directory_begin(table, heap);
-        }
-        if ((index & (SEGMENT_BUCKETS - 1)) == 0) {
-            segment_add(table, heap, index);
-        }
+    size_t before = index % SEGMENT_BUCKETS;
+    if (index == TABLE_FLAT_BUCKETS) {
+        directory_begin(table, heap);
     }
-    table->bucket_count = index + 1;
-    struct table_bucket *bucket = table_bucket(table, index);
-    *bucket = (struct table_bucket){{0}};
+    if (index != 0 && before == 0) {
+        segment_add(table, heap, index);
+    }
+    void **segment = segment_of(table, index);
+    *segment = heap_realloc(heap, *segment, before * BUCKET_BYTES, (before + 1) * BUCKET_BYTES);
+    struct table_bucket *bucket = (struct table_bucket *)*segment + before;
+    *bucket = (struct table_bucket){.fill = 0};
     return bucket;
 }
 
-/* Takes the last bucket away; it is empty and has no child. */
+/* Takes the last bucket away, and its segment and group if it is their first. It has no child. */
 static void bucket_remove(struct table *table, struct heap *heap) {
-    uint32_t index = table->bucket_count - 1;
-    if (index >= TABLE_FLAT_BUCKETS) {
-        if ((index & (SEGMENT_BUCKETS - 1)) == 0) {
-            segment_remove(table, heap, index);
-        }
-        if (index == TABLE_FLAT_BUCKETS) {
-            directory_end(table, heap);
-        }
-    } else if (index == 0) {
-        heap_free(heap, table->root, BUCKET_BYTES);
-        table->root = NULL;
-    } else if (flat_capacity(index) != flat_capacity(index + 1)) {
-        table->root =
-            heap_realloc(heap, table->root, (index + 1) * BUCKET_BYTES, index * BUCKET_BYTES);
-    }
-    table->bucket_count = index;
-}
-
-/* ---- elements of a bucket ---- */
-
-static uint64_t cell_of(uint64_t hash, const void *element) {
-    uint64_t address = (uint64_t)(uintptr_t)element;
-    ASSERT(address != 0 && (address & ~TABLE_ADDRESS_MASK) == 0);
-    return table_tag(hash) << TABLE_TAG_SHIFT | address;
-}
-
-static uint64_t *chain_insert(struct heap *heap, struct table_bucket *bucket, uint64_t cell) {
-    for (;;) {
-        for (int i = 0; i < TABLE_BUCKET_CELLS; i++) {
-            if (bucket->cells[i] == 0) {
-                bucket->cells[i] = cell;
-                return &bucket->cells[i];
-            }
-        }
-        struct table_bucket *child = table_child(bucket);
-        if (child == NULL) {
-            child = heap_alloc(heap, BUCKET_BYTES);
-            *child = (struct table_bucket){{0}};
-            child->cells[0] = bucket->cells[LAST_CELL];
-            bucket->cells[LAST_CELL] =
-                TABLE_CHILD_TAG << TABLE_TAG_SHIFT | (uint64_t)(uintptr_t)child;
-        }
-        bucket = child;
-    }
-}
-
-/* Frees children at the end of the chain that have become empty. */
-static void chain_trim(struct heap *heap, struct table_bucket *bucket) {
-    struct table_bucket *child = table_child(bucket);
-    if (child == NULL) {
+    uint32_t index = --table->bucket_count;
+    size_t before = index % SEGMENT_BUCKETS;
+    void **segment = segment_of(table, index);
+    if (before != 0) {
+        *segment = heap_realloc(heap, *segment, (before + 1) * BUCKET_BYTES, before * BUCKET_BYTES);
         return;
     }
-    /* A chain is a few buckets long: the loop finds the last one and its parent. */
-    for (;;) {
-        struct table_bucket *parent = bucket;
-        child = table_child(parent);
-        while (table_child(child) != NULL) {
-            parent = child;
-            child = table_child(child);
-        }
-        for (int i = 0; i < TABLE_BUCKET_CELLS; i++) {
-            if (child->cells[i] != 0) {
-                return;
+    heap_free(heap, *segment, BUCKET_BYTES);
+    *segment = NULL;
+    if (index == TABLE_FLAT_BUCKETS) {
+        directory_end(table, heap);
+    } else if (index != 0 && index % (SEGMENT_BUCKETS * GROUP_SEGMENTS) == 0) {
+        struct directory *directory = table->root;
+        heap_free(heap, directory->groups[index / (SEGMENT_BUCKETS * GROUP_SEGMENTS)],
+                  sizeof(struct group));
+    }
+}
+
+/* ---- chains ---- */
+
+/* The size of a child that uses so many cells. */
+static size_t child_bytes(unsigned cells) {
+    return offsetof(struct table_bucket, cells) + cells * sizeof(struct table_cell);
+}
+
+static unsigned used_cells(const struct table_bucket *bucket) {
+    return bucket->fill == TABLE_HAS_CHILD ? TABLE_BUCKET_CELLS : bucket->fill;
+}
+
+static void child_free(struct heap *heap, struct table_bucket *child) {
+    heap_packed_free(heap, child, child_bytes(used_cells(child)));
+}
+
+/* A child may lie across two cache lines. */
+static void child_prefetch(const struct table_bucket *child) {
+    __builtin_prefetch(child);
+    __builtin_prefetch((const char *)child + LINE_BYTES - 1);
+}
+
+/* The last bucket of a chain. */
+struct chain_end {
+    struct table_bucket *bucket;
+    struct table_bucket *parent; /* NULL: the bucket is no child */
+};
+
+static struct chain_end chain_end(struct table_bucket *bucket) {
+    struct chain_end end = {.bucket = bucket};
+    while (end.bucket->fill == TABLE_HAS_CHILD) {
+        end.parent = end.bucket;
+        end.bucket = table_child(end.bucket);
+    }
+    return end;
+}
+
+/* Sets the number of elements in the last bucket. A child gets the size for them, and may move. */
+static inline void chain_end_resize(struct heap *heap, struct chain_end *end, unsigned elements) {
+    if (end->parent != NULL) {
+        end->bucket = heap_packed_realloc(heap, end->bucket, child_bytes(end->bucket->fill),
+                                          child_bytes(elements));
+        table_cell_move(&end->parent->cells[TABLE_CHILD_CELL], end->bucket);
+    }
+    end->bucket->fill = (uint8_t)elements;
+}
+
+/* Adds an element at the end of a chain, which stays true; answers the element's cell. A full
+ * bucket gets a child, and hands its last element down to make room for the child's address. */
+static inline struct table_cell *chain_append(struct heap *heap, struct chain_end *end, uint8_t tag,
+                                              struct table_cell cell) {
+    struct table_bucket *last = end->bucket;
+    if (LIKELY(last->fill < TABLE_BUCKET_CELLS)) {
+        chain_end_resize(heap, end, last->fill + 1U);
+    } else {
+        struct table_bucket *child = heap_packed_alloc(heap, child_bytes(CHILD_CELLS_MIN));
+        memset(child->tags, last->tags[TABLE_CHILD_CELL], sizeof(child->tags));
+        child->cells[0] = last->cells[TABLE_CHILD_CELL];
+        child->fill = CHILD_CELLS_MIN;
+        table_cell_move(&last->cells[TABLE_CHILD_CELL], child);
+        last->fill = TABLE_HAS_CHILD;
+        *end = (struct chain_end){.bucket = child, .parent = last};
+    }
+    unsigned place = end->bucket->fill - 1U;
+    end->bucket->tags[place] = tag;
+    end->bucket->cells[place] = cell;
+    return &end->bucket->cells[place];
+}
+
+/* Drops the last element of a chain. A child that would keep only one hands it up, and goes. */
+static void chain_shorten(struct heap *heap, struct chain_end end) {
+    if (end.parent == NULL || end.bucket->fill > CHILD_CELLS_MIN) {
+        chain_end_resize(heap, &end, end.bucket->fill - 1U);
+        return;
+    }
+    end.parent->tags[TABLE_CHILD_CELL] = end.bucket->tags[0];
+    end.parent->cells[TABLE_CHILD_CELL] = end.bucket->cells[0];
+    end.parent->fill = TABLE_BUCKET_CELLS;
+    child_free(heap, end.bucket);
+}
+
+/* Frees the children of a bucket, which is of no use afterwards. */
+static void chain_free_children(struct heap *heap, const struct table_bucket *bucket) {
+    struct table_bucket *child = table_child(bucket);
+    while (child != NULL) {
+        struct table_bucket *next = table_child(child);
+        child_free(heap, child);
+        child = next;
+    }
+}
+
+/* Has so many bytes of each element of the chain fetched into the cache. */
+static void chain_prefetch(const struct table_bucket *bucket, size_t element_bytes) {
+    for (; bucket != NULL; bucket = table_child(bucket)) {
+        for (unsigned i = 0; i < table_bucket_elements(bucket); i++) {
+            const char *element = table_cell_element(bucket->cells[i]);
+            for (size_t at = 0; at < element_bytes; at += LINE_BYTES) {
+                __builtin_prefetch(element + at);
             }
-        }
-        heap_free(heap, child, BUCKET_BYTES);
-        parent->cells[LAST_CELL] = 0;
-        if (parent == bucket) {
-            return;
         }
     }
 }
 
-uint64_t *table_insert(struct table *table, struct heap *heap, uint64_t hash, void *element) {
-    ASSERT(table->element_count < UINT32_MAX);
+static uint32_t chain_count(const struct table_bucket *bucket) {
+    uint32_t count = 0;
+    for (; bucket != NULL; bucket = table_child(bucket)) {
+        count += table_bucket_elements(bucket);
+    }
+    return count;
+}
+
+/* ---- elements come and go ---- */
+
+struct table_cell *table_insert(struct table *table, struct heap *heap, uint64_t hash,
+                                void *element) {
+    ASSERT(table->element_count < UINT32_MAX && element != NULL);
     if (table->bucket_count == 0) {
         bucket_add(table, heap);
     }
     table->element_count++;
-    return chain_insert(heap, table_home(table, hash), cell_of(hash, element));
+    struct table_cell cell;
+    table_cell_move(&cell, element);
+    struct chain_end end = chain_end(table_home(table, hash));
+    return chain_append(heap, &end, table_tag(hash), cell);
 }
 
-void table_remove(struct table *table, struct heap *heap, uint64_t hash, uint64_t *cell) {
+/* The last element of the chain fills the gap. */
+void table_remove(struct table *table, struct heap *heap, uint64_t hash, struct table_cell *cell) {
     ASSERT(table->element_count > 0);
-    ASSERT(*cell != 0 && *cell >> TABLE_TAG_SHIFT != TABLE_CHILD_TAG);
-    *cell = 0;
+    struct table_bucket *bucket = table_home(table, hash);
+    struct chain_end end = chain_end(bucket);
+    while ((uintptr_t)cell - (uintptr_t)bucket->cells >=
+           table_bucket_elements(bucket) * sizeof(*cell)) {
+        bucket = table_child(bucket);
+        ASSERT(bucket != NULL);
+    }
+    unsigned last = end.bucket->fill - 1U;
+    bucket->tags[cell - bucket->cells] = end.bucket->tags[last];
+    *cell = end.bucket->cells[last];
+    chain_shorten(heap, end);
     table->element_count--;
-    chain_trim(heap, table_home(table, hash));
 }
 
 /* ---- growth ---- */
@@ -210,50 +268,34 @@ void table_remove(struct table *table, struct heap *heap, uint64_t hash, uint64_
 static void split(struct table *table, struct heap *heap, const struct table_elements *elements) {
     uint32_t level_buckets = UINT32_C(1) << (31 - __builtin_clz(table->bucket_count));
     uint32_t source_index = table->bucket_count - level_buckets;
+    chain_prefetch(table_bucket(table, source_index), 1);
     struct table_bucket *target = bucket_add(table, heap);
     struct table_bucket *source = table_bucket(table, source_index);
-    for (int i = 0; i < TABLE_BUCKET_CELLS; i++) {
-        __builtin_prefetch(table_cell_element(source->cells[i]));
-    }
-    struct table_bucket old = *source;
-    struct table_bucket *chain = &old;
-    *source = (struct table_bucket){{0}};
-    while (chain != NULL) {
-        struct table_bucket *child = table_child(chain);
-        int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-        for (int i = 0; i < cells; i++) {
-            uint64_t cell = chain->cells[i];
-            if (cell != 0) {
-                uint64_t hash = elements->hash(table_cell_element(cell), elements->context);
-                chain_insert(heap, (hash & level_buckets) != 0 ? target : source, cell);
-            }
+    const struct table_bucket old = *source;
+    source->fill = 0;
+    struct chain_end ends[] = {{.bucket = source}, {.bucket = target}};
+    for (const struct table_bucket *bucket = &old; bucket != NULL; bucket = table_child(bucket)) {
+        for (unsigned i = 0; i < table_bucket_elements(bucket); i++) {
+            uint64_t hash = elements->hash(table_cell_element(bucket->cells[i]), elements->context);
+            chain_append(heap, &ends[(hash & level_buckets) != 0], bucket->tags[i],
+                         bucket->cells[i]);
         }
-        if (chain != &old) {
-            heap_free(heap, chain, BUCKET_BYTES);
-        }
-        chain = child;
     }
+    chain_free_children(heap, &old);
 }
 
+/* Gives the elements of the last bucket back to the one that it was split from, and removes it. */
 static void merge(struct table *table, struct heap *heap) {
     uint32_t last = table->bucket_count - 1;
     uint32_t level_buckets = UINT32_C(1) << (31 - __builtin_clz(last));
-    struct table_bucket *target = table_bucket(table, last - level_buckets);
-    struct table_bucket *source = table_bucket(table, last);
-    struct table_bucket *chain = source;
-    while (chain != NULL) {
-        struct table_bucket *child = table_child(chain);
-        int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-        for (int i = 0; i < cells; i++) {
-            if (chain->cells[i] != 0) {
-                chain_insert(heap, target, chain->cells[i]);
-            }
+    struct chain_end end = chain_end(table_bucket(table, last - level_buckets));
+    const struct table_bucket *source = table_bucket(table, last);
+    for (const struct table_bucket *bucket = source; bucket != NULL; bucket = table_child(bucket)) {
+        for (unsigned i = 0; i < table_bucket_elements(bucket); i++) {
+            chain_append(heap, &end, bucket->tags[i], bucket->cells[i]);
         }
-        if (chain != source) {
-            heap_free(heap, chain, BUCKET_BYTES);
-        }
-        chain = child;
     }
+    chain_free_children(heap, source);
     bucket_remove(table, heap);
 }
 
@@ -292,89 +334,56 @@ static uint64_t reverse_bits(uint64_t bits) {
 
 void table_visit_bucket(const struct table *table, uint32_t index,
                         void (*visit)(void *element, void *context), void *context) {
-    for (const struct table_bucket *bucket = table_bucket(table, index); bucket != NULL;) {
-        const struct table_bucket *child = table_child(bucket);
-        int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-        for (int i = 0; i < cells; i++) {
-            if (bucket->cells[i] != 0) {
-                visit(table_cell_element(bucket->cells[i]), context);
-            }
-        }
-        bucket = child;
-    }
-}
-
-/* The first element of the bucket whose tag fits, or NULL: a good guess. */
-static const char *guess(const struct table_bucket *bucket, uint64_t hash) {
-    uint64_t tag = table_tag(hash);
-    for (int i = 0; i < TABLE_BUCKET_CELLS; i++) {
-        if (bucket->cells[i] != 0 && bucket->cells[i] >> TABLE_TAG_SHIFT == tag) {
-            return table_cell_element(bucket->cells[i]);
+    for (const struct table_bucket *bucket = table_bucket(table, index); bucket != NULL;
+         bucket = table_child(bucket)) {
+        for (unsigned i = 0; i < table_bucket_elements(bucket); i++) {
+            visit(table_cell_element(bucket->cells[i]), context);
         }
     }
-    return NULL;
 }
 
-/* The next bucket of a prospect is fetched; without one the prospect is dropped. */
-static uint32_t keep_prospect(struct table_prospect *prospects, uint32_t kept,
-                              struct table_prospect prospect) {
-    if (prospect.bucket == NULL) {
-        return kept;
-    }
-    __builtin_prefetch(prospect.bucket);
-    prospects[kept] = prospect;
-    return kept + 1;
-}
-
+/* Each round looks into the buckets that the round before has fetched. The first element whose tag
+ * fits is taken for the one that is sought; without one the next round has the child. */
 uint32_t table_prefetch(struct table_prospect *prospects, uint32_t count) {
     uint32_t found = 0;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct table_prospect prospect = prospects[i];
         prospect.bucket = table_home(prospect.table, prospect.hash);
-        kept = keep_prospect(prospects, kept, prospect);
+        if (prospect.bucket != NULL) {
+            __builtin_prefetch(prospect.bucket);
+            prospects[kept++] = prospect;
+        }
     }
     while (kept != 0) {
         count = kept;
         kept = 0;
         for (uint32_t i = 0; i < count; i++) {
             struct table_prospect prospect = prospects[i];
-            const char *element = guess(prospect.bucket, prospect.hash);
-            if (element != NULL) {
-                for (size_t at = 0; at < TABLE_PREFETCH_BYTES; at += BUCKET_BYTES) {
+            unsigned matches = table_matches(prospect.bucket, table_tag(prospect.hash));
+            if (matches != 0) {
+                const char *element =
+                    table_cell_element(prospect.bucket->cells[__builtin_ctz(matches)]);
+                for (size_t at = 0; at < TABLE_PREFETCH_BYTES; at += LINE_BYTES) {
                     __builtin_prefetch(element + at);
                 }
                 found++;
-                continue;
+            } else if ((prospect.bucket = table_child(prospect.bucket)) != NULL) {
+                child_prefetch(prospect.bucket);
+                prospects[kept++] = prospect;
             }
-            prospect.bucket = table_child(prospect.bucket);
-            kept = keep_prospect(prospects, kept, prospect);
         }
     }
     return found;
 }
 
 void table_prefetch_bucket(const struct table *table, uint32_t index, size_t element_bytes) {
-    const struct table_bucket *bucket = table_bucket(table, index);
-    for (int i = 0; i < LAST_CELL; i++) {
-        const char *element = table_cell_element(bucket->cells[i]);
-        for (size_t at = 0; element != NULL && at < element_bytes; at += BUCKET_BYTES) {
-            __builtin_prefetch(element + at);
-        }
+    const struct table_bucket *child =
+        index + 1 < table->bucket_count ? table_child(table_bucket(table, index + 1)) : NULL;
+    if (child != NULL) {
+        child_prefetch(child);
     }
-}
-
-static uint32_t chain_count(const struct table_bucket *bucket) {
-    uint32_t count = 0;
-    while (bucket != NULL) {
-        const struct table_bucket *child = table_child(bucket);
-        int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-        for (int i = 0; i < cells; i++) {
-            count += bucket->cells[i] != 0;
-        }
-        bucket = child;
-    }
-    return count;
+    chain_prefetch(table_bucket(table, index), element_bytes);
 }
 
 /* ---- scanning: an element's place is the low bits of its hash, reversed ---- */
@@ -482,30 +491,27 @@ uint64_t table_scan_piece(const struct table *table, uint64_t position,
 
 /* ---- drawing ---- */
 
-/* The element number `place` of a bucket's chain, or NULL. */
+/* The element number `place` of a bucket's chain, which has more than so many. */
 static void *chain_element(const struct table_bucket *bucket, uint32_t place) {
-    uint32_t seen = 0;
-    while (bucket != NULL) {
-        const struct table_bucket *child = table_child(bucket);
-        int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-        for (int i = 0; i < cells; i++) {
-            if (bucket->cells[i] != 0 && seen++ == place) {
-                return table_cell_element(bucket->cells[i]);
-            }
-        }
-        bucket = child;
+    while (place >= table_bucket_elements(bucket)) {
+        place -= table_bucket_elements(bucket);
+        bucket = table_child(bucket);
     }
-    return NULL;
+    return table_cell_element(bucket->cells[place]);
 }
 
 /* Most draws take several tries: the waits for their buckets overlap. */
 #define RANDOM_TRIES_AT_ONCE 8
 
+/* Draws buckets. Their last cells point to the children, if there are any. */
 static void fetch_any(const struct table *table, struct random *random,
                       const struct table_bucket *buckets[RANDOM_TRIES_AT_ONCE]) {
     for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
         buckets[i] = table_bucket(table, (uint32_t)random_below(random, table->bucket_count));
         __builtin_prefetch(buckets[i]);
+    }
+    for (int i = 0; i < RANDOM_TRIES_AT_ONCE; i++) {
+        __builtin_prefetch(table_cell_element(buckets[i]->cells[TABLE_CHILD_CELL]));
     }
 }
 
@@ -515,7 +521,7 @@ void *table_random(const struct table *table, struct random *random) {
     }
     /* A bucket and a place in it, both by chance, until there is an element: each has the same
      * chance, but for those of a chain longer than the places, which have a little less. */
-    const uint32_t places = TABLE_BUCKET_CELLS * 2;
+    const uint32_t places = TABLE_BUCKET_CELLS * 3;
     const struct table_bucket *buckets[RANDOM_TRIES_AT_ONCE];
     for (int tries = 0; tries < TABLE_RANDOM_TRIES_MAX; tries++) {
         if (tries % RANDOM_TRIES_AT_ONCE == 0) {
@@ -544,16 +550,6 @@ void *table_random(const struct table *table, struct random *random) {
 
 /* ---- the end ---- */
 
-static void chain_free_children(struct heap *heap, struct table_bucket *bucket) {
-    struct table_bucket *child = table_child(bucket);
-    while (child != NULL) {
-        struct table_bucket *next = table_child(child);
-        heap_free(heap, child, BUCKET_BYTES);
-        child = next;
-    }
-    bucket->cells[LAST_CELL] = 0;
-}
-
 void table_free(struct table *table, struct heap *heap) {
     while (table->bucket_count > 0) {
         chain_free_children(heap, table_bucket(table, table->bucket_count - 1));
@@ -566,25 +562,16 @@ bool table_drain(struct table *table, struct heap *heap, size_t count,
                  void (*drop)(void *element, void *context), void *context) {
     while (table->bucket_count > 0) {
         struct table_bucket *last = table_bucket(table, table->bucket_count - 1);
-        for (struct table_bucket *bucket = last; bucket != NULL;) {
-            struct table_bucket *child = table_child(bucket);
-            int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-            for (int i = 0; i < cells; i++) {
-                if (bucket->cells[i] == 0) {
-                    continue;
-                }
-                if (count == 0) {
-                    return false;
-                }
-                count--;
-                void *element = table_cell_element(bucket->cells[i]);
-                bucket->cells[i] = 0;
-                table->element_count--;
-                drop(element, context);
+        for (; last->fill != 0; count--) {
+            if (count == 0) {
+                return false;
             }
-            bucket = child;
+            struct chain_end end = chain_end(last);
+            void *element = table_cell_element(end.bucket->cells[end.bucket->fill - 1]);
+            chain_shorten(heap, end);
+            table->element_count--;
+            drop(element, context);
         }
-        chain_free_children(heap, last);
         bucket_remove(table, heap);
     }
     ASSERT(table->element_count == 0);
@@ -595,22 +582,20 @@ bool table_drain(struct table *table, struct heap *heap, size_t count,
 
 size_t table_bytes(const struct table *table) {
     size_t buckets = table->bucket_count * BUCKET_BYTES;
-    return table->bucket_count <= 1 ? buckets : buckets + buckets / 8;
+    size_t by_elements = (size_t)table->element_count * TABLE_ELEMENT_BYTES;
+    return buckets > by_elements ? buckets : by_elements;
 }
 
 void table_statistics_read(const struct table *table, struct table_statistics *statistics) {
     *statistics = (struct table_statistics){.buckets = table->bucket_count};
     const uint32_t most = TABLE_BUCKET_CELLS * 4;
     for (uint32_t index = 0; index < table->bucket_count; index++) {
-        uint32_t elements = 0;
-        for (const struct table_bucket *bucket = table_bucket(table, index); bucket != NULL;) {
-            const struct table_bucket *child = table_child(bucket);
-            int cells = child == NULL ? TABLE_BUCKET_CELLS : LAST_CELL;
-            for (int i = 0; i < cells; i++) {
-                elements += bucket->cells[i] != 0;
-            }
-            statistics->children += child != NULL;
-            bucket = child;
+        const struct table_bucket *bucket = table_bucket(table, index);
+        uint32_t elements = chain_count(bucket);
+        statistics->size_bytes += BUCKET_BYTES;
+        while ((bucket = table_child(bucket)) != NULL) {
+            statistics->children++;
+            statistics->size_bytes += heap_packed_bytes(child_bytes(used_cells(bucket)));
         }
         statistics->used_buckets += elements != 0;
         statistics->chains[elements < most ? elements : most]++;
@@ -618,5 +603,4 @@ void table_statistics_read(const struct table *table, struct table_statistics *s
             statistics->chain_max = elements;
         }
     }
-    statistics->size_bytes = (statistics->buckets + statistics->children) * BUCKET_BYTES;
 }

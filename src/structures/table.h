@@ -2,12 +2,20 @@
  * at a time: linear hashing. No step moves more than the elements of one bucket, nothing ever
  * doubles, and tables of the same load do not grow at the same moment.
  *
- *   bucket: one cache line of TABLE_BUCKET_CELLS cells
- *   cell:   0 (empty) or 16 bits of hash tag | 48 bits of element address.
- *           In the last cell, the tag TABLE_CHILD_TAG marks the address of an overflow bucket.
+ *   a bucket: one cache line
+ *   OFFSET  SIZE    MEANING
+ *   0       9       a tag for each cell: the highest byte of its element's hash
+ *   9       1       the number of elements, which fill the cells from the first one on;
+ *                   or TABLE_HAS_CHILD: all cells but the last, which points to a child
+ *   10      9 * 6   the cells: addresses of 48 bits
+ *
+ * A child is an overflow bucket. It has the same layout, but its allocation ends behind its last
+ * used cell, and it uses two at least. So overflow wastes no cells, and the table can be fuller
+ * than its buckets. A bucket with its children is a chain.
  *
  *   bucket_count <= TABLE_FLAT_BUCKETS     root -> array of buckets, grown along size classes
- *   beyond                                 root -> directory -> groups -> segments of buckets
+ *   beyond                                 root -> directory -> groups -> segments of buckets;
+ *                                          the last segment is grown along size classes
  *
  * With n buckets and L = floor(log2(n)), an element stands in bucket hash mod 2^(L+1) if that is
  * below n, else in bucket hash mod 2^L. Growth splits bucket n - 2^L into itself and the new bucket
@@ -34,20 +42,28 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TABLE_BUCKET_CELLS 8
-#define TABLE_CHILD_TAG UINT64_C(0xffff)
-#define TABLE_TAG_SHIFT 48
-#define TABLE_ADDRESS_MASK ((UINT64_C(1) << TABLE_TAG_SHIFT) - 1)
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
+#define TABLE_BUCKET_CELLS 9
+#define TABLE_CHILD_CELL (TABLE_BUCKET_CELLS - 1)
+#define TABLE_COUNT_MASK 0x0f
+#define TABLE_HAS_CHILD (0x80 | TABLE_CHILD_CELL)
+#define TABLE_TAG_SHIFT 56
+#define TABLE_ADDRESS_BITS 48
 #define TABLE_SEGMENT_BITS 8 /* buckets of a segment, as a power of two */
 #define TABLE_GROUP_BITS 9   /* segments of a group, as a power of two */
 #define TABLE_FLAT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
 /* Elements per bucket, as fractions of two, above which a step grows and below which it shrinks. */
-#define TABLE_GROW_HALVES 13
-#define TABLE_SHRINK_HALVES 5
+#define TABLE_GROW_HALVES 20
+#define TABLE_SHRINK_HALVES 8
+/* About what a growing table takes for each element. */
+#define TABLE_ELEMENT_BYTES 9
 #define TABLE_SCAN_BITS 48
 /* A piece of a scan: so many elements at most, but for those whose places differ in their last
  * TABLE_PIECE_DROPPED_BITS. Positions have zeros there, so that cursors of SCAN stay short. */
-#define TABLE_PIECE_ELEMENTS (2 * TABLE_BUCKET_CELLS)
+#define TABLE_PIECE_ELEMENTS (3 * TABLE_BUCKET_CELLS)
 #define TABLE_PIECE_DROPPED_BITS 9
 /* Buckets that a draw by chance tries before it walks to the next one with an element. */
 #define TABLE_RANDOM_TRIES_MAX 128
@@ -55,8 +71,15 @@
 /* Splits and merges that one insertion or removal may have to do. */
 #define TABLE_STEPS_MAX 2
 
+struct table_cell {
+    uint32_t low;
+    uint16_t high;
+} __attribute__((packed));
+
 struct table_bucket {
-    uint64_t cells[TABLE_BUCKET_CELLS];
+    uint8_t tags[TABLE_BUCKET_CELLS];
+    uint8_t fill;
+    struct table_cell cells[TABLE_BUCKET_CELLS];
 };
 
 struct table {
@@ -73,20 +96,20 @@ struct table_elements {
 
 #define TABLE_EMPTY ((struct table){.root = NULL, .bucket_count = 0, .element_count = 0})
 
-static inline uint64_t table_tag(uint64_t hash) {
-    uint64_t tag = hash >> TABLE_TAG_SHIFT;
-    return tag == TABLE_CHILD_TAG ? 0 : tag;
+static inline uint8_t table_tag(uint64_t hash) {
+    return (uint8_t)(hash >> TABLE_TAG_SHIFT);
 }
 
-static inline void *table_cell_element(uint64_t cell) {
-    return (void *)(uintptr_t)(cell & TABLE_ADDRESS_MASK); // NOLINT
+static inline void *table_cell_element(struct table_cell cell) {
+    return (void *)((uintptr_t)cell.high << 32 | cell.low); // NOLINT
 }
 
 /* Points the cell at the element's new address. The hash is unchanged. */
-static inline void table_cell_move(uint64_t *cell, const void *element) {
+static inline void table_cell_move(struct table_cell *cell, const void *element) {
     uint64_t address = (uint64_t)(uintptr_t)element;
-    ASSERT((address & ~TABLE_ADDRESS_MASK) == 0);
-    *cell = (*cell & ~TABLE_ADDRESS_MASK) | address;
+    ASSERT(address >> TABLE_ADDRESS_BITS == 0);
+    cell->low = (uint32_t)address;
+    cell->high = (uint16_t)(address >> 32);
 }
 
 /* The slow half of table_bucket(): for tables with a directory. */
@@ -113,33 +136,50 @@ static inline struct table_bucket *table_home(const struct table *table, uint64_
 
 /* The overflow bucket behind this one, or NULL. */
 static inline struct table_bucket *table_child(const struct table_bucket *bucket) {
-    uint64_t last = bucket->cells[TABLE_BUCKET_CELLS - 1];
-    return last >> TABLE_TAG_SHIFT == TABLE_CHILD_TAG ? table_cell_element(last) : NULL;
+    return bucket->fill == TABLE_HAS_CHILD ? table_cell_element(bucket->cells[TABLE_CHILD_CELL])
+                                           : NULL;
+}
+
+/* The elements in the bucket itself, without those of its children. */
+static inline unsigned table_bucket_elements(const struct table_bucket *bucket) {
+    return bucket->fill & TABLE_COUNT_MASK;
+}
+
+/* A bit for each of these elements that has the tag. */
+static inline unsigned table_matches(const struct table_bucket *bucket, uint8_t tag) {
+#ifdef __SSE2__
+    __m128i tags = _mm_loadu_si128((const void *)bucket); /* The smallest child is longer. */
+    unsigned matches = (unsigned)_mm_movemask_epi8(_mm_cmpeq_epi8(tags, _mm_set1_epi8((char)tag)));
+#else
+    unsigned matches = 0;
+    for (unsigned i = 0; i < TABLE_BUCKET_CELLS; i++) {
+        matches |= (unsigned)(bucket->tags[i] == tag) << i;
+    }
+#endif
+    return matches & ((1U << table_bucket_elements(bucket)) - 1);
 }
 
 /* The cell of the element for which equal(element, sought) holds, or NULL. */
-static inline uint64_t *table_find(const struct table *table, uint64_t hash,
-                                   bool (*equal)(const void *element, const void *sought),
-                                   const void *sought) {
-    struct table_bucket *bucket = table_home(table, hash);
-    uint64_t tag = table_tag(hash);
-    while (bucket != NULL) {
-        for (int i = 0; i < TABLE_BUCKET_CELLS; i++) {
-            uint64_t cell = bucket->cells[i];
-            if (cell >> TABLE_TAG_SHIFT == tag && cell != 0 &&
-                equal(table_cell_element(cell), sought)) {
-                return &bucket->cells[i];
+static inline struct table_cell *table_find(const struct table *table, uint64_t hash,
+                                            bool (*equal)(const void *element, const void *sought),
+                                            const void *sought) {
+    for (struct table_bucket *bucket = table_home(table, hash); bucket != NULL;
+         bucket = table_child(bucket)) {
+        for (unsigned left = table_matches(bucket, table_tag(hash)); left != 0; left &= left - 1) {
+            struct table_cell *cell = &bucket->cells[__builtin_ctz(left)];
+            if (LIKELY(equal(table_cell_element(*cell), sought))) {
+                return cell;
             }
         }
-        bucket = table_child(bucket);
     }
     return NULL;
 }
 
 /* Adds an element that is not in the table yet; answers its cell. Does not grow the table. */
-uint64_t *table_insert(struct table *table, struct heap *heap, uint64_t hash, void *element);
+struct table_cell *table_insert(struct table *table, struct heap *heap, uint64_t hash,
+                                void *element);
 /* Takes the element of this cell out. `hash` is its hash. Does not shrink the table. */
-void table_remove(struct table *table, struct heap *heap, uint64_t hash, uint64_t *cell);
+void table_remove(struct table *table, struct heap *heap, uint64_t hash, struct table_cell *cell);
 
 /* True when the load calls for table_step(). */
 static inline bool table_wants_step(const struct table *table) {
@@ -186,7 +226,8 @@ struct table_prospect {
  * elements are there, as far as their tags tell. */
 uint32_t table_prefetch(struct table_prospect *prospects, uint32_t count);
 
-/* Has the elements of that bucket fetched into the cache: so many bytes of each. */
+/* For a walk in the order of the buckets. Has the elements of that bucket fetched into the cache,
+ * so many bytes of each, and the child of the next bucket. */
 void table_prefetch_bucket(const struct table *table, uint32_t index, size_t element_bytes);
 
 /* Any element with about equal chance, or NULL in an empty table. */

@@ -151,8 +151,8 @@ static const struct table *elements_of(const struct worker *worker, const struct
     const struct request *request = look->request;
     struct span key = request_args(look->connection, request)[request->first_key];
     const struct store *store = keyspace_store(worker->node->keyspace, request->first_slot);
-    const uint64_t *cell = store_find(store, look->connection->database, request->first_slot,
-                                      request->first_hash, key);
+    const struct table_cell *cell = store_find(store, look->connection->database,
+                                               request->first_slot, request->first_hash, key);
     const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
     return entry == NULL || !entry_kind_is_large(entry_kind(entry)) ? NULL
                                                                     : type_of(entry)->table(entry);

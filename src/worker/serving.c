@@ -80,7 +80,7 @@ static bool run(struct worker *worker, struct waiter *waiter, const struct waite
 static const struct entry *value_of(const struct worker *worker, const struct store *store,
                                     const struct watch *watch) {
     struct span key = span_of(watch->key, watch->key_length);
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(store, watch->database, slot_of_key(key), store_hash(store, key), key);
     const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
     bool has_expired = entry != NULL && entry_has(entry, ENTRY_FLAG_EXPIRY) &&

@@ -36,7 +36,7 @@ static void reply_usage_error(struct session *session) {
 static struct entry *find_key(struct session *session, struct span key, struct store **store) {
     uint16_t slot = slot_of_key(key);
     *store = keyspace_store(session_node(session)->keyspace, slot);
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(*store, session->connection->database, slot, store_hash(*store, key), key);
     struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
     bool is_expired = entry != NULL && entry_has(entry, ENTRY_FLAG_EXPIRY) &&

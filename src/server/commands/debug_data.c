@@ -26,7 +26,7 @@ void debug_digest_values(struct session *session) {
         struct span key = session->args[i];
         uint16_t slot = slot_of_key(key);
         const struct store *store = keyspace_store(session_node(session)->keyspace, slot);
-        const uint64_t *cell =
+        const struct table_cell *cell =
             store_find(store, session->connection->database, slot, store_hash(store, key), key);
         const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
         bool is_expired = entry != NULL && entry_has(entry, ENTRY_FLAG_EXPIRY) &&

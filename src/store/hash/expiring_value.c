@@ -154,7 +154,7 @@ static struct large_expiring *large_new(struct store *store, struct table *field
 static bool large_put(struct store *store, struct large_expiring *large, struct span name,
                       const struct timed_value *timed) {
     uint64_t hash = fields_hash(store, name);
-    uint64_t *cell = fields_find(large->fields, hash, name);
+    struct table_cell *cell = fields_find(large->fields, hash, name);
     bool is_new = cell == NULL;
     if (!is_new) {
         order_remove(store, large, table_cell_element(*cell));
@@ -172,7 +172,7 @@ static bool large_put(struct store *store, struct large_expiring *large, struct 
 
 static bool large_remove(struct store *store, struct large_expiring *large, struct span name) {
     uint64_t hash = fields_hash(store, name);
-    uint64_t *cell = fields_find(large->fields, hash, name);
+    struct table_cell *cell = fields_find(large->fields, hash, name);
     if (cell != NULL) {
         order_remove(store, large, table_cell_element(*cell));
         fields_remove(store, large->fields, hash, cell);
@@ -216,7 +216,7 @@ static struct table *table_new(struct store *store) {
     return table;
 }
 
-void expiring_value_unpack(struct store *store, uint64_t *cell) {
+void expiring_value_unpack(struct store *store, struct table_cell *cell) {
     const struct entry *entry = table_cell_element(*cell);
     if (is_pack(entry)) {
         struct conversion conversion = {.store = store,
@@ -236,7 +236,7 @@ static bool pack_has_room(const struct store *store, const unsigned char *pack, 
            listpack_count(pack) / 2 + is_new <= (size_t)options->hash_max_listpack_entries;
 }
 
-static bool pack_put(struct store *store, uint64_t *cell, struct span name,
+static bool pack_put(struct store *store, struct table_cell *cell, struct span name,
                      const struct timed_value *timed) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t position = listpack_find(pack, listpack_first(pack), name, 1);
@@ -276,7 +276,7 @@ bool expiring_value_is_pack(struct span bytes) {
 /* ---- from a plain hash, and back ---- */
 
 /* The pack of the entry becomes one of the other kind, with stamps or without. */
-static void rewrite_pack(struct store *store, uint64_t *cell, enum entry_kind kind) {
+static void rewrite_pack(struct store *store, struct table_cell *cell, enum entry_kind kind) {
     struct entry *entry = table_cell_element(*cell);
     const unsigned char *old = entry_pack(entry);
     struct buffer pack = BUFFER_EMPTY;
@@ -308,7 +308,7 @@ static void rewrite_pack(struct store *store, uint64_t *cell, enum entry_kind ki
     buffer_free(&stamped);
 }
 
-static void rewrite_large(struct store *store, uint64_t *cell, enum entry_kind kind,
+static void rewrite_large(struct store *store, struct table_cell *cell, enum entry_kind kind,
                           const void *large) {
     struct entry *entry = table_cell_element(*cell);
     struct entry_plan plan = entry_plan_of(entry);
@@ -355,20 +355,20 @@ void expiring_value_end(struct place *place) {
 
 /* ---- changes ---- */
 
-bool expiring_value_put(struct store *store, uint64_t *cell, struct span name,
+bool expiring_value_put(struct store *store, struct table_cell *cell, struct span name,
                         const struct timed_value *timed) {
     const struct entry *entry = table_cell_element(*cell);
     return is_pack(entry) ? pack_put(store, cell, name, timed)
                           : large_put(store, large_of(entry), name, timed);
 }
 
-bool expiring_value_add(struct store *store, uint64_t *cell, struct span name,
+bool expiring_value_add(struct store *store, struct table_cell *cell, struct span name,
                         struct span stamped) {
     struct timed_value timed = stamp_read(stamped);
     return expiring_value_put(store, cell, name, &timed);
 }
 
-bool expiring_value_expire(struct store *store, uint64_t *cell, struct span name,
+bool expiring_value_expire(struct store *store, struct table_cell *cell, struct span name,
                            int64_t expiry_ms) {
     const struct entry *entry = table_cell_element(*cell);
     char scratch[ELEMENT_SCRATCH_BYTES];
@@ -387,7 +387,7 @@ bool expiring_value_expire(struct store *store, uint64_t *cell, struct span name
     return true;
 }
 
-bool expiring_value_remove(struct store *store, uint64_t *cell, struct span name) {
+bool expiring_value_remove(struct store *store, struct table_cell *cell, struct span name) {
     const struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return large_remove(store, large_of(entry), name);
@@ -452,7 +452,8 @@ bool expiring_value_get(const struct store *store, const struct entry *entry, st
         }
         return position != LISTPACK_END;
     }
-    const uint64_t *cell = fields_find(large_of(entry)->fields, fields_hash(store, name), name);
+    const struct table_cell *cell =
+        fields_find(large_of(entry)->fields, fields_hash(store, name), name);
     if (cell != NULL) {
         *timed = allocation_read(table_cell_element(*cell));
     }

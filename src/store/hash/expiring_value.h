@@ -82,20 +82,21 @@ void expiring_value_begin(struct place *place);
 void expiring_value_end(struct place *place);
 /* Sets a field of an expiring hash with its expiry; true: it is new. Nothing may point into the
  * hash. */
-bool expiring_value_put(struct store *store, uint64_t *cell, struct span name,
+bool expiring_value_put(struct store *store, struct table_cell *cell, struct span name,
                         const struct timed_value *timed);
 /* Gives a field another expiry, or none. False: there is no such field. */
-bool expiring_value_expire(struct store *store, uint64_t *cell, struct span name,
+bool expiring_value_expire(struct store *store, struct table_cell *cell, struct span name,
                            int64_t expiry_ms);
 /* False: there is no such field. The hash may be empty afterwards. */
-bool expiring_value_remove(struct store *store, uint64_t *cell, struct span name);
+bool expiring_value_remove(struct store *store, struct table_cell *cell, struct span name);
 
 /* ---- functions of struct type ---- */
 
 uint64_t expiring_value_walk(const struct entry *entry, uint64_t position, element_visit *visit,
                              void *context);
-bool expiring_value_add(struct store *store, uint64_t *cell, struct span name, struct span stamped);
-void expiring_value_unpack(struct store *store, uint64_t *cell);
+bool expiring_value_add(struct store *store, struct table_cell *cell, struct span name,
+                        struct span stamped);
+void expiring_value_unpack(struct store *store, struct table_cell *cell);
 bool expiring_value_is_pack(struct span bytes);
 size_t expiring_value_memory_bytes(const struct store *store, const struct entry *entry,
                                    size_t samples);

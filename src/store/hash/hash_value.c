@@ -15,7 +15,7 @@ static struct table *table_of(const struct entry *entry) {
 
 static bool fields_delete(struct store *store, struct table *table, struct span field) {
     uint64_t hash = fields_hash(store, field);
-    uint64_t *cell = fields_find(table, hash, field);
+    struct table_cell *cell = fields_find(table, hash, field);
     if (cell != NULL) {
         fields_remove(store, table, hash, cell);
     }
@@ -24,7 +24,7 @@ static bool fields_delete(struct store *store, struct table *table, struct span 
 
 /* ---- packs ---- */
 
-static void pack_add(struct store *store, uint64_t *cell, const struct field *field) {
+static void pack_add(struct store *store, struct table_cell *cell, const struct field *field) {
     size_t size = listpack_bytes(entry_pack(table_cell_element(*cell)));
     size += listpack_element_bytes(field->name) + listpack_element_bytes(field->value);
     unsigned char *pack = entry_pack_resize(store, cell, size);
@@ -32,7 +32,7 @@ static void pack_add(struct store *store, uint64_t *cell, const struct field *fi
     listpack_insert(pack, LISTPACK_END, field->value);
 }
 
-static bool pack_delete(struct store *store, uint64_t *cell, struct span field) {
+static bool pack_delete(struct store *store, struct table_cell *cell, struct span field) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t position = listpack_find(pack, listpack_first(pack), field, 1);
     if (position == LISTPACK_END) {
@@ -72,7 +72,7 @@ static void convert_visit(struct span name, struct span value, void *context) {
 }
 
 /* The pack becomes a table. */
-static struct table *convert(struct store *store, uint64_t *cell) {
+static struct table *convert(struct store *store, struct table_cell *cell) {
     struct table *table = hash_fields_new(store);
     struct conversion conversion = {.store = store, .table = table};
     pack_each(table_cell_element(*cell), convert_visit, &conversion);
@@ -81,7 +81,7 @@ static struct table *convert(struct store *store, uint64_t *cell) {
 }
 
 /* As redis-server decides: an update, too, converts a hash that is larger than the limit became. */
-static bool pack_put(struct store *store, uint64_t *cell, const struct field *field) {
+static bool pack_put(struct store *store, struct table_cell *cell, const struct field *field) {
     const struct store_options *options = store->options;
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t length_max = (size_t)options->hash_max_listpack_value;
@@ -150,7 +150,7 @@ bool hash_value_get(const struct store *store, const struct entry *entry, struct
         return true;
     }
     ASSERT(entry_kind(entry) == ENTRY_HASH_TABLE);
-    const uint64_t *cell = fields_find(table_of(entry), fields_hash(store, field), field);
+    const struct table_cell *cell = fields_find(table_of(entry), fields_hash(store, field), field);
     if (cell == NULL) {
         return false;
     }
@@ -158,8 +158,8 @@ bool hash_value_get(const struct store *store, const struct entry *entry, struct
     return true;
 }
 
-uint64_t *hash_value_new(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                         struct span key) {
+struct table_cell *hash_value_new(struct store *store, uint32_t database, uint16_t slot,
+                                  uint64_t hash, struct span key) {
     unsigned char pack[LISTPACK_EMPTY_BYTES];
     listpack_init(pack);
     struct entry_plan plan = {
@@ -172,7 +172,8 @@ uint64_t *hash_value_new(struct store *store, uint32_t database, uint16_t slot, 
     return store_add(store, database, slot, hash, entry_new(&store->heap, &plan));
 }
 
-bool hash_value_put(struct store *store, uint64_t *cell, struct span field, struct span value) {
+bool hash_value_put(struct store *store, struct table_cell *cell, struct span field,
+                    struct span value) {
     struct entry *entry = table_cell_element(*cell);
     struct field put = {.name = field, .value = value};
     if (entry_is_shaped_hash(entry)) {
@@ -190,14 +191,14 @@ bool hash_value_put(struct store *store, uint64_t *cell, struct span field, stru
     return fields_put(store, table_of(entry), &put);
 }
 
-void hash_value_make_table(struct store *store, uint64_t *cell) {
+void hash_value_make_table(struct store *store, struct table_cell *cell) {
     if (entry_kind(table_cell_element(*cell)) == ENTRY_HASH_PACK) {
         shaped_hash_leave(store, cell);
         convert(store, cell);
     }
 }
 
-bool hash_value_delete(struct store *store, uint64_t *cell, struct span field) {
+bool hash_value_delete(struct store *store, struct table_cell *cell, struct span field) {
     struct entry *entry = table_cell_element(*cell);
     if (entry_is_shaped_hash(entry)) {
         enum shaped_change change = shaped_hash_delete(store, cell, field);

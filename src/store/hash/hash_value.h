@@ -20,15 +20,16 @@ bool hash_value_get(const struct store *store, const struct entry *entry, struct
                     char *scratch, struct span *value);
 
 /* A new entry that holds an empty hash. The next call must be hash_value_put(). */
-uint64_t *hash_value_new(struct store *store, uint32_t database, uint16_t slot, uint64_t hash,
-                         struct span key);
+struct table_cell *hash_value_new(struct store *store, uint32_t database, uint16_t slot,
+                                  uint64_t hash, struct span key);
 /* Sets a field; true when it is new. field and value must not point into the hash. */
-bool hash_value_put(struct store *store, uint64_t *cell, struct span field, struct span value);
+bool hash_value_put(struct store *store, struct table_cell *cell, struct span field,
+                    struct span value);
 /* Makes a table of a list pack. The hash may be empty; then the next call must be
  * hash_value_put(). */
-void hash_value_make_table(struct store *store, uint64_t *cell);
+void hash_value_make_table(struct store *store, struct table_cell *cell);
 /* Removes a field; false when there is none. The hash may be empty afterwards. */
-bool hash_value_delete(struct store *store, uint64_t *cell, struct span field);
+bool hash_value_delete(struct store *store, struct table_cell *cell, struct span field);
 
 /* Walks all fields, in the order of HGETALL. visit must not change the hash. */
 typedef element_visit hash_visit;

@@ -91,7 +91,7 @@ static struct shape *shape_of_pack(struct shapes *shapes, const unsigned char *p
     return shape;
 }
 
-void shaped_hash_enter(struct store *store, uint64_t *cell) {
+void shaped_hash_enter(struct store *store, struct table_cell *cell) {
     struct entry *entry = table_cell_element(*cell);
     if (entry_kind(entry) != ENTRY_HASH_PACK || entry_is_shaped_hash(entry) ||
         entry_content(entry).length > CONTENT_BYTES_MAX) {
@@ -106,7 +106,7 @@ void shaped_hash_enter(struct store *store, uint64_t *cell) {
     }
 }
 
-void shaped_hash_leave(struct store *store, uint64_t *cell) {
+void shaped_hash_leave(struct store *store, struct table_cell *cell) {
     struct entry *entry = table_cell_element(*cell);
     if (!entry_is_shaped_hash(entry)) {
         return;
@@ -125,8 +125,8 @@ void shaped_hash_leave(struct store *store, uint64_t *cell) {
 
 /* Makes the value at this index new_bytes long, and moves the values behind it. Answers its place,
  * which is to be written. */
-static unsigned char *resize_value(struct store *store, uint64_t *cell, const struct shaped *shaped,
-                                   uint32_t index, size_t new_bytes) {
+static unsigned char *resize_value(struct store *store, struct table_cell *cell,
+                                   const struct shaped *shaped, uint32_t index, size_t new_bytes) {
     const size_t offset = listpack_bodies_bytes(shaped->values, index);
     const size_t old_bytes = listpack_bodies_bytes(shaped->values + offset, 1);
     const size_t rest_bytes = shaped->values_bytes - offset - old_bytes;
@@ -142,7 +142,8 @@ static unsigned char *resize_value(struct store *store, uint64_t *cell, const st
     return content + at;
 }
 
-enum shaped_change shaped_hash_put(struct store *store, uint64_t *cell, const struct field *field) {
+enum shaped_change shaped_hash_put(struct store *store, struct table_cell *cell,
+                                   const struct field *field) {
     const struct shaped shaped = shaped_of(table_cell_element(*cell));
     const uint32_t index = shape_find(shaped.shape, field->name);
     const bool is_new = index == shaped.shape->count;
@@ -167,7 +168,8 @@ enum shaped_change shaped_hash_put(struct store *store, uint64_t *cell, const st
     return SHAPED_FIELD_MISSING;
 }
 
-enum shaped_change shaped_hash_delete(struct store *store, uint64_t *cell, struct span name) {
+enum shaped_change shaped_hash_delete(struct store *store, struct table_cell *cell,
+                                      struct span name) {
     const struct shaped shaped = shaped_of(table_cell_element(*cell));
     const uint32_t index = shape_find(shaped.shape, name);
     if (index == shaped.shape->count) {

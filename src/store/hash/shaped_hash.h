@@ -41,9 +41,9 @@ static inline bool entry_is_shaped_hash(const struct entry *entry) {
 bool shaped_hash_add(struct place *place, const struct field *field);
 /* Gives a hash that is a list pack the shape of its names, if there is one. Does nothing to other
  * entries. */
-void shaped_hash_enter(struct store *store, uint64_t *cell);
+void shaped_hash_enter(struct store *store, struct table_cell *cell);
 /* Makes a list pack of a shaped hash. Does nothing to other entries. */
-void shaped_hash_leave(struct store *store, uint64_t *cell);
+void shaped_hash_leave(struct store *store, struct table_cell *cell);
 
 /* All functions below take a shaped hash. */
 
@@ -57,8 +57,10 @@ enum shaped_change {
     SHAPED_REFUSED,       /* unchanged: the hash has to leave its shape first */
 };
 
-enum shaped_change shaped_hash_put(struct store *store, uint64_t *cell, const struct field *field);
-enum shaped_change shaped_hash_delete(struct store *store, uint64_t *cell, struct span name);
+enum shaped_change shaped_hash_put(struct store *store, struct table_cell *cell,
+                                   const struct field *field);
+enum shaped_change shaped_hash_delete(struct store *store, struct table_cell *cell,
+                                      struct span name);
 
 /* ---- reading: likewise ---- */
 

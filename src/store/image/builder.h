@@ -16,7 +16,7 @@
 struct builder {
     struct store *store;
     const struct type *type;
-    uint64_t cell; /* of an entry without a key, which no table holds */
+    struct table_cell cell; /* of an entry without a key, which no table holds */
 };
 
 void builder_open(struct builder *builder, struct store *store, enum value_type type);

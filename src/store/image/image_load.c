@@ -7,7 +7,7 @@ struct load {
     struct store *store;
     const struct image_record *record;
     uint64_t hash;
-    uint64_t *cell;
+    struct table_cell *cell;
 };
 
 static struct entry_plan plan_of(const struct load *load, enum entry_kind kind) {

@@ -22,7 +22,7 @@ static void debug_digest(const struct entry *entry, unsigned char digest[SHA1_BY
     } while (position != 0);
 }
 
-static bool add(struct store *store, uint64_t *cell, struct span name, struct span value) {
+static bool add(struct store *store, struct table_cell *cell, struct span name, struct span value) {
     (void)name;
     list_value_insert(store, cell, list_value_length(table_cell_element(*cell)),
                       &(struct sequence_element){.bytes = value});

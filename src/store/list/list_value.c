@@ -52,7 +52,7 @@ static void insert(struct store *store, struct sequence *sequence, uint64_t inde
     cut_after_copy(store, context.copied_bytes);
 }
 
-void list_value_unpack(struct store *store, uint64_t *cell) {
+void list_value_unpack(struct store *store, struct table_cell *cell) {
     const struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return;
@@ -74,7 +74,7 @@ static size_t seek(const unsigned char *pack, uint64_t index) {
     return listpack_seek(pack, (int64_t)index);
 }
 
-void list_value_insert(struct store *store, uint64_t *cell, uint64_t index,
+void list_value_insert(struct store *store, struct table_cell *cell, uint64_t index,
                        const struct sequence_element *element) {
     const struct entry *entry = table_cell_element(*cell);
     if (is_pack(entry)) {
@@ -89,7 +89,7 @@ void list_value_insert(struct store *store, uint64_t *cell, uint64_t index,
     insert(store, sequence_of(table_cell_element(*cell)), index, element);
 }
 
-void list_value_replace(struct store *store, uint64_t *cell, uint64_t index,
+void list_value_replace(struct store *store, struct table_cell *cell, uint64_t index,
                         const struct sequence_element *element) {
     const struct entry *entry = table_cell_element(*cell);
     if (is_pack(entry)) {
@@ -123,7 +123,7 @@ static void remove_from_sequence(struct store *store, struct sequence *sequence,
 }
 
 /* bytes_max: that the pack may take. */
-static void pack(struct store *store, uint64_t *cell, size_t bytes_max) {
+static void pack(struct store *store, struct table_cell *cell, size_t bytes_max) {
     const struct entry *entry = table_cell_element(*cell);
     struct sequence *sequence = sequence_of(entry);
     unsigned char *run = memory_alloc(bytes_max);
@@ -149,7 +149,7 @@ static bool has_passed_power_of_two(uint64_t now, uint64_t before) {
 /* So many elements have gone from a large list: it becomes a pack if it has half of what one may
  * have, as in Redis. That is looked at when its length passes a power of two, and few leaves hold
  * it: so it costs a pop next to nothing, and a list that has halved has passed one. */
-static void pack_small(struct store *store, uint64_t *cell, uint64_t gone) {
+static void pack_small(struct store *store, struct table_cell *cell, uint64_t gone) {
     const struct entry *entry = table_cell_element(*cell);
     uint64_t count = list_value_length(entry);
     if (count == 0 || !has_passed_power_of_two(count, count + gone)) {
@@ -161,7 +161,8 @@ static void pack_small(struct store *store, uint64_t *cell, uint64_t gone) {
     }
 }
 
-void list_value_remove(struct store *store, uint64_t *cell, uint64_t index, uint64_t count) {
+void list_value_remove(struct store *store, struct table_cell *cell, uint64_t index,
+                       uint64_t count) {
     const struct entry *entry = table_cell_element(*cell);
     if (count == 0) {
         return;
@@ -174,7 +175,7 @@ void list_value_remove(struct store *store, uint64_t *cell, uint64_t index, uint
     pack_small(store, cell, count);
 }
 
-static uint64_t remove_matches_from_pack(struct store *store, uint64_t *cell,
+static uint64_t remove_matches_from_pack(struct store *store, struct table_cell *cell,
                                          const struct list_matches *matches, uint64_t most) {
     unsigned char *pack = entry_content_bytes(table_cell_element(*cell));
     bool goes_back = matches->count < 0;
@@ -221,7 +222,7 @@ static bool find_run(const struct entry *entry, const struct list_matches *match
     return run->count != 0;
 }
 
-uint64_t list_value_remove_matches(struct store *store, uint64_t *cell,
+uint64_t list_value_remove_matches(struct store *store, struct table_cell *cell,
                                    const struct list_matches *matches) {
     const struct entry *entry = table_cell_element(*cell);
     bool goes_back = matches->count < 0;

@@ -14,13 +14,14 @@ size_t list_value_length(const struct entry *entry);
 
 /* Before the element that has this index; at the end with the length. The element must not point
  * into the list. */
-void list_value_insert(struct store *store, uint64_t *cell, uint64_t index,
+void list_value_insert(struct store *store, struct table_cell *cell, uint64_t index,
                        const struct sequence_element *element);
-void list_value_replace(struct store *store, uint64_t *cell, uint64_t index,
+void list_value_replace(struct store *store, struct table_cell *cell, uint64_t index,
                         const struct sequence_element *element);
 /* What is removed of a large list is freed by and by. With half of what a pack may have, the list
  * is one again. */
-void list_value_remove(struct store *store, uint64_t *cell, uint64_t index, uint64_t count);
+void list_value_remove(struct store *store, struct table_cell *cell, uint64_t index,
+                       uint64_t count);
 
 /* Elements with a value: as many as LREM removes for this count. */
 struct list_matches {
@@ -29,12 +30,12 @@ struct list_matches {
     uint64_t skipped;  /* so many of the first ones to look at are known to be others */
 };
 /* Answers how many went. */
-uint64_t list_value_remove_matches(struct store *store, uint64_t *cell,
+uint64_t list_value_remove_matches(struct store *store, struct table_cell *cell,
                                    const struct list_matches *matches);
 /* So many elements, in a pack of so many bytes, may be one by the limits of now. */
 bool list_value_fits_pack(const struct store_options *options, size_t count, size_t bytes);
 /* Makes a pack large. */
-void list_value_unpack(struct store *store, uint64_t *cell);
+void list_value_unpack(struct store *store, struct table_cell *cell);
 
 /* ---- reading ---- */
 

@@ -111,7 +111,7 @@ static bool large_remove(struct store *store, struct large_set *large, struct sp
         return remove_integer(store, large, number);
     }
     uint64_t hash = fields_hash(store, member);
-    uint64_t *cell = fields_find(&large->others, hash, member);
+    struct table_cell *cell = fields_find(&large->others, hash, member);
     if (cell != NULL) {
         fields_remove(store, &large->others, hash, cell);
     }
@@ -164,7 +164,7 @@ static void convert_visit(struct span member, struct span value, void *context) 
     large_add(conversion->store, conversion->large, member);
 }
 
-void set_value_unpack(struct store *store, uint64_t *cell) {
+void set_value_unpack(struct store *store, struct table_cell *cell) {
     const struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return;
@@ -195,7 +195,7 @@ static size_t listpack_bytes_for(const unsigned char *integers) {
 }
 
 /* A member that is no integer comes: the integers become a list pack with room for it. */
-static void integers_leave(struct store *store, uint64_t *cell) {
+static void integers_leave(struct store *store, struct table_cell *cell) {
     const unsigned char *integers = entry_pack(table_cell_element(*cell));
     struct buffer pack = BUFFER_EMPTY;
     listpack_init((unsigned char *)buffer_reserve(&pack, listpack_bytes_for(integers)));
@@ -205,7 +205,7 @@ static void integers_leave(struct store *store, uint64_t *cell) {
     buffer_free(&pack);
 }
 
-static bool add_to_integers(struct store *store, uint64_t *cell, int64_t number) {
+static bool add_to_integers(struct store *store, struct table_cell *cell, int64_t number) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t index;
     if (intset_find(pack, number, &index)) {
@@ -221,7 +221,7 @@ static bool add_to_integers(struct store *store, uint64_t *cell, int64_t number)
     return add_integer(store, large_of(table_cell_element(*cell)), number);
 }
 
-static bool add_to_listpack(struct store *store, uint64_t *cell, struct span member) {
+static bool add_to_listpack(struct store *store, struct table_cell *cell, struct span member) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     if (listpack_find(pack, listpack_first(pack), member, 0) != LISTPACK_END) {
         return false;
@@ -234,7 +234,7 @@ static bool add_to_listpack(struct store *store, uint64_t *cell, struct span mem
     return large_add(store, large_of(table_cell_element(*cell)), member);
 }
 
-static bool pack_add(struct store *store, uint64_t *cell, struct span member) {
+static bool pack_add(struct store *store, struct table_cell *cell, struct span member) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     int64_t number;
     if (!is_integers(pack)) {
@@ -252,7 +252,7 @@ static bool pack_add(struct store *store, uint64_t *cell, struct span member) {
     return true;
 }
 
-static bool pack_remove(struct store *store, uint64_t *cell, struct span member) {
+static bool pack_remove(struct store *store, struct table_cell *cell, struct span member) {
     unsigned char *pack = entry_content_bytes(table_cell_element(*cell));
     if (is_integers(pack)) {
         int64_t number;
@@ -305,13 +305,13 @@ bool set_value_has(const struct store *store, const struct entry *entry, struct 
                           : large_has(store, large_of(entry), member);
 }
 
-bool set_value_add(struct store *store, uint64_t *cell, struct span member) {
+bool set_value_add(struct store *store, struct table_cell *cell, struct span member) {
     const struct entry *entry = table_cell_element(*cell);
     return is_pack(entry) ? pack_add(store, cell, member)
                           : large_add(store, large_of(entry), member);
 }
 
-bool set_value_remove(struct store *store, uint64_t *cell, struct span member) {
+bool set_value_remove(struct store *store, struct table_cell *cell, struct span member) {
     const struct entry *entry = table_cell_element(*cell);
     return is_pack(entry) ? pack_remove(store, cell, member)
                           : large_remove(store, large_of(entry), member);
@@ -420,7 +420,7 @@ void set_value_random(const struct entry *entry, struct random *random, struct e
     struct sequence_element drawn = sequence_get(&large->integers, &integers_kind, index);
     size_t length = number_format(element->name_scratch, number_of(drawn.bytes));
     element->name = span_of(element->name_scratch, length);
-    element->token = 2 * index + 1; /* no address is odd */
+    element->token = AMONG_INTEGERS | index; /* no address has this bit */
 }
 
 /* ---- the end, memory, cuts ---- */

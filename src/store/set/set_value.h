@@ -19,9 +19,9 @@ size_t set_value_count(const struct entry *entry);
 bool set_value_has(const struct store *store, const struct entry *entry, struct span member);
 
 /* True: the member is new. It must not point into the set. */
-bool set_value_add(struct store *store, uint64_t *cell, struct span member);
+bool set_value_add(struct store *store, struct table_cell *cell, struct span member);
 /* True: it was there. */
-bool set_value_remove(struct store *store, uint64_t *cell, struct span member);
+bool set_value_remove(struct store *store, struct table_cell *cell, struct span member);
 
 /* ---- functions of struct type: the name is the member, and there is no value ---- */
 
@@ -30,7 +30,7 @@ uint64_t set_value_walk(const struct entry *entry, uint64_t position, element_vi
 uint64_t set_value_scan(const struct store *store, const struct entry *entry, uint64_t position,
                         element_visit *visit, void *context);
 void set_value_random(const struct entry *entry, struct random *random, struct element *element);
-void set_value_unpack(struct store *store, uint64_t *cell);
+void set_value_unpack(struct store *store, struct table_cell *cell);
 bool set_value_is_pack(struct span bytes);
 size_t set_value_memory_bytes(const struct store *store, const struct entry *entry, size_t samples);
 bool set_value_free(struct store *store, void *large, size_t *members);

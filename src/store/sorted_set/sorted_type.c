@@ -28,7 +28,7 @@ static void debug_digest(const struct entry *entry, unsigned char digest[SHA1_BY
     } while (position != 0);
 }
 
-static bool add(struct store *store, uint64_t *cell, struct span name, struct span value) {
+static bool add(struct store *store, struct table_cell *cell, struct span name, struct span value) {
     return sorted_value_put(store, cell, name, score_read(value));
 }
 

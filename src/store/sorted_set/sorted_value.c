@@ -153,7 +153,7 @@ static bool large_put(struct store *store, struct large_sorted *large,
     char place[SCORE_BYTES_MAX];
     struct span score = score_write(place, member->score);
     uint64_t hash = fields_hash(store, member->name);
-    uint64_t *cell = fields_find(&large->members, hash, member->name);
+    struct table_cell *cell = fields_find(&large->members, hash, member->name);
     sequence_fetch(&large->order, hint_of(member->score));
     if (cell == NULL) {
         const void *allocation = fields_add(store, &large->members, hash,
@@ -179,7 +179,7 @@ static bool large_put(struct store *store, struct large_sorted *large,
 
 static bool large_remove(struct store *store, struct large_sorted *large, struct span name) {
     uint64_t hash = fields_hash(store, name);
-    uint64_t *cell = fields_find(&large->members, hash, name);
+    struct table_cell *cell = fields_find(&large->members, hash, name);
     if (cell == NULL) {
         return false;
     }
@@ -190,7 +190,7 @@ static bool large_remove(struct store *store, struct large_sorted *large, struct
 
 static bool large_score(const struct store *store, const struct large_sorted *large,
                         struct span name, double *score) {
-    const uint64_t *cell = fields_find(&large->members, fields_hash(store, name), name);
+    const struct table_cell *cell = fields_find(&large->members, fields_hash(store, name), name);
     if (cell == NULL) {
         return false;
     }
@@ -224,7 +224,8 @@ static size_t pack_find(const unsigned char *pack, struct span name) {
     return listpack_find(pack, listpack_first(pack), name, 1);
 }
 
-static void pack_add(struct store *store, uint64_t *cell, const struct sorted_member *member) {
+static void pack_add(struct store *store, struct table_cell *cell,
+                     const struct sorted_member *member) {
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t position = listpack_first(pack);
     while (position != LISTPACK_END) {
@@ -246,7 +247,7 @@ static void pack_add(struct store *store, uint64_t *cell, const struct sorted_me
         member->name);
 }
 
-void sorted_value_unpack(struct store *store, uint64_t *cell) {
+void sorted_value_unpack(struct store *store, struct table_cell *cell) {
     const struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return;
@@ -264,7 +265,8 @@ void sorted_value_unpack(struct store *store, uint64_t *cell) {
 }
 
 /* As redis-server decides. */
-static bool pack_put(struct store *store, uint64_t *cell, const struct sorted_member *member) {
+static bool pack_put(struct store *store, struct table_cell *cell,
+                     const struct sorted_member *member) {
     const struct store_options *options = store->options;
     const unsigned char *pack = entry_pack(table_cell_element(*cell));
     size_t position = pack_find(pack, member->name);
@@ -336,7 +338,8 @@ bool sorted_value_rank(const struct store *store, const struct entry *entry, str
                        uint64_t *rank, double *score) {
     if (!is_pack(entry)) {
         const struct large_sorted *large = large_of(entry);
-        const uint64_t *cell = fields_find(&large->members, fields_hash(store, member), member);
+        const struct table_cell *cell =
+            fields_find(&large->members, fields_hash(store, member), member);
         if (cell == NULL) {
             return false;
         }
@@ -358,13 +361,14 @@ bool sorted_value_rank(const struct store *store, const struct entry *entry, str
     return true;
 }
 
-bool sorted_value_put(struct store *store, uint64_t *cell, struct span member, double score) {
+bool sorted_value_put(struct store *store, struct table_cell *cell, struct span member,
+                      double score) {
     const struct entry *entry = table_cell_element(*cell);
     struct sorted_member put = {.name = member, .score = score};
     return is_pack(entry) ? pack_put(store, cell, &put) : large_put(store, large_of(entry), &put);
 }
 
-void sorted_value_append(struct store *store, const uint64_t *cell, struct span member,
+void sorted_value_append(struct store *store, const struct table_cell *cell, struct span member,
                          double score) {
     struct large_sorted *large = large_of(table_cell_element(*cell));
     char place[SCORE_BYTES_MAX];
@@ -374,7 +378,7 @@ void sorted_value_append(struct store *store, const uint64_t *cell, struct span 
     order_add(store, large, allocation, large->order.count);
 }
 
-bool sorted_value_remove(struct store *store, uint64_t *cell, struct span member) {
+bool sorted_value_remove(struct store *store, struct table_cell *cell, struct span member) {
     const struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return large_remove(store, large_of(entry), member);

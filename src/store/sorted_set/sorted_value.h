@@ -34,12 +34,13 @@ bool sorted_value_rank(const struct store *store, const struct entry *entry, str
                        uint64_t *rank, double *score);
 
 /* Gives a member a score; true: it is new. It must not point into the set. */
-bool sorted_value_put(struct store *store, uint64_t *cell, struct span member, double score);
+bool sorted_value_put(struct store *store, struct table_cell *cell, struct span member,
+                      double score);
 /* The same for a large set in the making, whose members come in order, and none twice. */
-void sorted_value_append(struct store *store, const uint64_t *cell, struct span member,
+void sorted_value_append(struct store *store, const struct table_cell *cell, struct span member,
                          double score);
 /* True: it was there. */
-bool sorted_value_remove(struct store *store, uint64_t *cell, struct span member);
+bool sorted_value_remove(struct store *store, struct table_cell *cell, struct span member);
 
 /* Where a range of scores or of members begins or ends. */
 struct sorted_bound {
@@ -80,7 +81,7 @@ uint64_t sorted_value_walk(const struct entry *entry, uint64_t position, element
 uint64_t sorted_value_scan(const struct store *store, const struct entry *entry, uint64_t position,
                            element_visit *visit, void *context);
 void sorted_value_random(const struct entry *entry, struct random *random, struct element *element);
-void sorted_value_unpack(struct store *store, uint64_t *cell);
+void sorted_value_unpack(struct store *store, struct table_cell *cell);
 bool sorted_value_is_pack(struct span bytes);
 size_t sorted_value_memory_bytes(const struct store *store, const struct entry *entry,
                                  size_t samples);

@@ -27,15 +27,15 @@ static bool message_has_name(const void *message, const void *name) {
     return span_equal(producer_message_name(message), *(const struct span *)name);
 }
 
-static uint64_t *find_cell(const struct store *store, const struct producer *producer,
-                           struct span name) {
+static struct table_cell *find_cell(const struct store *store, const struct producer *producer,
+                                    struct span name) {
     return table_find(&producer->messages, hash_bytes(name, store->secret), message_has_name,
                       &name);
 }
 
 const struct producer_message *producer_find(const struct store *store,
                                              const struct producer *producer, struct span name) {
-    const uint64_t *cell = find_cell(store, producer, name);
+    const struct table_cell *cell = find_cell(store, producer, name);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
@@ -193,7 +193,7 @@ void producers_put(struct store *store, struct producers *producers,
         insert(&store->heap, producers, index, produced->producer);
     }
     struct producer *producer = unshare(store, &producers->items[index]);
-    const uint64_t *cell = find_cell(store, producer, produced->name);
+    const struct table_cell *cell = find_cell(store, producer, produced->name);
     if (cell != NULL) {
         ((struct producer_message *)table_cell_element(*cell))->id = produced->id;
         return;

@@ -307,7 +307,7 @@ static void add_to_group(struct store *store, struct stream_value *stream,
 }
 
 /* An element that does not fit is left out: it comes from an image whose order was changed. */
-static bool add(struct store *store, uint64_t *cell, struct span name, struct span value) {
+static bool add(struct store *store, struct table_cell *cell, struct span name, struct span value) {
     struct parsed parsed = {.kind = 0};
     stream_value_unpack(store, cell);
     struct stream_value *stream = stream_of(table_cell_element(*cell));

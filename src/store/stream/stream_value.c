@@ -266,7 +266,7 @@ size_t stream_value_count(const struct entry *entry) {
                : count;
 }
 
-void stream_value_unpack(struct store *store, uint64_t *cell) {
+void stream_value_unpack(struct store *store, struct table_cell *cell) {
     if (entry_kind(table_cell_element(*cell)) == ENTRY_STREAM_PACK) {
         entry_pack_leave(store, cell, stream_new(store));
     }

@@ -98,7 +98,7 @@ int64_t stream_count_up_to(const struct stream_value *stream, struct stream_id i
 /* ---- functions of struct type ---- */
 
 size_t stream_value_count(const struct entry *entry);
-void stream_value_unpack(struct store *store, uint64_t *cell);
+void stream_value_unpack(struct store *store, struct table_cell *cell);
 size_t stream_value_memory_bytes(const struct store *store, const struct entry *entry,
                                  size_t samples);
 bool stream_value_free(struct store *store, void *large, size_t *elements);

@@ -92,7 +92,7 @@ static void add(struct pubsub *pubsub, struct table *table, const struct table_e
 }
 
 static void take_out(struct pubsub *pubsub, struct table *table,
-                     const struct table_elements *elements, uint64_t *cell) {
+                     const struct table_elements *elements, struct table_cell *cell) {
     uint64_t hash = elements->hash(table_cell_element(*cell), NULL);
     table_remove(table, &pubsub->heap, hash, cell);
     for (int i = 0; i < TABLE_STEPS_MAX && table_wants_step(table); i++) {
@@ -102,13 +102,14 @@ static void take_out(struct pubsub *pubsub, struct table *table,
 
 /* ---- topics ---- */
 
-static uint64_t *topic_cell(const struct pubsub *pubsub, enum pubsub_kind kind, struct span name) {
+static struct table_cell *topic_cell(const struct pubsub *pubsub, enum pubsub_kind kind,
+                                     struct span name) {
     return table_find(&pubsub->topics[kind], hash_bytes(name, pubsub->secret), topic_is, &name);
 }
 
 static struct topic *topic_find(const struct pubsub *pubsub, enum pubsub_kind kind,
                                 struct span name) {
-    const uint64_t *cell = topic_cell(pubsub, kind, name);
+    const struct table_cell *cell = topic_cell(pubsub, kind, name);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
@@ -140,7 +141,7 @@ static struct topic *topic_new(struct pubsub *pubsub, enum pubsub_kind kind, str
 }
 
 static void topic_free(struct pubsub *pubsub, struct topic *topic) {
-    uint64_t *cell = topic_cell(pubsub, topic->kind, span_of(topic->name, topic->length));
+    struct table_cell *cell = topic_cell(pubsub, topic->kind, span_of(topic->name, topic->length));
     ASSERT(cell != NULL && table_cell_element(*cell) == topic);
     take_out(pubsub, &pubsub->topics[topic->kind], &topic_elements, cell);
     list_remove(&topic->link);
@@ -157,8 +158,8 @@ static size_t subscription_bytes(const struct topic *topic) {
     return sizeof(struct subscription) + sizeof(*topic) + topic->length + 2 * sizeof(uint64_t);
 }
 
-static uint64_t *subscription_cell(const struct pubsub *pubsub, struct topic *topic,
-                                   struct connection *connection) {
+static struct table_cell *subscription_cell(const struct pubsub *pubsub, struct topic *topic,
+                                            struct connection *connection) {
     const struct subscription sought = {.topic = topic, .connection = connection};
     return table_find(&pubsub->subscriptions, hash_pair(topic, connection), subscription_is,
                       &sought);
@@ -204,7 +205,7 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
 }
 
 static void leave(struct pubsub *pubsub, struct topic *topic, struct connection *connection,
-                  uint64_t *cell) {
+                  struct table_cell *cell) {
     struct subscription *subscription = table_cell_element(*cell);
     take_out(pubsub, &pubsub->subscriptions, &subscription_elements, cell);
     list_remove(&subscription->topic_link);
@@ -221,7 +222,7 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
 bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, struct span name) {
     struct pubsub *pubsub = connection->home->pubsub;
     struct topic *topic = topic_find(pubsub, kind, name);
-    uint64_t *cell = topic == NULL ? NULL : subscription_cell(pubsub, topic, connection);
+    struct table_cell *cell = topic == NULL ? NULL : subscription_cell(pubsub, topic, connection);
     if (cell == NULL) {
         return false;
     }

@@ -18,7 +18,7 @@ static struct store *names_new(const struct worker *worker) {
 
 /* Enters the key's name and expiry into its owner's store of names. */
 static void note_key(struct node *node, const struct place *place) {
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(place->store, place->database, place->slot, place->hash, place->key);
     int64_t expiry_ms = cell == NULL ? ENTRY_NO_EXPIRY : entry_expiry(table_cell_element(*cell));
     if (expiry_ms == ENTRY_NO_EXPIRY) {

@@ -16,7 +16,7 @@ static bool has_id(const void *element, const void *sought) {
     return ((const struct tracker *)element)->id == *(const uint64_t *)sought;
 }
 
-static uint64_t *cell_of(const struct trackers *trackers, uint64_t id) {
+static struct table_cell *cell_of(const struct trackers *trackers, uint64_t id) {
     return table_find(&trackers->table, hash_of_id(trackers, id), has_id, &id);
 }
 
@@ -28,7 +28,7 @@ static void take_steps(struct trackers *trackers) {
 }
 
 struct tracker *trackers_find(const struct trackers *trackers, uint64_t id) {
-    const uint64_t *cell = cell_of(trackers, id);
+    const struct table_cell *cell = cell_of(trackers, id);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 

@@ -379,7 +379,8 @@ static void compare_entry(void *element, void *context) {
     struct span key = entry_key(entry);
     uint16_t slot = slot_of_key(key);
     const struct store *store = keyspace_store(comparison->twin, slot);
-    uint64_t *cell = store_find(store, comparison->database, slot, store_hash(store, key), key);
+    struct table_cell *cell =
+        store_find(store, comparison->database, slot, store_hash(store, key), key);
     if (cell == NULL) {
         comparison->difference = "a key is missing";
         return;
@@ -434,6 +435,7 @@ struct entry *call_harness_entry(const struct call_harness *harness, const char 
     struct span name = span_of_string(key);
     uint16_t slot = slot_of_key(name);
     const struct store *store = keyspace_store(harness->keyspace, slot);
-    uint64_t *cell = store_find(store, harness->database, slot, store_hash(store, name), name);
+    struct table_cell *cell =
+        store_find(store, harness->database, slot, store_hash(store, name), name);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }

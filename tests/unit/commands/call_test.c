@@ -93,7 +93,7 @@ static void forget(struct fixture *fixture) {
     reply_clear(&fixture->reply);
 }
 
-static uint64_t *cell_of(struct fixture *fixture, struct span key) {
+static struct table_cell *cell_of(struct fixture *fixture, struct span key) {
     struct place place;
     call_place(&fixture->call, key, &place);
     return place.cell;

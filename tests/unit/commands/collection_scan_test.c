@@ -19,7 +19,7 @@
 #define TEXT_BYTES 128
 #define BATCH_MAX 2000
 /* Elements that may come beyond COUNT: TABLE_PIECE_ELEMENTS of structures/table.h. */
-#define MORE_MAX 16
+#define MORE_MAX 27
 
 static const struct command *const families[] = {set_commands,       hash_commands,
                                                  hash_walk_commands, hash_expiry_commands,

@@ -19,7 +19,7 @@ static const struct stream_consumer *consumer_of(const struct keyspace *keyspace
     struct span key = span_of_string("s");
     uint16_t slot = slot_of_key(key);
     const struct store *store = keyspace_store(keyspace, slot);
-    const uint64_t *cell = store_find(store, 0, slot, store_hash(store, key), key);
+    const struct table_cell *cell = store_find(store, 0, slot, store_hash(store, key), key);
     ck_assert_ptr_nonnull(cell);
     const struct stream_value *stream = stream_of(table_cell_element(*cell));
     return group_find(stream_find_group(stream, span_of_string("g")), span_of_string(name));

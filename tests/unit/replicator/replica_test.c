@@ -91,7 +91,7 @@ static int64_t number_of(const struct bench *bench, const char *name) {
     struct span key = span_of_string(name);
     uint16_t slot = slot_of_key(key);
     struct store *store = keyspace_store(bench->server.node.keyspace, slot);
-    const uint64_t *cell = store_find(store, 0, slot, store_hash(store, key), key);
+    const struct table_cell *cell = store_find(store, 0, slot, store_hash(store, key), key);
     int64_t number = -1;
     if (cell != NULL) {
         char scratch[NUMBER_TEXT_BYTES_MAX];

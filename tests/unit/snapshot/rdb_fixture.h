@@ -28,7 +28,7 @@ static inline void rdb_fixture_put_string(struct store_fixture *fixture, uint32_
 static inline void rdb_fixture_put_hash(struct store_fixture *fixture, const char *key,
                                         unsigned fields) {
     struct place place = store_fixture_place(fixture, 0, span_of_string(key));
-    uint64_t *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
+    struct table_cell *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
     for (unsigned i = 0; i < fields; i++) {
         struct fixture_key field = fixture_key("field:", i);
         struct fixture_key value = fixture_key("", i);

@@ -131,7 +131,7 @@ static void see_key(void *context, const struct snapshot_key *key) {
     struct seen *seen = context;
     struct span name = entry_key(key->entry);
     ck_assert_uint_eq(slot_of_key(name), key->slot);
-    const uint64_t *cell =
+    const struct table_cell *cell =
         store_find(seen->store, key->database, key->slot, store_hash(seen->store, name), name);
     ck_assert_ptr_nonnull(cell);
     const struct entry *entry = table_cell_element(*cell);

@@ -386,7 +386,7 @@ static void apply_to_field(struct fixture *fixture, enum effect_kind kind, uint3
 
 static const struct table *long_hash(const struct fixture *fixture) {
     struct span key = span_of_string("{1}:long");
-    uint64_t *cell =
+    struct table_cell *cell =
         store_find(fixture->source, 0, slot_of_key(key), store_hash(fixture->source, key), key);
     return hash_value_table(table_cell_element(*cell));
 }

@@ -38,17 +38,17 @@ static void fixture_open(struct fixture *fixture, int64_t entries_max, int64_t v
     fixture->hash = store_hash(fixture->store, fixture->key);
 }
 
-static uint64_t *cell_of(const struct fixture *fixture) {
+static struct table_cell *cell_of(const struct fixture *fixture) {
     return store_find(fixture->store, 0, fixture->slot, fixture->hash, fixture->key);
 }
 
 static struct entry *entry_of(const struct fixture *fixture) {
-    uint64_t *cell = cell_of(fixture);
+    struct table_cell *cell = cell_of(fixture);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 
 static bool put(struct fixture *fixture, struct span field, struct span value) {
-    uint64_t *cell = cell_of(fixture);
+    struct table_cell *cell = cell_of(fixture);
     if (cell == NULL) {
         cell = hash_value_new(fixture->store, 0, fixture->slot, fixture->hash, fixture->key);
     }
@@ -61,7 +61,7 @@ static bool put_strings(struct fixture *fixture, const char *field, const char *
 
 /* As effects do: the key goes with its last field. */
 static bool delete_field(struct fixture *fixture, struct span field) {
-    uint64_t *cell = cell_of(fixture);
+    struct table_cell *cell = cell_of(fixture);
     if (cell == NULL || !hash_value_delete(fixture->store, cell, field)) {
         return false;
     }
@@ -81,7 +81,7 @@ static bool holds(const struct fixture *fixture, const char *field, struct span 
 
 /* Everything goes, and no byte of it stays counted. */
 static void fixture_close(struct fixture *fixture) {
-    uint64_t *cell = cell_of(fixture);
+    struct table_cell *cell = cell_of(fixture);
     if (cell != NULL) {
         store_remove(fixture->store, 0, fixture->slot, fixture->hash, cell);
     }
@@ -397,7 +397,7 @@ START_TEST(hash_value_keeps_expiry_access_and_long_key_through_all_changes) {
     fixture.slot = slot_of_key(fixture.key);
     fixture.hash = store_hash(fixture.store, fixture.key);
     put_strings(&fixture, "first", "1");
-    uint64_t *cell = cell_of(&fixture);
+    struct table_cell *cell = cell_of(&fixture);
     table_cell_move(cell, entry_with_expiry(&fixture.store->heap, entry_of(&fixture), 123456));
     store_expiry_changed(fixture.store, 0, fixture.slot, ENTRY_NO_EXPIRY, 123456);
     entry_set_access(entry_of(&fixture), 0xabcdef);

@@ -87,7 +87,7 @@ static struct span span_of_key(const struct key *key) {
     return span_of(key->name, key->length);
 }
 
-static uint64_t *find(const struct fixture *fixture, const struct key *key) {
+static struct table_cell *find(const struct fixture *fixture, const struct key *key) {
     const struct store *store = fixture->store;
     struct span name = span_of_key(key);
     return store_find(store, key->database, key->slot, store_hash(store, name), name);
@@ -104,7 +104,8 @@ static void add(struct fixture *fixture, struct key *key, int64_t expiry_ms) {
     };
     struct entry *entry = entry_new(&store->heap, &plan);
     uint32_t changes = store->change_count;
-    uint64_t *cell = store_add(store, key->database, key->slot, store_hash(store, plan.key), entry);
+    struct table_cell *cell =
+        store_add(store, key->database, key->slot, store_hash(store, plan.key), entry);
     REQUIRE(store->change_count != changes);
     REQUIRE(table_cell_element(*cell) == entry);
     REQUIRE(find(fixture, key) == cell);
@@ -123,7 +124,7 @@ static void drop(struct fixture *fixture, struct key *key) {
 
 static void set_expiry(struct fixture *fixture, struct key *key, int64_t expiry_ms) {
     struct store *store = fixture->store;
-    uint64_t *cell = find(fixture, key);
+    struct table_cell *cell = find(fixture, key);
     table_cell_move(cell, entry_with_expiry(&store->heap, table_cell_element(*cell), expiry_ms));
     store_expiry_changed(store, key->database, key->slot, key->expiry_ms, expiry_ms);
     key->expiry_ms = expiry_ms;
@@ -343,7 +344,8 @@ START_TEST(a_step_of_a_burial_frees_a_bounded_number_of_bytes) {
     memset(value, 'x', sizeof(value));
     const struct key *key = &fixture->keys[0];
     uint64_t hash = store_hash(store, span_of_key(key));
-    uint64_t *cell = hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
+    struct table_cell *cell =
+        hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
     for (int i = 0; i < 1000; i++) {
         char field[16];
         int length = snprintf(field, sizeof(field), "f%d", i);
@@ -370,7 +372,8 @@ START_TEST(a_step_of_a_burial_gives_back_a_bounded_number_of_slabs) {
     struct store *store = fixture->store;
     const struct key *key = &fixture->keys[0];
     uint64_t hash = store_hash(store, span_of_key(key));
-    uint64_t *cell = hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
+    struct table_cell *cell =
+        hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
     for (int i = 0; i < 200000; i++) {
         char field[16];
         int length = snprintf(field, sizeof(field), "f%d", i);
@@ -392,7 +395,8 @@ START_TEST(store_flush_frees_large_hashes_too) {
     struct store *store = fixture->store;
     const struct key *key = &fixture->keys[0];
     uint64_t hash = store_hash(store, span_of_key(key));
-    uint64_t *cell = hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
+    struct table_cell *cell =
+        hash_value_new(store, key->database, key->slot, hash, span_of_key(key));
     for (int i = 0; i < 1000; i++) {
         char field[16];
         int length = snprintf(field, sizeof(field), "f%d", i);

@@ -97,7 +97,7 @@ static void push(struct store *store, struct roll *roll, uint32_t number) {
     last->numbers[last->count++] = number;
 }
 
-static void roll_unpack(struct store *store, uint64_t *cell) {
+static void roll_unpack(struct store *store, struct table_cell *cell) {
     struct entry *entry = table_cell_element(*cell);
     if (!is_pack(entry)) {
         return;
@@ -121,7 +121,8 @@ static bool roll_fits_pack(const struct store_options *options, const struct pac
     return size->count <= PACK_NUMBERS_MAX;
 }
 
-static bool roll_add(struct store *store, uint64_t *cell, struct span name, struct span value) {
+static bool roll_add(struct store *store, struct table_cell *cell, struct span name,
+                     struct span value) {
     (void)name;
     struct entry *entry = table_cell_element(*cell);
     if (is_pack(entry) && roll_count(entry) == PACK_NUMBERS_MAX) {

@@ -243,7 +243,7 @@ static void put_hash(struct store_fixture *fixture, struct random *random, char 
     if (place.cell != NULL) {
         store_remove(place.store, 0, place.slot, place.hash, place.cell);
     }
-    uint64_t *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
+    struct table_cell *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
     static const uint64_t counts[] = {5, 50, 500};
     for (uint64_t left = 1 + random_below(random, counts[random_below(random, 3)]); left != 0;
          left--) {

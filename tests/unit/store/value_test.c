@@ -8,12 +8,14 @@
 #define LARGE_BYTES (2 * BLOCK_BYTES_MIN)
 #define LATER_MS (FIXTURE_NOW_MS + 1000)
 
-static uint64_t *put(struct store_fixture *fixture, const char *key, const struct string_put *put) {
+static struct table_cell *put(struct store_fixture *fixture, const char *key,
+                              const struct string_put *put) {
     struct place place = store_fixture_place(fixture, 0, span_of_string(key));
     return value_string_put(place.store, 0, place.slot, place.hash, place.key, place.cell, put);
 }
 
-static uint64_t *put_text(struct store_fixture *fixture, const char *key, struct span bytes) {
+static struct table_cell *put_text(struct store_fixture *fixture, const char *key,
+                                   struct span bytes) {
     return put(fixture, key, &(struct string_put){.bytes = bytes, .expiry_ms = ENTRY_NO_EXPIRY});
 }
 
@@ -24,14 +26,14 @@ static struct block *block_of(char byte, size_t length) {
     return block;
 }
 
-static bool holds(const uint64_t *cell, struct span bytes) {
+static bool holds(const struct table_cell *cell, struct span bytes) {
     char scratch[NUMBER_TEXT_BYTES_MAX];
     const struct entry *entry = table_cell_element(*cell);
     return span_equal(value_string(entry, scratch), bytes) &&
            value_string_length(entry) == bytes.length;
 }
 
-static const char *encoding(const uint64_t *cell) {
+static const char *encoding(const struct table_cell *cell) {
     return value_encoding(table_cell_element(*cell));
 }
 
@@ -59,7 +61,7 @@ START_TEST(a_string_has_the_encoding_that_redis_gives_it) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
-        const uint64_t *cell = put_text(&fixture, "k", cases[i].bytes);
+        const struct table_cell *cell = put_text(&fixture, "k", cases[i].bytes);
         ck_assert_msg(strcmp(encoding(cell), cases[i].encoding) == 0, "%.*s is %s",
                       (int)cases[i].bytes.length, cases[i].bytes.bytes, encoding(cell));
         ck_assert(holds(cell, cases[i].bytes));
@@ -72,7 +74,7 @@ START_TEST(a_large_string_is_a_block_its_own_when_it_did_not_come_as_one) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     struct block *block = block_of('x', BLOCK_BYTES_MIN);
-    uint64_t *cell = put_text(&fixture, "k", block_span(block));
+    struct table_cell *cell = put_text(&fixture, "k", block_span(block));
     const struct entry *entry = table_cell_element(*cell);
     ck_assert_int_eq(entry_kind(entry), ENTRY_BLOCK);
     ck_assert_ptr_ne(entry_block(entry), block);
@@ -103,7 +105,7 @@ START_TEST(any_kind_of_string_takes_the_place_of_any_and_no_memory_stays) {
     for (size_t i = 0; i < UNIT_COUNT(puts); i++) {
         for (size_t k = 0; k < UNIT_COUNT(puts); k++) {
             put(&fixture, "k", &puts[i]);
-            const uint64_t *cell = put(&fixture, "k", &puts[k]);
+            const struct table_cell *cell = put(&fixture, "k", &puts[k]);
             ck_assert(holds(cell, puts[k].bytes));
             ck_assert_int_eq(entry_expiry(table_cell_element(*cell)), puts[k].expiry_ms);
             ck_assert_uint_eq(fixture.store->databases[0]->volatile_keys,
@@ -124,7 +126,7 @@ START_TEST(a_string_takes_the_place_of_a_hash) {
     put_text(&fixture, "other", span_of_string("v"));
     size_t before = fixture.store->heap.used_bytes;
     struct place place = store_fixture_place(&fixture, 0, span_of_string("h"));
-    uint64_t *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
+    struct table_cell *cell = hash_value_new(place.store, 0, place.slot, place.hash, place.key);
     hash_value_make_table(place.store, cell);
     hash_value_put(place.store, cell, span_of_string("f"), span_of_string("v"));
     ck_assert_int_eq(value_type_of(table_cell_element(*cell)), VALUE_HASH);
@@ -141,7 +143,7 @@ END_TEST
 START_TEST(a_new_value_counts_as_an_access_but_keeps_a_counter_of_frequency) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
-    uint64_t *cell = put_text(&fixture, "k", span_of_string("v"));
+    struct table_cell *cell = put_text(&fixture, "k", span_of_string("v"));
     entry_set_access(table_cell_element(*cell), 12345);
     cell = put_text(&fixture, "k", span_of_string("w"));
     ck_assert_uint_eq(entry_access(table_cell_element(*cell)), fixture.store->lru_clock);
@@ -174,7 +176,7 @@ START_TEST(a_patched_string_is_raw_wherever_the_patch_falls) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
-        uint64_t *cell =
+        struct table_cell *cell =
             put(&fixture, "k",
                 &(struct string_put){.bytes = span_of_string(cases[i].old), .expiry_ms = LATER_MS});
         ck_assert(value_string_patch(fixture.store, cell, cases[i].offset,
@@ -190,7 +192,7 @@ END_TEST
 START_TEST(a_string_that_grows_large_becomes_a_block_that_is_written_in_place) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
-    uint64_t *cell = put_text(&fixture, "k", span_of_string("12"));
+    struct table_cell *cell = put_text(&fixture, "k", span_of_string("12"));
     ck_assert(value_string_patch(fixture.store, cell, LARGE_BYTES - 1, span_of_string("x")));
     const struct block *block = entry_block(table_cell_element(*cell));
     ck_assert_uint_eq(block->length, LARGE_BYTES);
@@ -210,7 +212,7 @@ START_TEST(a_patch_leaves_a_shared_block_to_those_who_read_it) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     struct block *block = block_of('x', LARGE_BYTES);
-    uint64_t *cell =
+    struct table_cell *cell =
         put(&fixture, "k",
             &(struct string_put){
                 .bytes = block_span(block), .block = block, .expiry_ms = ENTRY_NO_EXPIRY});
@@ -230,7 +232,7 @@ START_TEST(appends_copy_a_large_string_ever_more_rarely) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     struct block *block = block_of('x', LARGE_BYTES);
-    uint64_t *cell = put_text(&fixture, "k", block_span(block));
+    struct table_cell *cell = put_text(&fixture, "k", block_span(block));
     block_release(block);
     size_t grown = 0;
     size_t capacity = 0;
@@ -250,7 +252,7 @@ START_TEST(a_patch_without_memory_changes_nothing) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     struct block *block = block_of('x', LARGE_BYTES);
-    uint64_t *cells[2] = {put_text(&fixture, "small", span_of_string("12")), NULL};
+    struct table_cell *cells[2] = {put_text(&fixture, "small", span_of_string("12")), NULL};
     cells[1] = put_text(&fixture, "large", block_span(block));
     const struct span olds[2] = {span_of_string("12"), block_span(block)};
     size_t before = fixture.store->heap.used_bytes;
@@ -270,7 +272,7 @@ END_TEST
 START_TEST(a_reserve_gives_a_large_string_its_room_and_leaves_the_text) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
-    uint64_t *cell = put_text(&fixture, "k", span_of_string("text"));
+    struct table_cell *cell = put_text(&fixture, "k", span_of_string("text"));
     ck_assert(value_string_reserve(fixture.store, cell, BLOCK_BYTES_MIN - 1));
     ck_assert_str_eq(encoding(cell), "embstr");
     ck_assert(value_string_reserve(fixture.store, NULL, LARGE_BYTES));
@@ -293,11 +295,11 @@ START_TEST(a_number_takes_the_place_of_any_string_and_keeps_its_expiry) {
     const struct span olds[] = {span_of_string("1"), span_of_string("text"), block_span(block),
                                 span_of_string("2")};
     for (size_t i = 0; i < UNIT_COUNT(olds); i++) {
-        uint64_t *cell = put(&fixture, "k",
-                             &(struct string_put){.bytes = olds[i],
-                                                  .block = i == 2 ? block : NULL,
-                                                  .is_raw = i == 3,
-                                                  .expiry_ms = LATER_MS});
+        struct table_cell *cell = put(&fixture, "k",
+                                      &(struct string_put){.bytes = olds[i],
+                                                           .block = i == 2 ? block : NULL,
+                                                           .is_raw = i == 3,
+                                                           .expiry_ms = LATER_MS});
         value_string_set_integer(fixture.store, cell, -77);
         ck_assert(!entry_has(table_cell_element(*cell), ENTRY_FLAG_RAW));
         ck_assert_str_eq(encoding(cell), "int");
@@ -314,7 +316,7 @@ START_TEST(text_that_is_canonical_is_an_integer_even_when_it_is_raw) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
     int64_t number = 0;
-    uint64_t *cell =
+    struct table_cell *cell =
         put(&fixture, "k",
             &(struct string_put){
                 .bytes = span_of_string("42"), .expiry_ms = ENTRY_NO_EXPIRY, .is_raw = true});
@@ -347,9 +349,9 @@ END_TEST
 START_TEST(memory_bytes_are_those_of_entry_and_block_with_a_share_of_the_table) {
     struct store_fixture fixture;
     store_fixture_open(&fixture);
-    uint64_t *cell = put_text(&fixture, "k", span_of_string("value"));
+    struct table_cell *cell = put_text(&fixture, "k", span_of_string("value"));
     const struct entry *entry = table_cell_element(*cell);
-    size_t own = heap_class_bytes(entry_bytes(entry));
+    size_t own = heap_packed_bytes(entry_bytes(entry));
     size_t told = value_memory_bytes(fixture.store, entry, 0);
     ck_assert_uint_gt(told, own);
     ck_assert_uint_le(told, own + sizeof(struct table_bucket));
@@ -358,7 +360,7 @@ START_TEST(memory_bytes_are_those_of_entry_and_block_with_a_share_of_the_table) 
                &(struct string_put){
                    .bytes = block_span(block), .block = block, .expiry_ms = ENTRY_NO_EXPIRY});
     entry = table_cell_element(*cell);
-    own = heap_class_bytes(entry_bytes(entry)) + block_occupied_bytes(block);
+    own = heap_packed_bytes(entry_bytes(entry)) + block_occupied_bytes(block);
     told = value_memory_bytes(fixture.store, entry, 0);
     ck_assert_uint_gt(told, own);
     ck_assert_uint_le(told, own + sizeof(struct table_bucket));

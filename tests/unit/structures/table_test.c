@@ -12,6 +12,13 @@
         }                                                                                          \
     } while (0)
 
+/* In sanitizer builds every object of a heap is an allocation of its own, and counts as more. */
+#ifdef TARN_SANITIZED
+#define HAS_SLABS false
+#else
+#define HAS_SLABS true
+#endif
+
 /* ---- a table with a list of all that could be in it ---- */
 
 struct element {
@@ -48,9 +55,9 @@ static void fixture_open(struct fixture *fixture, uint32_t size, uint64_t seed) 
     for (uint32_t i = 0; i < size; i++) {
         uint64_t hash = random_next(&fixture->random);
         if (i % 8 == 0) {
-            hash |= UINT64_C(0xffff) << 48; /* the tag of children */
+            hash |= UINT64_C(0xff) << TABLE_TAG_SHIFT; /* Many have equal tags. */
         } else if (i % 8 == 1) {
-            hash &= ~(UINT64_C(0xffff) << 48);
+            hash &= ~(UINT64_C(0xff) << TABLE_TAG_SHIFT); /* as those of unused cells */
         }
         fixture->elements[i].hash = hash;
     }
@@ -66,7 +73,7 @@ static void fixture_close(struct fixture *fixture) {
     memory_free(fixture->elements);
 }
 
-static uint64_t *find(const struct fixture *fixture, const struct element *element) {
+static struct table_cell *find(const struct fixture *fixture, const struct element *element) {
     return table_find(&fixture->table, element->hash, is_same, element);
 }
 
@@ -84,7 +91,7 @@ static void settle(struct fixture *fixture) {
 
 static void insert(struct fixture *fixture, uint32_t i) {
     struct element *element = &fixture->elements[i];
-    uint64_t *cell = table_insert(&fixture->table, &fixture->heap, element->hash, element);
+    struct table_cell *cell = table_insert(&fixture->table, &fixture->heap, element->hash, element);
     REQUIRE(table_cell_element(*cell) == element);
     element->is_there = true;
     fixture->count++;
@@ -93,7 +100,7 @@ static void insert(struct fixture *fixture, uint32_t i) {
 
 static void take(struct fixture *fixture, uint32_t i) {
     struct element *element = &fixture->elements[i];
-    uint64_t *cell = find(fixture, element);
+    struct table_cell *cell = find(fixture, element);
     REQUIRE(cell != NULL);
     table_remove(&fixture->table, &fixture->heap, element->hash, cell);
     element->is_there = false;
@@ -218,28 +225,41 @@ START_TEST(table_finds_elements_of_one_hash_and_gives_their_children_back) {
 }
 END_TEST
 
-START_TEST(table_trims_a_chain_from_its_end_only_as_far_as_it_is_empty) {
-    struct fixture fixture;
-    fixture_open(&fixture, 30, 1);
-    for (uint32_t i = 0; i < fixture.size; i++) {
-        fixture.elements[i].hash = 0;
-        /* No steps: one bucket with children. */
-        table_insert(&fixture.table, &fixture.heap, 0, &fixture.elements[i]);
-    }
+/* One bucket that takes no steps has `length` elements: its memory is what their cells need. */
+static void check_chain(struct fixture *fixture, uint32_t length) {
     struct table_statistics statistics;
-    table_statistics_read(&fixture.table, &statistics);
-    ck_assert_uint_eq(statistics.buckets, 1);
-    ck_assert_uint_eq(statistics.children, 4);
-    for (uint32_t i = 0; i < fixture.size; i++) {
-        table_remove(&fixture.table, &fixture.heap, 0, find(&fixture, &fixture.elements[i]));
-        for (uint32_t k = i + 1; k < fixture.size; k++) {
-            ck_assert_ptr_nonnull(find(&fixture, &fixture.elements[k]));
+    table_statistics_read(&fixture->table, &statistics);
+    uint32_t children = length <= TABLE_BUCKET_CELLS ? 0 : (length - 2) / TABLE_CHILD_CELL;
+    size_t unused_cells = (children + 1) * TABLE_CHILD_CELL + 1 - length;
+    size_t bytes = (children + 1) * sizeof(struct table_bucket) -
+                   (children == 0 ? 0 : unused_cells * sizeof(struct table_cell));
+    REQUIRE(statistics.children == children);
+    REQUIRE(statistics.size_bytes >= bytes &&
+            statistics.size_bytes < bytes + HEAP_CLOSE_STEP_BYTES);
+    compare(fixture);
+}
+
+START_TEST(table_chain_of_any_length_loses_any_element_and_has_no_unused_cells) {
+    enum { LENGTH_MAX = 4 * TABLE_BUCKET_CELLS };
+    for (uint32_t length = 1; length <= LENGTH_MAX; length++) {
+        for (uint32_t first = 0; first < length; first++) {
+            struct fixture fixture;
+            fixture_open(&fixture, length, first);
+            for (struct element *next = fixture.elements; fixture.count < length; next++) {
+                table_insert(&fixture.table, &fixture.heap, next->hash, next);
+                next->is_there = true;
+                check_chain(&fixture, ++fixture.count);
+            }
+            for (uint32_t i = 0; i < length; i++) {
+                struct element *next = &fixture.elements[(first + i) % length];
+                table_remove(&fixture.table, &fixture.heap, next->hash, find(&fixture, next));
+                next->is_there = false;
+                check_chain(&fixture, --fixture.count);
+            }
+            table_free(&fixture.table, &fixture.heap);
+            fixture_close(&fixture);
         }
     }
-    table_statistics_read(&fixture.table, &statistics);
-    ck_assert_uint_eq(statistics.children, 0);
-    table_free(&fixture.table, &fixture.heap);
-    fixture_close(&fixture);
 }
 END_TEST
 
@@ -259,6 +279,21 @@ START_TEST(table_keeps_its_load_between_the_limits) {
         REQUIRE(fixture.table.bucket_count <= 1 ||
                 halves >= (uint64_t)fixture.table.bucket_count * TABLE_SHRINK_HALVES);
     }
+    fixture_close(&fixture);
+}
+END_TEST
+
+/* The limit leaves room for the last segment's size class, and for the directory. */
+START_TEST(table_takes_about_nine_bytes_an_element_at_every_size) {
+    struct fixture fixture;
+    fixture_open(&fixture, 70000, 1);
+    for (uint32_t i = 0; i < fixture.size; i++) {
+        insert(&fixture, i);
+        size_t room = fixture.count <= TABLE_FLAT_BUCKETS ? 256 : 8192;
+        REQUIRE(!HAS_SLABS ||
+                fixture.heap.used_bytes <= fixture.count * TABLE_ELEMENT_BYTES + room);
+    }
+    table_free(&fixture.table, &fixture.heap);
     fixture_close(&fixture);
 }
 END_TEST
@@ -461,7 +496,7 @@ END_TEST
 START_TEST(table_random_draws_every_element_about_as_often) {
     enum { DRAWS_PER_ELEMENT = 400 };
     /* The second: right before all buckets are split, when the last ones are at their fullest. */
-    static const uint32_t sizes[] = {7, 790, 3000};
+    static const uint32_t sizes[] = {7, 1220, 3000};
     for (size_t k = 0; k < UNIT_COUNT(sizes); k++) {
         struct fixture fixture;
         fixture_open(&fixture, sizes[k], 1);
@@ -605,8 +640,9 @@ int main(void) {
         table_agrees_with_a_list_while_it_gets_and_loses_its_directory,
         table_grows_over_groups_of_segments_and_back_to_nothing,
         table_finds_elements_of_one_hash_and_gives_their_children_back,
-        table_trims_a_chain_from_its_end_only_as_far_as_it_is_empty,
+        table_chain_of_any_length_loses_any_element_and_has_no_unused_cells,
         table_keeps_its_load_between_the_limits,
+        table_takes_about_nine_bytes_an_element_at_every_size,
         table_step_changes_no_other_buckets_than_it_said,
         table_cell_follows_an_element_that_moves,
         table_prefetch_reaches_every_element,

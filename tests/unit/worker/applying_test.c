@@ -101,7 +101,7 @@ static int64_t number_of(const struct bench *bench, const char *name) {
     struct span key = span_of_string(name);
     uint16_t slot = slot_of_key(key);
     struct store *store = keyspace_store(bench->workers->node.keyspace, slot);
-    const uint64_t *cell = store_find(store, 0, slot, store_hash(store, key), key);
+    const struct table_cell *cell = store_find(store, 0, slot, store_hash(store, key), key);
     int64_t number = -1;
     if (cell != NULL) {
         char scratch[NUMBER_TEXT_BYTES_MAX];
@@ -205,7 +205,8 @@ START_TEST(what_an_image_holds_is_left_out_of_frames) {
     add_number(&bench, "a", 7, false);
     hand_over(&bench);
     settle(&bench);
-    const uint64_t *cell = store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
+    const struct table_cell *cell =
+        store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
     image_write_entry(chunk, table_cell_element(*cell), false);
     struct buffer bytes = BUFFER_EMPTY;
     image_chunk_join(chunk, &bytes);

@@ -31,7 +31,8 @@ static struct store *store_of(const struct scene *scene, const char *key) {
 static const struct entry *entry_of(const struct scene *scene, const char *name) {
     const struct store *store = store_of(scene, name);
     struct span key = span_of_string(name);
-    const uint64_t *cell = store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
+    const struct table_cell *cell =
+        store_find(store, 0, slot_of_key(key), store_hash(store, key), key);
     return cell == NULL ? NULL : table_cell_element(*cell);
 }
 

@@ -145,7 +145,7 @@ static void take_rest(struct storm *storm) {
         snprintf(text, sizeof(text), "k%d", key);
         struct span name = span_of_string(text);
         struct store *store = keyspace_store(storm->workers->node.keyspace, slot_of_key(name));
-        const uint64_t *cell =
+        const struct table_cell *cell =
             store_find(store, 0, slot_of_key(name), store_hash(store, name), name);
         if (cell == NULL) {
             continue;
