@@ -1,63 +1,90 @@
 #include "store/entry.h"
 
-#define SHORT_KEY_BYTES_MAX ((size_t)UINT8_MAX)
-#define SHORT_VALUE_BYTES_MAX ((size_t)UINT16_MAX)
-
 static size_t value_bytes(const struct entry_plan *plan) {
     return entry_kind_is_sized(plan->kind) ? plan->value.length + plan->value_end.length
                                            : sizeof(plan->fixed);
 }
 
-static size_t planned_bytes(const struct entry_plan *plan) {
-    size_t size = sizeof(((struct entry *)NULL)->head);
-    size += plan->key.length <= SHORT_KEY_BYTES_MAX ? sizeof(uint8_t) : sizeof(uint32_t);
-    size_t value = value_bytes(plan);
-    if (entry_kind_is_sized(plan->kind)) {
-        size += value <= SHORT_VALUE_BYTES_MAX ? sizeof(uint16_t) : sizeof(uint32_t);
+/* The first form that holds these numbers. */
+static inline enum entry_form form_for(size_t key_length, size_t value_length, int64_t expiry_ms) {
+    if (UNLIKELY(key_length > UINT8_MAX || value_length > UINT16_MAX)) {
+        return ENTRY_WIDE;
     }
-    size += plan->expiry_ms != ENTRY_NO_EXPIRY ? sizeof(int64_t) : 0;
-    return size + plan->key.length + value;
+    if (expiry_ms != ENTRY_NO_EXPIRY &&
+        UNLIKELY(expiry_ms < ENTRY_NEAR_FIRST_MS || expiry_ms > ENTRY_NEAR_LAST_MS)) {
+        return ENTRY_FAR;
+    }
+    return value_length > UINT8_MAX ? ENTRY_MEDIUM : ENTRY_SHORT;
 }
 
-/* Answers what is behind it. */
-static char *write_value_length(char *at, size_t value) {
-    if (LIKELY(value <= SHORT_VALUE_BYTES_MAX)) {
-        uint16_t length = (uint16_t)value;
-        memcpy(at, &length, sizeof(length));
-        return at + sizeof(length);
-    }
-    uint32_t length = (uint32_t)value;
-    memcpy(at, &length, sizeof(length));
-    return at + sizeof(length);
+static size_t key_length_bytes(enum entry_form form) {
+    return form == ENTRY_WIDE ? sizeof(uint32_t) : sizeof(uint8_t);
 }
 
-/* Writes everything but the key, whose place is answered. */
-static char *write_head(struct entry *entry, const struct entry_plan *plan) {
-    size_t value = value_bytes(plan);
-    ASSERT(plan->key.length <= ENTRY_KEY_BYTES_MAX && value <= UINT32_MAX);
-    unsigned head = plan->kind;
-    head |= plan->is_raw ? ENTRY_FLAG_RAW : 0;
-    char *at = (char *)entry->rest;
-    if (plan->key.length <= SHORT_KEY_BYTES_MAX) {
-        *at++ = (char)plan->key.length;
+static size_t value_length_bytes(enum entry_form form) {
+    return form == ENTRY_SHORT  ? sizeof(uint8_t)
+           : form == ENTRY_WIDE ? sizeof(uint32_t)
+                                : sizeof(uint16_t);
+}
+
+/* What follows from a plan. */
+struct measures {
+    enum entry_form form;
+    size_t key_at;
+    size_t value_length;
+    size_t size_bytes;
+};
+
+static inline struct measures measure(const struct entry_plan *plan) {
+    size_t value_length = value_bytes(plan);
+    enum entry_form form = form_for(plan->key.length, value_length, plan->expiry_ms);
+    size_t key_at = sizeof(struct entry) + key_length_bytes(form);
+    key_at += entry_kind_is_sized(plan->kind) ? value_length_bytes(form) : 0;
+    key_at += plan->expiry_ms != ENTRY_NO_EXPIRY ? entry_form_expiry_bytes(form) : 0;
+    return (struct measures){.form = form,
+                             .key_at = key_at,
+                             .value_length = value_length,
+                             .size_bytes = key_at + plan->key.length + value_length};
+}
+
+/* Writes a length of 1, 2 or 4 bytes; answers what is behind it. */
+static inline uint8_t *write_length(uint8_t *at, size_t length_bytes, size_t length) {
+    if (LIKELY(length_bytes == sizeof(uint8_t))) {
+        *at = (uint8_t)length;
+    } else if (length_bytes == sizeof(uint16_t)) {
+        memcpy(at, &(uint16_t){(uint16_t)length}, sizeof(uint16_t));
     } else {
-        head |= ENTRY_FLAG_LONG_KEY;
-        uint32_t length = (uint32_t)plan->key.length;
-        memcpy(at, &length, sizeof(length));
-        at += sizeof(length);
+        ASSERT(length <= UINT32_MAX);
+        memcpy(at, &(uint32_t){(uint32_t)length}, sizeof(uint32_t));
     }
+    return at + length_bytes;
+}
+
+static inline void write_expiry(uint8_t *at, enum entry_form form, int64_t expiry_ms) {
+    if (LIKELY(form < ENTRY_FAR)) {
+        int64_t near_ms = expiry_ms - ENTRY_NEAR_FIRST_MS;
+        memcpy(at, &(uint32_t){(uint32_t)near_ms}, sizeof(uint32_t));
+        at[sizeof(uint32_t)] = (uint8_t)(near_ms >> 32);
+    } else {
+        memcpy(at, &expiry_ms, sizeof(expiry_ms));
+    }
+}
+
+/* Writes all that stands before the key. */
+static inline void write_head(struct entry *entry, const struct entry_plan *plan,
+                              const struct measures *measures) {
+    enum entry_form form = measures->form;
+    unsigned head = (unsigned)plan->kind | (unsigned)form | (plan->is_raw ? ENTRY_FLAG_RAW : 0U);
+    uint8_t *at = write_length(entry->rest, key_length_bytes(form), plan->key.length);
     if (entry_kind_is_sized(plan->kind)) {
-        head |= value > SHORT_VALUE_BYTES_MAX ? ENTRY_FLAG_LONG_VALUE : 0;
-        at = write_value_length(at, value);
+        at = write_length(at, value_length_bytes(form), measures->value_length);
     }
     if (plan->expiry_ms != ENTRY_NO_EXPIRY) {
         head |= ENTRY_FLAG_EXPIRY;
-        memcpy(at, &plan->expiry_ms, sizeof(plan->expiry_ms));
-        at += sizeof(plan->expiry_ms);
+        write_expiry(at, form, plan->expiry_ms);
     }
     entry->head[0] = (uint8_t)head;
     entry_set_access(entry, plan->access);
-    return at;
 }
 
 static void write_value(char *at, const struct entry_plan *plan) {
@@ -79,48 +106,48 @@ size_t entry_bytes(const struct entry *entry) {
 }
 
 struct entry *entry_new(struct heap *heap, const struct entry_plan *plan) {
-    struct entry *entry = heap_alloc(heap, planned_bytes(plan));
-    char *key = write_head(entry, plan);
+    struct measures measures = measure(plan);
+    struct entry *entry = heap_packed_alloc(heap, measures.size_bytes);
+    write_head(entry, plan, &measures);
+    char *key = (char *)entry + measures.key_at;
     memcpy(key, plan->key.bytes, plan->key.length);
     write_value(key + plan->key.length, plan);
     return entry;
 }
 
 void entry_free(struct heap *heap, struct entry *entry) {
-    heap_free(heap, entry, entry_bytes(entry));
+    heap_packed_free(heap, entry, entry_bytes(entry));
 }
 
 struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan) {
-    size_t old_bytes = entry_bytes(entry);
-    size_t new_bytes = planned_bytes(plan);
-    if (heap_class_bytes(old_bytes) != heap_class_bytes(new_bytes)) {
+    struct entry_layout layout = entry_layout(entry);
+    size_t old_bytes = (size_t)layout.key_at + layout.key_length + layout.value_length;
+    struct measures measures = measure(plan);
+    if (old_bytes != measures.size_bytes &&
+        heap_packed_bytes(old_bytes) != heap_packed_bytes(measures.size_bytes)) {
         struct entry *moved = entry_new(heap, plan);
-        entry_free(heap, entry);
+        heap_packed_free(heap, entry, old_bytes);
         return moved;
     }
-    /* The key moves when the head grows or shrinks, and is then overwritten by it otherwise. */
-    struct entry_layout layout = entry_layout(entry);
-    size_t head_bytes = new_bytes - plan->key.length - value_bytes(plan);
-    if (head_bytes != layout.key_at) {
-        memmove((char *)entry + head_bytes, (char *)entry + layout.key_at, layout.key_length);
+    /* The key moves first: a longer head would overwrite it. */
+    char *key = (char *)entry + measures.key_at;
+    if (measures.key_at != layout.key_at) {
+        memmove(key, (char *)entry + layout.key_at, layout.key_length);
     }
-    char *key = write_head(entry, plan);
-    ASSERT(key == (char *)entry + head_bytes);
+    write_head(entry, plan, &measures);
     write_value(key + plan->key.length, plan);
     return entry;
 }
 
 struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes) {
-    ASSERT(entry_kind_is_sized(entry_kind(entry)) && content_bytes <= UINT32_MAX);
+    ASSERT(entry_kind_is_sized(entry_kind(entry)));
     struct entry_layout layout = entry_layout(entry);
     size_t before = (size_t)layout.key_at + layout.key_length;
-    if (LIKELY((content_bytes > SHORT_VALUE_BYTES_MAX) ==
-               entry_has(entry, ENTRY_FLAG_LONG_VALUE))) {
-        entry = heap_realloc(heap, entry, before + layout.value_length, before + content_bytes);
-        write_value_length((char *)entry->rest + (entry_has(entry, ENTRY_FLAG_LONG_KEY)
-                                                      ? sizeof(uint32_t)
-                                                      : sizeof(uint8_t)),
-                           content_bytes);
+    enum entry_form form = entry_form(entry);
+    if (LIKELY(form == form_for(layout.key_length, content_bytes, entry_expiry(entry)))) {
+        entry =
+            heap_packed_realloc(heap, entry, before + layout.value_length, before + content_bytes);
+        write_length(entry->rest + key_length_bytes(form), value_length_bytes(form), content_bytes);
         return entry;
     }
     struct entry_plan plan = entry_plan_of(entry);
@@ -149,8 +176,11 @@ struct entry_plan entry_plan_of(const struct entry *entry) {
 }
 
 struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t expiry_ms) {
-    if (expiry_ms != ENTRY_NO_EXPIRY && entry_has(entry, ENTRY_FLAG_EXPIRY)) {
-        memcpy((char *)entry + entry_layout(entry).expiry_at, &expiry_ms, sizeof(expiry_ms));
+    struct entry_layout layout = entry_layout(entry);
+    enum entry_form form = entry_form(entry);
+    if (expiry_ms != ENTRY_NO_EXPIRY && entry_has(entry, ENTRY_FLAG_EXPIRY) &&
+        form == form_for(layout.key_length, layout.value_length, expiry_ms)) {
+        write_expiry((uint8_t *)entry + layout.expiry_at, form, expiry_ms);
         return entry;
     }
     if (expiry_ms == ENTRY_NO_EXPIRY && !entry_has(entry, ENTRY_FLAG_EXPIRY)) {

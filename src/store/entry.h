@@ -1,14 +1,23 @@
 /* Entry: a key with its value, expiry and access data, in one allocation.
  *
  *   OFFSET  SIZE    MEANING
- *   0       1       kind (low 4 bits) and ENTRY_FLAG_* (high 4 bits)
+ *   0       1       kind (low 4 bits), form (2 bits) and ENTRY_FLAG_*
  *   1       3       access data: LRU clock in seconds, or LFU minutes (16 bits) and a counter
- *   4       1 | 4   key length (4 with ENTRY_FLAG_LONG_KEY)
- *   ...     2 | 4   value length (4 with ENTRY_FLAG_LONG_VALUE); absent for kinds of fixed size
- *   ...     8       expiry: ms since the epoch, absent without ENTRY_FLAG_EXPIRY
+ *   4       1 | 4   key length
+ *   ...     1 - 4   value length; absent for kinds of fixed size
+ *   ...     5 | 8   expiry, absent without ENTRY_FLAG_EXPIRY: 5 bytes are ms since
+ *                   ENTRY_NEAR_FIRST_MS, 8 bytes are ms since the epoch
  *   ...     key     bytes
  *   ...     value   even kinds: value length bytes
  *                   odd kinds: 8 bytes, a number (ENTRY_INTEGER) or an address
+ *
+ * The form gives the sizes of these three numbers. An entry has the first form that holds them:
+ *
+ *   FORM          KEY LENGTH  VALUE LENGTH  EXPIRY
+ *   ENTRY_SHORT   1           1             5
+ *   ENTRY_MEDIUM  1           2             5
+ *   ENTRY_FAR     1           2             8
+ *   ENTRY_WIDE    4           4             8
  *
  * All numbers are in the machine's order: an entry never leaves the process. Nothing in it is
  * aligned: it is read by memcpy. An entry belongs to the store whose heap it came from, and to that
@@ -57,18 +66,28 @@ enum entry_kind {
     ENTRY_KINDS = 2 * VALUE_TYPES + 2,
 };
 
+enum entry_form {
+    ENTRY_SHORT = 0x00,
+    ENTRY_MEDIUM = 0x10,
+    ENTRY_FAR = 0x20,
+    ENTRY_WIDE = 0x30,
+};
+
 enum {
-    ENTRY_FLAG_EXPIRY = 0x10,
-    ENTRY_FLAG_LONG_KEY = 0x20,
-    ENTRY_FLAG_LONG_VALUE = 0x40,
+    ENTRY_FLAG_EXPIRY = 0x40,
     ENTRY_FLAG_RAW = 0x80, /* a string that was changed in place: OBJECT ENCODING says raw */
 };
 
 #define ENTRY_KIND_MASK 0x0f
+#define ENTRY_FORM_MASK 0x30
 #define ENTRY_ACCESS_BYTES 3
 #define ENTRY_ACCESS_MAX ((1 << (8 * ENTRY_ACCESS_BYTES)) - 1)
 #define ENTRY_KEY_BYTES_MAX ((size_t)UINT32_MAX)
 #define ENTRY_NO_EXPIRY ((int64_t)-1)
+/* Near expiries are those from 2023 to 2057. Others are as exact, and take more bytes. */
+#define ENTRY_NEAR_FIRST_MS INT64_C(1672531200000)
+#define ENTRY_NEAR_BYTES 5
+#define ENTRY_NEAR_LAST_MS (ENTRY_NEAR_FIRST_MS + (INT64_C(1) << 8 * ENTRY_NEAR_BYTES) - 1)
 
 struct entry {
     uint8_t head[4];
@@ -108,30 +127,39 @@ static inline bool entry_kind_is_large(enum entry_kind kind) {
     return kind > ENTRY_BLOCK && !entry_kind_is_sized(kind);
 }
 
+static inline enum entry_form entry_form(const struct entry *entry) {
+    return (enum entry_form)(entry->head[0] & ENTRY_FORM_MASK);
+}
+
+static inline uint32_t entry_form_expiry_bytes(enum entry_form form) {
+    return form < ENTRY_FAR ? ENTRY_NEAR_BYTES : (uint32_t)sizeof(int64_t);
+}
+
+/* Reads the lengths, whose sizes depend on form and kind. */
 static inline struct entry_layout entry_layout(const struct entry *entry) {
-    struct entry_layout layout;
-    uint32_t at = 0;
-    if (LIKELY(!entry_has(entry, ENTRY_FLAG_LONG_KEY))) {
-        layout.key_length = entry->rest[0];
-        at = 1;
-    } else {
+    enum entry_form form = entry_form(entry);
+    struct entry_layout layout = {.key_length = entry->rest[0], .value_length = sizeof(uint64_t)};
+    uint32_t at = 1;
+    if (UNLIKELY(form == ENTRY_WIDE)) {
         memcpy(&layout.key_length, entry->rest, sizeof(uint32_t));
         at = sizeof(uint32_t);
     }
-    if (!entry_kind_is_sized(entry_kind(entry))) {
-        layout.value_length = sizeof(uint64_t);
-    } else if (LIKELY(!entry_has(entry, ENTRY_FLAG_LONG_VALUE))) {
-        uint16_t length;
-        memcpy(&length, entry->rest + at, sizeof(length));
-        layout.value_length = length;
-        at += (uint32_t)sizeof(length);
-    } else {
-        memcpy(&layout.value_length, entry->rest + at, sizeof(uint32_t));
-        at += (uint32_t)sizeof(uint32_t);
+    if (entry_kind_is_sized(entry_kind(entry))) {
+        if (LIKELY(form == ENTRY_SHORT)) {
+            layout.value_length = entry->rest[at++];
+        } else if (LIKELY(form != ENTRY_WIDE)) {
+            uint16_t length;
+            memcpy(&length, entry->rest + at, sizeof(length));
+            layout.value_length = length;
+            at += (uint32_t)sizeof(length);
+        } else {
+            memcpy(&layout.value_length, entry->rest + at, sizeof(uint32_t));
+            at += (uint32_t)sizeof(uint32_t);
+        }
     }
     layout.expiry_at = (uint32_t)sizeof(entry->head) + at;
-    layout.key_at =
-        layout.expiry_at + (entry_has(entry, ENTRY_FLAG_EXPIRY) ? (uint32_t)sizeof(int64_t) : 0);
+    layout.key_at = layout.expiry_at +
+                    (entry_has(entry, ENTRY_FLAG_EXPIRY) ? entry_form_expiry_bytes(form) : 0);
     return layout;
 }
 
@@ -148,11 +176,18 @@ static inline struct span entry_content(const struct entry *entry) {
 
 /* ms since the epoch, or ENTRY_NO_EXPIRY. */
 static inline int64_t entry_expiry(const struct entry *entry) {
-    int64_t expiry = ENTRY_NO_EXPIRY;
-    if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
-        memcpy(&expiry, (const char *)entry + entry_layout(entry).expiry_at, sizeof(expiry));
+    if (!entry_has(entry, ENTRY_FLAG_EXPIRY)) {
+        return ENTRY_NO_EXPIRY;
     }
-    return expiry;
+    const uint8_t *at = (const uint8_t *)entry + entry_layout(entry).expiry_at;
+    if (LIKELY(entry_form(entry) < ENTRY_FAR)) {
+        uint32_t low;
+        memcpy(&low, at, sizeof(low));
+        return ENTRY_NEAR_FIRST_MS + ((int64_t)at[sizeof(low)] << 32 | low);
+    }
+    int64_t expiry_ms;
+    memcpy(&expiry_ms, at, sizeof(expiry_ms));
+    return expiry_ms;
 }
 
 static inline uint32_t entry_access(const struct entry *entry) {
@@ -186,7 +221,7 @@ struct entry_plan {
     uint64_t fixed;        /* kinds of fixed size: the number or address */
 };
 
-size_t entry_bytes(const struct entry *entry); /* as asked from the heap */
+size_t entry_bytes(const struct entry *entry); /* as asked from heap_packed_alloc() */
 struct entry *entry_new(struct heap *heap, const struct entry_plan *plan);
 /* The allocation alone: what it points at is the caller's to free. */
 void entry_free(struct heap *heap, struct entry *entry);
@@ -199,7 +234,7 @@ struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t conten
 /* A plan that would make the same entry; spans point into it. */
 struct entry_plan entry_plan_of(const struct entry *entry);
 
-/* Sets the expiry in place if the entry has room for one, or takes it away by moving what follows.
+/* Sets the expiry, or takes it away. In its place if the new one has the size of the old one.
  * Answers where the entry is now. */
 struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t expiry_ms);
 

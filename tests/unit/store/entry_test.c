@@ -7,8 +7,11 @@
 
 /* Both sides of each length that changes the layout. */
 static const size_t key_lengths[] = {0, 1, 20, 255, 256, 70000};
-static const size_t value_lengths[] = {0, 1, 30, 65535, 65536, 100000};
-static const int64_t expiries[] = {ENTRY_NO_EXPIRY, 0, INT64_C(1700000000000), INT64_MAX};
+static const size_t value_lengths[] = {0, 1, 30, 255, 256, 65535, 65536, 100000};
+static const int64_t expiries[] = {ENTRY_NO_EXPIRY,         0,
+                                   ENTRY_NEAR_FIRST_MS - 1, ENTRY_NEAR_FIRST_MS,
+                                   INT64_C(1800000000123),  ENTRY_NEAR_LAST_MS,
+                                   ENTRY_NEAR_LAST_MS + 1,  INT64_MAX};
 static const enum entry_kind kinds[] = {ENTRY_BYTES, ENTRY_INTEGER, ENTRY_BLOCK, ENTRY_HASH_PACK,
                                         ENTRY_HASH_TABLE};
 
@@ -110,13 +113,30 @@ START_TEST(entry_holds_what_was_planned_in_every_layout) {
 }
 END_TEST
 
-START_TEST(entry_of_a_short_key_and_value_adds_seven_bytes_to_them) {
+START_TEST(entry_takes_the_smallest_form_for_its_lengths_and_its_expiry) {
+    static const struct {
+        size_t key_length;
+        size_t value_length;
+        int64_t expiry_ms;
+        size_t head_bytes;
+    } cases[] = {
+        {255, 255, ENTRY_NO_EXPIRY, 6},       {255, 255, ENTRY_NEAR_FIRST_MS, 11},
+        {16, 256, ENTRY_NO_EXPIRY, 7},        {16, 65535, ENTRY_NEAR_LAST_MS, 12},
+        {16, 32, ENTRY_NEAR_LAST_MS + 1, 15}, {16, 32, ENTRY_NEAR_FIRST_MS - 1, 15},
+        {256, 32, ENTRY_NO_EXPIRY, 12},       {16, 65536, ENTRY_NEAR_FIRST_MS, 20},
+    };
     struct fixture fixture;
     fixture_open(&fixture);
-    struct entry_plan plan = plan_of(&fixture, ENTRY_BYTES, 16, 32, ENTRY_NO_EXPIRY);
-    struct entry *entry = entry_new(&fixture.heap, &plan);
-    ck_assert_uint_eq(entry_bytes(entry), 7 + 16 + 32);
-    entry_free(&fixture.heap, entry);
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        struct entry_plan plan = plan_of(&fixture, ENTRY_BYTES, cases[i].key_length, 0, INT64_MAX);
+        /* Not only when it is new: it has had another length and another expiry. */
+        struct entry *entry = entry_new(&fixture.heap, &plan);
+        entry = entry_resize(&fixture.heap, entry, cases[i].value_length);
+        entry = entry_with_expiry(&fixture.heap, entry, cases[i].expiry_ms);
+        ck_assert_uint_eq(entry_bytes(entry),
+                          cases[i].head_bytes + cases[i].key_length + cases[i].value_length);
+        entry_free(&fixture.heap, entry);
+    }
     fixture_close(&fixture);
 }
 END_TEST
@@ -224,7 +244,8 @@ START_TEST(entry_keeps_what_fits_of_its_content_when_it_is_resized) {
     struct fixture fixture;
     fixture_open(&fixture);
     for (size_t i = 0; i < UNIT_COUNT(key_lengths); i++) {
-        struct entry_plan plan = plan_of(&fixture, ENTRY_HASH_PACK, key_lengths[i], 10, 1234);
+        struct entry_plan plan =
+            plan_of(&fixture, ENTRY_HASH_PACK, key_lengths[i], 10, expiries[i]);
         struct entry *entry = entry_new(&fixture.heap, &plan);
         for (int k = 0; k < 500; k++) {
             size_t before = plan.value.length;
@@ -267,7 +288,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         entry_holds_what_was_planned_in_every_layout,
-        entry_of_a_short_key_and_value_adds_seven_bytes_to_them,
+        entry_takes_the_smallest_form_for_its_lengths_and_its_expiry,
         entry_value_may_come_in_two_pieces,
         entry_is_told_from_one_with_another_key_of_the_same_beginning,
         entry_becomes_any_other_by_a_rewrite,
