@@ -5,16 +5,9 @@
 /* How far a walk looks ahead, and so many bytes of each field. */
 #define FETCH_BUCKETS 2
 #define FETCH_BYTES 64
+#define LENGTH_BYTES_MAX 10
 
 /* ---- allocations ---- */
-
-static size_t length_bytes(size_t length) {
-    size_t bytes = 1;
-    for (; length >= FIELD_LENGTH_MORE; length >>= FIELD_LENGTH_BITS) {
-        bytes++;
-    }
-    return bytes;
-}
 
 static char *length_write(char *place, size_t length) {
     for (; length >= FIELD_LENGTH_MORE; length >>= FIELD_LENGTH_BITS) {
@@ -24,9 +17,46 @@ static char *length_write(char *place, size_t length) {
     return place;
 }
 
-static size_t bytes_for(const struct field *field) {
-    return length_bytes(field->name.length) + length_bytes(field->value.length) +
-           field->name.length + field->value.length;
+/* A head with the lengths behind it. */
+struct head {
+    size_t length;
+    char bytes[1 + 2 * LENGTH_BYTES_MAX + 1];
+};
+
+/* The head that has the value's length written out. */
+static void head_with_length(struct head *head, const struct field *field) {
+    char *place = head->bytes + 1;
+    if (field->name.length < FIELD_NAME_MASK) {
+        head->bytes[0] = (char)(FIELD_CODE_LENGTH << FIELD_CODE_SHIFT | field->name.length);
+    } else {
+        head->bytes[0] = (char)FIELD_HEAD_LONG_NAME;
+        place = length_write(place, field->name.length);
+    }
+    head->length = (size_t)(length_write(place, field->value.length) - head->bytes);
+}
+
+/* The shortest head for the field. */
+static inline void head_for(struct head *head, const struct field *field) {
+    size_t code = field->value.length / FIELD_CODE_STEP_BYTES;
+    if (field->name.length <= FIELD_NAME_MASK && code < FIELD_CODE_LENGTH &&
+        field->value.length % FIELD_CODE_STEP_BYTES == 0) {
+        head->bytes[0] = (char)(code << FIELD_CODE_SHIFT | field->name.length);
+        head->length = 1;
+    } else {
+        head_with_length(head, field);
+    }
+}
+
+/* Answers what is behind it. A head is too short for a call of memcpy() to pay. */
+static inline char *head_write(char *place, const struct head *head) {
+    place[0] = head->bytes[0];
+    if (head->length > 1) {
+        place[1] = head->bytes[1];
+    }
+    if (UNLIKELY(head->length > 2)) {
+        memcpy(place, head->bytes, head->length);
+    }
+    return place + head->length;
 }
 
 static size_t bytes_of(const void *element) {
@@ -40,21 +70,26 @@ static void copy(char *place, struct span bytes) {
     }
 }
 
+/* A new allocation with the field. */
 static void *field_new(struct heap *heap, const struct field *field) {
-    char *element = heap_alloc(heap, bytes_for(field));
-    char *place = length_write(length_write(element, field->name.length), field->value.length);
+    struct head head;
+    head_for(&head, field);
+    char *element = heap_packed_alloc(heap, head.length + field->name.length + field->value.length);
+    char *place = head_write(element, &head);
     copy(place, field->name);
     copy(place + field->name.length, field->value);
     return element;
 }
 
+/* The same with a mark, and with `front` before the value. */
 static void *field_new_marked(struct heap *heap, const struct field *field, struct span front) {
     size_t length = front.length + field->value.length;
-    char *element = heap_alloc(heap, length_bytes(field->name.length) + length_bytes(length) + 1 +
-                                         field->name.length + length);
-    char *place = length_write(length_write(element, field->name.length), length);
-    place[-1] = (char)(place[-1] | FIELD_LENGTH_MORE);
-    *place++ = 0;
+    struct head head;
+    head_with_length(&head, &(struct field){.name = field->name, .value.length = length});
+    head.bytes[head.length - 1] = (char)(head.bytes[head.length - 1] | FIELD_LENGTH_MORE);
+    head.bytes[head.length++] = 0;
+    char *element = heap_packed_alloc(heap, head.length + field->name.length + length);
+    char *place = head_write(element, &head);
     copy(place, field->name);
     copy(place + field->name.length, front);
     copy(place + field->name.length + front.length, field->value);
@@ -62,23 +97,26 @@ static void *field_new_marked(struct heap *heap, const struct field *field, stru
 }
 
 static void field_free(void *element, void *store) {
-    heap_free(&((struct store *)store)->heap, element, bytes_of(element));
+    heap_packed_free(&((struct store *)store)->heap, element, bytes_of(element));
 }
 
+/* Gives the cell's field a new value. The allocation stays if the name can stay where it is, and
+ * the size class is the same. */
 static void field_set(struct heap *heap, struct table_cell *cell, struct span value) {
     char *element = table_cell_element(*cell);
     struct field field = field_read(element);
     size_t old_bytes = bytes_of(element);
-    bool is_same_head = length_bytes(field.value.length) == length_bytes(value.length);
     field.value = value;
-    size_t new_bytes = bytes_for(&field);
-    if (is_same_head && heap_class_bytes(old_bytes) == heap_class_bytes(new_bytes)) {
-        char *place = length_write(element + length_bytes(field.name.length), value.length);
-        copy(place + field.name.length, value);
+    struct head head;
+    head_for(&head, &field);
+    size_t new_bytes = head.length + field.name.length + value.length;
+    if (field.name.bytes == element + head.length &&
+        (old_bytes == new_bytes || heap_packed_bytes(old_bytes) == heap_packed_bytes(new_bytes))) {
+        copy(head_write(element, &head) + field.name.length, value);
         return;
     }
     table_cell_move(cell, field_new(heap, &field));
-    heap_free(heap, element, old_bytes);
+    heap_packed_free(heap, element, old_bytes);
 }
 
 /* ---- changes ---- */
@@ -213,7 +251,7 @@ struct sample {
 static void sample_visit(void *element, void *context) {
     struct sample *sample = context;
     sample->fields++;
-    sample->size_bytes += heap_class_bytes(bytes_of(element));
+    sample->size_bytes += heap_packed_bytes(bytes_of(element));
 }
 
 size_t fields_memory_bytes(const struct table *table, size_t samples) {

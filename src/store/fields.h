@@ -3,13 +3,17 @@
  *
  *   an allocation
  *   OFFSET  SIZE    MEANING
- *   0       1 - 10  length of the name: seven bits a byte, the low ones first, the top bit set in
- *                   all bytes but the last
- *   ...     1 - 10  length of the value, likewise
+ *   0       1       the head: a code for the value (high 2 bits), length of the name (low 6 bits)
+ *   ...     0 - 10  length of the name, if the head is FIELD_HEAD_LONG_NAME
+ *   ...     0 - 10  length of the value, if the code is FIELD_CODE_LENGTH
  *   ...             the name, the value
  *
- * A field may have a mark, whose meaning is its type's: the length of its value, which is not empty
- * then, has a byte 0 more.
+ * The codes 0, 1 and 2 stand for values of 0, 4 and 8 bytes. So a member of a set or of a sorted
+ * set needs the head alone. A length behind the head has seven bits a byte, the low ones first, and
+ * the top bit set in all bytes but the last.
+ *
+ * A field may have a mark, whose meaning is its type's. Its value is not empty then, and the length
+ * of the value is written out with a byte 0 more.
  *
  * Whoever changes the table does it by these functions: they tell cuts, keep the heap's count true,
  * and grow and shrink the table. One thread: the store's.
@@ -19,6 +23,11 @@
 
 #include "store/type.h"
 
+#define FIELD_CODE_SHIFT 6
+#define FIELD_CODE_LENGTH 3
+#define FIELD_CODE_STEP_BYTES 4
+#define FIELD_NAME_MASK ((1U << FIELD_CODE_SHIFT) - 1)
+#define FIELD_HEAD_LONG_NAME (FIELD_CODE_LENGTH << FIELD_CODE_SHIFT | FIELD_NAME_MASK)
 #define FIELD_LENGTH_BITS 7
 #define FIELD_LENGTH_MORE 0x80
 
@@ -46,9 +55,18 @@ static inline const char *field_length_read(const char *place, size_t *length) {
 
 /* What an allocation holds; good until the field changes. */
 static inline struct field field_read(const void *element) {
-    struct field field;
-    const char *place = field_length_read(element, &field.name.length);
-    field.name.bytes = field_length_read(place, &field.value.length);
+    const char *place = element;
+    size_t head = (unsigned char)*place++;
+    size_t code = head >> FIELD_CODE_SHIFT;
+    struct field field = {.name.length = head & FIELD_NAME_MASK,
+                          .value.length = code * FIELD_CODE_STEP_BYTES};
+    if (code == FIELD_CODE_LENGTH) {
+        if (UNLIKELY(head == FIELD_HEAD_LONG_NAME)) {
+            place = field_length_read(place, &field.name.length);
+        }
+        place = field_length_read(place, &field.value.length);
+    }
+    field.name.bytes = place;
     field.value.bytes = field.name.bytes + field.name.length;
     return field;
 }
