@@ -138,6 +138,7 @@ clean-local:
 systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf
 EXTRA_DIST += utils/systemd/tarn-server.service.in utils/systemd/tmpfiles.d/tarn.conf.in
 EXTRA_DIST += utils/systemd/sysusers.d/tarn.conf
+EXTRA_DIST += utils/monitoring/alerts.yml utils/monitoring/dashboard.json utils/monitoring/generate
 if INSTALL_UNIT
 sysusersdir = $(prefix)/lib/sysusers.d
 tmpfilesdir = $(prefix)/lib/tmpfiles.d

@@ -152,7 +152,7 @@ void user_free(struct user *user) {
     memory_free(user);
 }
 
-static struct user *copy_user(const struct user *user) {
+struct user *user_copy(const struct user *user) {
     struct user *copy = memory_copy(user, sizeof(*user));
     copy->name = memory_copy_string(user->name);
     copy->hashes = BUFFER_EMPTY;
@@ -204,7 +204,7 @@ static size_t count_parts(const struct span *rules, size_t count) {
 
 bool user_apply(struct user *user, const struct rule_setting *setting, const struct span *rules,
                 size_t count, struct rule_error *error) {
-    struct user *changed = copy_user(user);
+    struct user *changed = user_copy(user);
     for (size_t i = 0; i < count; i += error->count) {
         *error = (struct rule_error){.first = i, .count = count_parts(rules + i, count - i)};
         if (error->count != 0) {

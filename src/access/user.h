@@ -30,6 +30,7 @@ extern const struct user user_deleted;   /* for connections whose user is gone: 
 
 /* A user that is off and may do nothing. NAME must pass rule_is_word(). */
 struct user *user_new(struct span name, bool has_all_channels);
+struct user *user_copy(const struct user *user);
 void user_free(struct user *user);
 
 /* Why user_apply() failed. */

@@ -51,6 +51,21 @@ void cluster_answers_look(const struct session *session, cluster_look look, void
     pthread_mutex_unlock(&seat->mutex);
 }
 
+/* Requests are refused by the lease even where the map is whole. */
+static bool is_served(const struct cluster *face) {
+    bool has_lease = !face->is_primary ||
+                     (uint64_t)machine_clock_ms(&face->clock) < atomic_load(&face->lease_until_ms);
+    return cluster_is_ok(face) && has_lease;
+}
+
+void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text) {
+    pthread_mutex_lock(&seat->mutex);
+    const struct map_view view = cluster_view(&seat->face, seat->peers, false);
+    map_view_info(&view, is_served(&seat->face), text);
+    pthread_mutex_unlock(&seat->mutex);
+    cluster_traffic_append(&seat->traffic, text);
+}
+
 struct writing {
     enum cluster_answer_kind kind;
     struct reply *reply;

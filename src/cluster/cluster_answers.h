@@ -16,6 +16,8 @@ enum cluster_answer_kind {
 
 /* Appends it to the session's reply. */
 void cluster_answers_reply(struct session *session, enum cluster_answer_kind kind);
+/* Appends the lines of CLUSTER INFO. On a worker. */
+void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text);
 void cluster_answers_free(struct cluster_seat *seat);
 
 /* Calls the function with a view of the map and the peers, for the session's client. On a

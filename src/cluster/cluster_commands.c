@@ -118,34 +118,15 @@ static void shards_command(struct session *session) {
     }
 }
 
-struct text_answer {
-    struct cluster_seat *seat;
-    struct buffer text;
-};
-
-/* Requests are refused by the lease even where the map is whole. */
-static bool is_served(const struct cluster_seat *seat) {
-    const struct cluster *face = &seat->face;
-    bool has_lease = !face->is_primary ||
-                     (uint64_t)machine_clock_ms(&face->clock) < atomic_load(&face->lease_until_ms);
-    return cluster_is_ok(face) && has_lease;
-}
-
-static void append_info(const struct map_view *view, void *context) {
-    struct text_answer *answer = context;
-    map_view_info(view, is_served(answer->seat), &answer->text);
-}
-
 static void info_command(struct session *session) {
     struct cluster_seat *seat = seat_of(session);
     if (seat == NULL) {
         return;
     }
-    struct text_answer answer = {.seat = seat, .text = BUFFER_EMPTY};
-    cluster_answers_look(session, append_info, &answer);
-    cluster_traffic_append(&seat->traffic, &answer.text);
-    reply_verbatim(session->reply, "txt", buffer_span(&answer.text));
-    buffer_free(&answer.text);
+    struct buffer text = BUFFER_EMPTY;
+    cluster_answers_append_info(seat, &text);
+    reply_verbatim(session->reply, "txt", buffer_span(&text));
+    buffer_free(&text);
 }
 
 static void reply_id(struct session *session, const unsigned char id[MAP_ID_BYTES]) {

@@ -36,12 +36,15 @@ void config_free(struct config *config);
 /* What the command line asks for. */
 enum config_request {
     CONFIG_REQUEST_RUN,
-    CONFIG_REQUEST_HELP,         /* --help, -h */
-    CONFIG_REQUEST_VERSION,      /* --version, -v */
-    CONFIG_REQUEST_CHECK,        /* --check-config, with the rest as for a run */
-    CONFIG_REQUEST_PRINT_CONFIG, /* --print-config, likewise */
-    CONFIG_REQUEST_PRINT_MAN,    /* --print-man: the option section of the manual page */
-    CONFIG_REQUEST_FAIL,         /* `error` says why: exit with EX_CONFIG */
+    CONFIG_REQUEST_HELP,            /* --help, -h */
+    CONFIG_REQUEST_VERSION,         /* --version, -v */
+    CONFIG_REQUEST_CHECK,           /* --check-config, with the rest as for a run */
+    CONFIG_REQUEST_PRINT_CONFIG,    /* --print-config, likewise */
+    CONFIG_REQUEST_PRINT_MAN,       /* --print-man: the option section of the manual page */
+    CONFIG_REQUEST_PRINT_METRICS,   /* --print-metrics: their list for the manual */
+    CONFIG_REQUEST_PRINT_ALERTS,    /* --print-alerts: rules for Prometheus */
+    CONFIG_REQUEST_PRINT_DASHBOARD, /* --print-dashboard: for Grafana */
+    CONFIG_REQUEST_FAIL,            /* `error` says why: exit with EX_CONFIG */
 };
 
 /* Reads the command line: [file | -] [--name value ...]..., and the file it names; "-" is standard

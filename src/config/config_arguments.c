@@ -23,9 +23,14 @@ static const struct {
     const char *name;
     enum config_request request;
 } requests[] = {
-    {"help", CONFIG_REQUEST_HELP},           {"version", CONFIG_REQUEST_VERSION},
-    {"check-config", CONFIG_REQUEST_CHECK},  {"print-config", CONFIG_REQUEST_PRINT_CONFIG},
+    {"help", CONFIG_REQUEST_HELP},
+    {"version", CONFIG_REQUEST_VERSION},
+    {"check-config", CONFIG_REQUEST_CHECK},
+    {"print-config", CONFIG_REQUEST_PRINT_CONFIG},
     {"print-man", CONFIG_REQUEST_PRINT_MAN},
+    {"print-metrics", CONFIG_REQUEST_PRINT_METRICS},
+    {"print-alerts", CONFIG_REQUEST_PRINT_ALERTS},
+    {"print-dashboard", CONFIG_REQUEST_PRINT_DASHBOARD},
 };
 
 /* CONFIG_REQUEST_RUN for the name of an option. */

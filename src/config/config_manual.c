@@ -119,6 +119,9 @@ void config_print_help(const char *program, struct buffer *text) {
                   "  --check-config   checks file and options without starting the server\n"
                   "  --print-config   prints the resulting configuration with explanations\n"
                   "  --print-man      the options for the manual page\n"
+                  "  --print-metrics  the list of metrics, in Markdown\n"
+                  "  --print-alerts   alert rules for Prometheus\n"
+                  "  --print-dashboard  a dashboard for Grafana\n"
                   "\n"
                   "Examples: %s --port 7777 --maxmemory 1gb\n"
                   "          %s /etc/tarn/tarn.conf --loglevel verbose\n",

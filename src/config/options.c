@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "config/data_folder.h"
+#include "io/address_range.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -73,6 +74,20 @@ static bool settle_bind(const struct option *row, void *place, struct buffer *er
     if (addresses->count > OPTIONS_BIND_ADDRESSES_MAX) {
         buffer_append_string(error, "Too many bind addresses specified.");
         return false;
+    }
+    return true;
+}
+
+static bool settle_ranges(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const struct option_list *ranges = place;
+    for (size_t i = 0; i < ranges->count; i++) {
+        struct address_range range;
+        if (!address_range_parse(ranges->items[i], &range)) {
+            buffer_format(error, "'%s' is neither an IP address nor a network such as 10.0.0.0/8",
+                          ranges->items[i]);
+            return false;
+        }
     }
     return true;
 }
@@ -277,6 +292,26 @@ static const struct option rows[] = {
         .default_text = "0",
         .help = "Mark that the packets of listening sockets carry, for firewalls and routing; 0 "
                 "for none.",
+    },
+    {
+        .name = "metrics-port",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, metrics_port),
+        .min = 0,
+        .max = UINT16_MAX,
+        .default_text = "0",
+        .help = "TCP port for HTTP, with metrics for Prometheus at /metrics; 0 listens on none. "
+                "Addresses, protected mode, users and TLS are those of the clients.",
+    },
+    {
+        .name = "metrics-allow",
+        .type = OPTION_LIST,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, metrics_allow),
+        .settle = settle_ranges,
+        .default_text = "",
+        .help = "Addresses and networks, such as 10.0.0.0/8, that may also get /metrics by HTTP "
+                "at the clients' ports.",
     },
     {
         .name = "protected-mode",

@@ -50,8 +50,10 @@ struct server_options {
     char *unixsocket;       /* "" is none */
     int64_t unixsocketperm; /* file mode; 0 leaves it to umask */
     bool protected_mode;
-    int64_t socket_mark_id; /* SO_MARK of listening sockets; 0 is none */
-    char *requirepass;      /* "" is none */
+    int64_t socket_mark_id;           /* SO_MARK of listening sockets; 0 is none */
+    int64_t metrics_port;             /* 0 is none */
+    struct option_list metrics_allow; /* io/address_range.h */
+    char *requirepass;                /* "" is none */
     char *user;             /* the lines `user`, in the form of an ACL file: config_users.h */
     char *aclfile;          /* "" is none */
     int acl_pubsub_default; /* 1: allchannels */

@@ -27,6 +27,7 @@ struct replica;
 struct replication;
 struct replicator;
 struct saving;
+struct web;
 struct write_pause;
 
 /* For replicas, of a server that is to end. */
@@ -47,6 +48,8 @@ struct server {
     char *pid_file;     /* likewise */
     char *followed_requirepass; /* the options as node.users has them: server_users.h */
     char *followed_user_lines;
+    /* Held while node.users changes. The HTTP listener reads users, and no stop holds it. */
+    pthread_mutex_t users_mutex;
     struct figures_samples *samples;
     struct latency *latency;
     size_t memory_at_start_bytes;
@@ -58,6 +61,7 @@ struct server {
     struct write_pause *write_pause;
     struct replicator *replicator;
     struct migrate *migrate;
+    struct web *web;
     struct cluster_seat *seat;    /* NULL: the node is in no cluster */
     uint64_t loaded_keys;         /* from the snapshot's images, or a file of Redis */
     uint64_t loaded_keys_expired; /* that such a file held, left out */

@@ -207,7 +207,9 @@ void info_replication(struct buffer *info, struct server *server) {
     append_replicas(info, server);
     info_text(info, "master_failover_state", failover_state_name(failover_state(server->failover)));
     append_log(info, server);
+    pthread_mutex_lock(&server->replication->mutex); /* The id changes while the node loads. */
     append_id(info, "tarn_node_id", server->replication->node_id);
+    pthread_mutex_unlock(&server->replication->mutex);
     pthread_mutex_lock(&replica->mutex);
     append_copies(info, replica);
     uint64_t own_healed = replica->heal.count;

@@ -4,7 +4,7 @@
 
 #include "config/parts.h"
 
-/* While all workers stand still. */
+/* On any worker. */
 void info_replication(struct buffer *info, struct server *server);
 
 #endif

@@ -463,7 +463,7 @@ void saving_cron(struct saving *saving) {
     }
 }
 
-void saving_status_read(struct saving *saving, struct saving_status *status) {
+void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status) {
     const struct node *node = &saving->server->node;
     pthread_mutex_lock(&saving->mutex);
     int64_t now_ms = clock_boot_ms();
@@ -474,7 +474,7 @@ void saving_status_read(struct saving *saving, struct saving_status *status) {
         .rewrites = rewrites,
         .has_failed = saving->step.has_failed,
         .last_saved_s = saving->last_saved_s,
-        .changes = saving_changes(node) - saving->changes_base,
+        .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
         .keys_total = snapshots.is_running || rewrites.is_running ? saving->keys_total : 0,
         .early_buckets = saving->early_buckets,
         .writes_held = saving->writes_held,

@@ -144,8 +144,8 @@ struct saving_status {
     bool has_log;
     struct oplog_figures log; /* if has_log */
 };
-/* While all workers stand still. */
-void saving_status_read(struct saving *saving, struct saving_status *status);
+/* changes: the sum of the workers' counts. On any worker. */
+void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status);
 
 /* What the options say of RDB files; the store's decide on what stands in them. */
 struct saving_rdb_terms {

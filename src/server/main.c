@@ -4,6 +4,7 @@
 #include "config/process.h"
 #include "io/files.h"
 #include "io/signals.h"
+#include "server/metrics/metric_documents.h"
 #include "server/server.h"
 #include "server/start_check.h"
 
@@ -43,6 +44,15 @@ static int answer(enum config_request request, const struct config *config, cons
         break;
     case CONFIG_REQUEST_PRINT_MAN:
         config_print_man(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_METRICS:
+        metrics_print_manual(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_ALERTS:
+        metrics_print_alerts(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_DASHBOARD:
+        metrics_print_dashboard(&text);
         break;
     case CONFIG_REQUEST_RUN:
     case CONFIG_REQUEST_FAIL:

@@ -9,6 +9,7 @@
 #include "saving/replication.h"
 #include "saving/saving.h"
 #include "server/server.h"
+#include "server/web/web.h"
 #include "worker/worker.h"
 
 #include <errno.h>
@@ -16,11 +17,20 @@
 
 #define BACKLOG_BYTES_MIN ((int64_t)16 * 1024)
 
+static bool change_web(void *context, struct buffer *error) {
+    const struct server *server = context;
+    server_reserve_descriptors(server);
+    if (!web_configure(server->web)) {
+        buffer_append_string(error, "Unable to listen on metrics-port. Check server logs.");
+        return false;
+    }
+    return true;
+}
+
 static bool change_access(void *context, struct buffer *error) {
     struct server *server = context;
-    (void)error;
     server->node.protected_mode = server->options->server.protected_mode;
-    return true;
+    return change_web(context, error);
 }
 
 static bool change_maxclients(void *context, struct buffer *error) {
@@ -160,7 +170,7 @@ static bool change_listeners(void *context, struct buffer *error) {
     process_title_set(server->title, server->options, config_file(server->config));
     replica_configure(server->replica);
     cluster_options_changed(server);
-    return true;
+    return change_web(context, error);
 }
 
 /* Reads the certificates again, and tells the links to other nodes whether to use them. */
@@ -177,7 +187,7 @@ static bool change_tls(void *context, struct buffer *error) {
                       reason.bytes);
     }
     buffer_free(&reason);
-    return is_done;
+    return is_done && change_web(context, error);
 }
 
 static bool change_port(void *context, struct buffer *error) {
@@ -233,6 +243,8 @@ void option_changes_register(struct server *server) {
         {"port", change_port},
         {"tls-port", change_tls_port},
         {"bind", change_listeners},
+        {"metrics-port", change_web},
+        {"metrics-allow", change_web},
         {"masteruser", change_identity},
         {"masterauth", change_identity},
         {"bind-source-addr", change_identity},

@@ -646,7 +646,9 @@ static void begin_id(struct server *server) {
     static const unsigned char none[OPLOG_NODE_ID_BYTES];
     const struct persistence *persistence = server->persistence;
     if (memcmp(persistence->node_id, none, sizeof(none)) != 0) {
+        pthread_mutex_lock(&server->replication->mutex);
         memcpy(server->replication->node_id, persistence->node_id, sizeof(none));
+        pthread_mutex_unlock(&server->replication->mutex);
     }
 }
 

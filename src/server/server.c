@@ -24,6 +24,7 @@
 #include "server/persistence.h"
 #include "server/server_users.h"
 #include "server/shutdown.h"
+#include "server/web/web.h"
 #include "worker/connection/listeners.h"
 #include "worker/connection/quorum_gate.h"
 #include "worker/hot/hot_tracking.h"
@@ -105,6 +106,7 @@ static void node_init(struct server *server) {
     node->protected_refusal = debug_refusal;
     node->describe_shortage = saving_describe_shortage;
     node->log_grew = log_grew;
+    node->take_scrape = web_take_scrape;
     node->links = link_clients(server);
     cutting_turn_init(&node->cutting_turn);
     stop_init(&node->stop);
@@ -157,6 +159,8 @@ struct server *server_new(struct config *config, struct options *options,
     server->write_pause->node = &server->node;
     node_init(server);
     server->migrate = migrate_new(&server->node);
+    pthread_mutex_init(&server->users_mutex, NULL);
+    server->web = web_new(server);
     option_changes_register(server);
     replication_configure(server);
     replica_configure(server->replica);
@@ -164,6 +168,8 @@ struct server *server_new(struct config *config, struct options *options,
 }
 
 void server_free(struct server *server) {
+    web_free(server->web);
+    pthread_mutex_destroy(&server->users_mutex);
     latency_free(server->latency);
     migrate_free(server->migrate);
     failover_destroy(server->failover);
@@ -215,8 +221,8 @@ int64_t server_reserve_descriptors(const struct server *server) {
     /* Two nodes may dial each other at once. Most clusters are small, so maxclients is not lowered
      * for these links. */
     uint64_t links = server->options->cluster.enabled ? 2 * MAP_NODES_MAX : 0;
-    uint64_t limit =
-        network_raise_descriptor_limit((uint64_t)wanted + RESERVED_DESCRIPTORS + links);
+    uint64_t limit = network_raise_descriptor_limit((uint64_t)wanted + RESERVED_DESCRIPTORS +
+                                                    links + web_descriptors(server->options));
     if (limit >= (uint64_t)wanted + RESERVED_DESCRIPTORS) {
         return wanted;
     }
@@ -449,12 +455,14 @@ static int open_all(struct server *server) {
     }
     server->pid_file = process_write_pid_file(options);
     code = start_replicator(server);
-    return code != 0 ? code : cluster_open(server);
+    code = code != 0 ? code : cluster_open(server);
+    return code != 0 || web_configure(server->web) ? code : EX_UNAVAILABLE;
 }
 
 /* What is there of open_all(); the workers do not run. A new server may start as soon as the data
  * is let go: the unix socket's path is free by then, and the pid file may be the new one's. */
 static void close_all(struct server *server) {
+    web_end(server->web);
     worker_listen_stop(server->node.workers[0]); /* TLS handshakes bring clients to all workers. */
     if (server->replicator != NULL) {
         replicator_end(server->replicator);
@@ -472,6 +480,7 @@ static void close_all(struct server *server) {
 
 /* All threads that run calls, and those that ask them to. */
 static void end_threads(struct server *server) {
+    web_end(server->web);
     migrate_end(server->migrate);
     cluster_end(server);
     persistence_end_saving(server);

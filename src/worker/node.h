@@ -39,6 +39,7 @@ struct slot_load;
 struct tls;
 struct tls_options;
 struct trackers;
+struct transport;
 
 /* Room for a word, the longest name of a host, and a port. */
 #define NODE_REDIRECTION_BYTES 288
@@ -135,6 +136,9 @@ struct node {
     void (*log_grew)(struct node *node);
     atomic_bool log_is_awaited;
     struct client_links links; /* without read: there are none; written before the workers start */
+    /* A client's input begins with a request for the metrics. True: the server layer has taken the
+     * transport. Called on the connection's home; NULL: every client speaks RESP. */
+    bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
     /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS, for the server layer; or NULL. */
     void (*cron)(struct node *node);
 

@@ -73,6 +73,13 @@ void stop_visit(struct node *node, void (*run)(void *context), void *context) {
     pthread_mutex_unlock(&stop->mutex);
 }
 
+uint64_t stop_count(struct stop *stop) {
+    pthread_mutex_lock(&stop->mutex);
+    const uint64_t stops = stop->stops;
+    pthread_mutex_unlock(&stop->mutex);
+    return stops;
+}
+
 void stop_leave(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
     pthread_mutex_lock(&stop->mutex);

@@ -84,6 +84,9 @@ static inline bool stop_is_taken(const struct stop *stop) {
     return atomic_load_explicit(&stop->is_taken, memory_order_acquire);
 }
 
+/* The number of stops so far. Any thread. */
+uint64_t stop_count(struct stop *stop);
+
 /* The worker's thread ends: no stop waits for it any more. */
 void stop_leave(struct worker *worker);
 

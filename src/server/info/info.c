@@ -6,11 +6,19 @@
 
 #include "replicator/replication_info.h"
 
+enum section_use {
+    DEFAULT = 1 << 0,  /* INFO without arguments has it */
+    SURVEYED = 1 << 1, /* a survey has it, so it must not need a stop */
+};
+
 struct section {
     const char *name;
     const char *title;
+    /* One of these two. */
     void (*append)(struct buffer *info, struct server *server);
-    bool is_default;
+    void (*append_tallied)(struct buffer *info, struct server *server, const struct tally *tally);
+    unsigned parts; /* that the tally must have: enum tally_part */
+    unsigned uses;  /* enum section_use */
 };
 
 static void info_modules(struct buffer *info, struct server *server) {
@@ -19,53 +27,86 @@ static void info_modules(struct buffer *info, struct server *server) {
 }
 
 static const struct section sections[] = {
-    {"server", "Server", info_server, true},
-    {"tls", "TLS", info_tls, true},
-    {"clients", "Clients", info_clients, true},
-    {"memory", "Memory", info_memory, true},
-    {"persistence", "Persistence", info_persistence, true},
-    {"stats", "Stats", info_stats, true},
-    {"replication", "Replication", info_replication, true},
-    {"cpu", "CPU", info_cpu, true},
-    {"hotkeys", "Hotkeys", info_hot_keys, true},
-    {"modules", "Modules", info_modules, true},
-    {"commandstats", "Commandstats", info_command_stats, false},
-    {"errorstats", "Errorstats", info_error_stats, true},
-    {"latencystats", "Latencystats", info_latency_stats, false},
-    {"waits", "Waits", info_waits, false},
-    {"cluster", "Cluster", info_cluster, true},
-    {"workers", "Workers", info_workers, false},
-    {"keyspace", "Keyspace", info_keyspace, true},
+    {"server", "Server", NULL, info_server, 0, DEFAULT | SURVEYED},
+    {"tls", "TLS", info_tls, NULL, 0, DEFAULT | SURVEYED},
+    {"clients", "Clients", NULL, info_clients, TALLY_CONNECTIONS | TALLY_TRACKING,
+     DEFAULT | SURVEYED},
+    {"memory", "Memory", NULL, info_memory, TALLY_CONNECTIONS | TALLY_MEMORY, DEFAULT | SURVEYED},
+    {"persistence", "Persistence", NULL, info_persistence, 0, DEFAULT | SURVEYED},
+    {"stats", "Stats", NULL, info_stats, TALLY_TOPICS | TALLY_TRACKING, DEFAULT | SURVEYED},
+    {"replication", "Replication", info_replication, NULL, 0, DEFAULT | SURVEYED},
+    {"cpu", "CPU", info_cpu, NULL, 0, DEFAULT | SURVEYED},
+    {"hotkeys", "Hotkeys", info_hot_keys, NULL, 0, DEFAULT},
+    {"modules", "Modules", info_modules, NULL, 0, DEFAULT},
+    {"commandstats", "Commandstats", NULL, info_command_stats, TALLY_COMMANDS, 0},
+    {"errorstats", "Errorstats", NULL, info_error_stats, TALLY_ERRORS, DEFAULT},
+    {"latencystats", "Latencystats", NULL, info_latency_stats, TALLY_COMMANDS, 0},
+    {"waits", "Waits", NULL, info_waits, TALLY_COMMANDS, 0},
+    {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
+    {"workers", "Workers", info_workers, NULL, 0, 0},
+    {"keyspace", "Keyspace", NULL, info_keyspace, TALLY_DATABASES, DEFAULT | SURVEYED},
 };
 
+#define SECTIONS_COUNT (sizeof(sections) / sizeof(sections[0]))
+
 static bool is_wanted(const struct section *section, const struct span *names, uint32_t count) {
+    const bool is_default = (section->uses & DEFAULT) != 0;
     if (count == 0) {
-        return section->is_default;
+        return is_default;
     }
     for (uint32_t i = 0; i < count; i++) {
         if (span_is(names[i], section->name) || span_is(names[i], "all") ||
-            span_is(names[i], "everything") ||
-            (section->is_default && span_is(names[i], "default"))) {
+            span_is(names[i], "everything") || (is_default && span_is(names[i], "default"))) {
             return true;
         }
     }
     return false;
 }
 
+static void append_section(struct buffer *info, const struct section *section,
+                           struct server *server, const struct tally *tally) {
+    if (section->append != NULL) {
+        section->append(info, server);
+    } else {
+        section->append_tallied(info, server, tally);
+    }
+}
+
+static bool is_there(const struct section *section, const struct server *server) {
+    return section->append != info_tls || tls_options_are_on(&server->options->tls);
+}
+
+void info_append_surveyed(struct buffer *info, struct server *server, const struct tally *tally) {
+    for (size_t i = 0; i < SECTIONS_COUNT; i++) {
+        if ((sections[i].uses & SURVEYED) != 0 && is_there(&sections[i], server)) {
+            append_section(info, &sections[i], server, tally);
+        }
+    }
+}
+
 /* Appends the sections that the arguments name; without any, the default ones. */
 static void append_sections(struct buffer *info, const struct session *session) {
     struct server *server = session_server(session);
-    for (size_t i = 0; i < sizeof(sections) / sizeof(sections[0]); i++) {
-        const struct section *section = &sections[i];
-        bool is_there = section->append != info_tls || tls_options_are_on(&server->options->tls);
-        if (is_there && is_wanted(section, session->args + 1, session->args_count - 1)) {
-            buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", section->title);
-            section->append(info, server);
-            if (section->append == info_hot_keys) {
-                info_append_hot_keys(info, session);
-            }
+    const struct section *wanted[SECTIONS_COUNT];
+    size_t count = 0;
+    unsigned parts = 0;
+    for (size_t i = 0; i < SECTIONS_COUNT; i++) {
+        if (is_there(&sections[i], server) &&
+            is_wanted(&sections[i], session->args + 1, session->args_count - 1)) {
+            wanted[count++] = &sections[i];
+            parts |= sections[i].parts;
         }
     }
+    struct tally tally = {.commands = NULL};
+    tally_take(&tally, server, parts);
+    for (size_t i = 0; i < count; i++) {
+        buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", wanted[i]->title);
+        append_section(info, wanted[i], server, &tally);
+        if (wanted[i]->append == info_hot_keys) {
+            info_append_hot_keys(info, session);
+        }
+    }
+    tally_free(&tally);
 }
 
 static void info_command(struct session *session) {

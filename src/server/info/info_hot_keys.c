@@ -1,12 +1,9 @@
 /* The section "hotkeys" of INFO: Redis' fields of HOTKEYS, and the keys that the samples show. */
 #include "server/info/info.h"
 
-#include "access/permit.h"
 #include "worker/hot/hot_tracking.h"
 
 #include <ctype.h>
-
-#define LINES_MAX 10
 
 void info_hot_keys(struct buffer *info, struct server *server) {
     struct node *node = &server->node;
@@ -18,9 +15,9 @@ void info_hot_keys(struct buffer *info, struct server *server) {
 }
 
 /* Appends the name with \xHH for each byte that could end a value, a field or a line. */
-static void append_name(struct buffer *info, const struct top_key *key) {
-    for (size_t i = 0; i < key->name.length; i++) {
-        const unsigned char byte = (unsigned char)key->name.bytes[i];
+static void append_name(struct buffer *info, const struct hot_key *key) {
+    for (size_t i = 0; i < key->length; i++) {
+        const unsigned char byte = (unsigned char)key->name[i];
         if (isgraph(byte) && strchr(",=\\#", byte) == NULL) {
             buffer_append_byte(info, (char)byte);
         } else {
@@ -31,18 +28,13 @@ static void append_name(struct buffer *info, const struct top_key *key) {
 }
 
 void info_append_hot_keys(struct buffer *info, const struct session *session) {
-    struct top_key keys[LINES_MAX];
-    double total = 0;
-    const size_t count = hot_keys_list(session_node(session)->hot_keys, keys, LINES_MAX, &total);
-    /* A count of HOT_KEYS_FADE_SECONDS is one command a second. */
-    for (size_t i = 0; i < count && keys[i].count >= HOT_KEYS_FADE_SECONDS; i++) {
-        const struct top_key *key = &keys[i];
+    struct hot_key keys[HOT_KEYS_LISTED_MAX];
+    const size_t count = hot_keys_list(session_node(session)->hot_keys, keys);
+    for (size_t i = 0; i < count; i++) {
+        const struct hot_key *key = &keys[i];
         buffer_format(info, "tarn_hotkey_%zu:ops_per_sec=%.0f,share=%.3f,db=%u,slot=%u", i,
-                      key->count / HOT_KEYS_FADE_SECONDS, key->count / total, key->database,
-                      key->slot);
-        /* A pattern that matches a shortened name need not match the key. */
-        const struct user *user = session->connection->user;
-        if (key->is_cut ? permit_reading_all(user) : permit_reading(user, key->name)) {
+                      key->per_second, key->share, key->database, key->slot);
+        if (hot_key_is_readable(key, session->connection->user)) {
             buffer_append_string(info, ",key=");
             append_name(info, key);
         }

@@ -1,18 +1,6 @@
-
-#include "base/memory.h"
+/* INFO's sections that have a line for each listener, command, error, database or worker. */
 #include "server/info/info.h"
 #include "server/info/memory_figures.h"
-
-#include <stdlib.h>
-
-#define KEYS_SAMPLED_FOR_TTL 32
-
-uint64_t info_command_duration_us(const struct command_statistics *statistics) {
-    return statistics->timed_calls == 0
-               ? 0
-               : (uint64_t)((double)statistics->duration_us * (double)statistics->calls /
-                            (double)statistics->timed_calls);
-}
 
 /* Ends the line of a listener with its addresses and its port. */
 static void append_addresses(struct buffer *text, const struct option_list *bind, int64_t port) {
@@ -40,22 +28,10 @@ void info_append_listeners(struct buffer *text, const struct server *server) {
 
 void info_command_statistics(const struct node *node, size_t number, struct command_statistics *sum,
                              struct histogram *durations) {
-    *sum = (struct command_statistics){0};
+    *sum = (struct command_statistics){.durations_ns = durations};
     *durations = (struct histogram){0};
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        const struct command_statistics *one = &node->workers[i]->executor.statistics[number];
-        sum->calls += one->calls;
-        sum->duration_us += one->duration_us;
-        sum->timed_calls += one->timed_calls;
-        sum->rejected += one->rejected;
-        sum->failed += one->failed;
-        sum->waits += one->waits;
-        for (int cause = 0; cause < WAIT_CAUSES; cause++) {
-            sum->wait_us[cause] += one->wait_us[cause];
-        }
-        if (one->durations_ns != NULL) {
-            histogram_merge(durations, one->durations_ns);
-        }
+        tally_add_statistics(sum, &node->workers[i]->executor.statistics[number]);
     }
 }
 
@@ -76,16 +52,14 @@ static void append_command_waits(struct buffer *text, const struct command_stati
 }
 
 /* A line for each command that has run, was refused, or has waited. */
-void info_command_stats(struct buffer *text, struct server *server) {
+void info_command_stats(struct buffer *text, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
-    struct command_statistics sum;
-    struct histogram durations;
-    for (size_t i = 0; i < command_table_count(node->commands); i++) {
-        info_command_statistics(node, i, &sum, &durations);
-        if (sum.calls == 0 && sum.rejected == 0 && sum.failed == 0 && sum.waits == 0) {
+    for (size_t i = 0; i < tally->commands_count; i++) {
+        if (tally->commands[i] == NULL) {
             continue;
         }
-        uint64_t duration_us = info_command_duration_us(&sum);
+        const struct command_statistics sum = *tally->commands[i];
+        uint64_t duration_us = tally_command_duration_us(&sum);
         buffer_format(text,
                       "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,"
                       "failed_calls=%llu",
@@ -99,8 +73,8 @@ void info_command_stats(struct buffer *text, struct server *server) {
     }
 }
 
-/* A line for each cause of waits, over all commands. */
-void info_waits(struct buffer *text, struct server *server) {
+/* A line for each cause of waits, over all commands. Under a stop. */
+void info_waits(struct buffer *text, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
     unsigned clients[WAIT_FOR_NOTHING + 1] = {0};
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -109,12 +83,7 @@ void info_waits(struct buffer *text, struct server *server) {
         }
     }
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
-        struct wait_statistics sum = {0};
-        for (uint32_t i = 0; i < node->worker_count; i++) {
-            const struct wait_statistics *one = &node->workers[i]->executor.waits[cause];
-            sum.total_us += one->total_us;
-            histogram_merge(&sum.durations_us, &one->durations_us);
-        }
+        const struct wait_statistics sum = tally->waits[cause];
         buffer_format(text,
                       "wait_%s:commands=%llu,usec=%llu,p50_usec=%llu,p99_usec=%llu,max_usec=%llu,"
                       "clients_waiting=%u\r\n",
@@ -137,21 +106,19 @@ static void append_percentile(struct buffer *text, const char *before, double pe
     }
 }
 
-void info_latency_stats(struct buffer *text, struct server *server) {
+void info_latency_stats(struct buffer *text, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
     const struct latency_percentiles *percentiles =
         &node->options->latency_tracking_info_percentiles;
-    struct command_statistics sum;
-    struct histogram durations;
-    for (size_t i = 0; i < command_table_count(node->commands); i++) {
-        info_command_statistics(node, i, &sum, &durations);
-        if (durations.total == 0) {
+    for (size_t i = 0; i < tally->commands_count; i++) {
+        const struct command_statistics *sum = tally->commands[i];
+        if (sum == NULL || sum->durations_ns->total == 0) {
             continue;
         }
         buffer_format(
             text, "latency_percentiles_usec_%s:", command_table_at(node->commands, i)->full_name);
         for (size_t j = 0; j < percentiles->count; j++) {
-            uint64_t ns = histogram_quantile(&durations, percentiles->values[j] / 100);
+            uint64_t ns = histogram_quantile(sum->durations_ns, percentiles->values[j] / 100);
             append_percentile(text, j == 0 ? "p" : ",p", percentiles->values[j]);
             buffer_format(text, "=%.3f", (double)ns / 1000);
         }
@@ -159,63 +126,27 @@ void info_latency_stats(struct buffer *text, struct server *server) {
     }
 }
 
-static int compare_errors(const void *a, const void *b) {
-    return strcmp(((const struct error_statistics *)a)->code,
-                  ((const struct error_statistics *)b)->code);
-}
-
-void info_error_stats(struct buffer *text, struct server *server) {
-    const struct node *node = &server->node;
-    struct error_statistics *all =
-        memory_alloc(node->worker_count * sizeof(node->workers[0]->executor.errors));
+void info_error_stats(struct buffer *text, struct server *server, const struct tally *tally) {
     size_t count = 0;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        const struct executor *executor = &node->workers[i]->executor;
-        memcpy(all + count, executor->errors, executor->errors_count * sizeof(*all));
-        count += executor->errors_count;
+    const struct error_statistics *errors = tally_errors(tally, &count);
+    (void)server;
+    for (size_t i = 0; i < count; i++) {
+        buffer_format(text, "errorstat_%s:count=%llu\r\n", errors[i].code,
+                      (unsigned long long)errors[i].count);
     }
-    qsort(all, count, sizeof(*all), compare_errors);
-    for (size_t i = 0; i < count;) {
-        uint64_t sum = 0;
-        const char *code = all[i].code;
-        for (; i < count && strcmp(all[i].code, code) == 0; i++) {
-            sum += all[i].count;
-        }
-        buffer_format(text, "errorstat_%s:count=%llu\r\n", code, (unsigned long long)sum);
-    }
-    memory_free(all);
 }
 
-/* The mean time that volatile keys have left, from some of them; 0: none was met. */
-static int64_t average_ttl_ms(const struct server *server, uint32_t database) {
-    const struct keyspace *keyspace = server->node.keyspace;
-    struct random *random = &server->node.workers[0]->random;
-    int64_t sum = 0;
-    int64_t count = 0;
-    for (uint32_t i = 0; i < KEYS_SAMPLED_FOR_TTL; i++) {
-        const struct store *store = keyspace->stores[i % keyspace->store_count];
-        uint16_t slot = 0;
-        const struct entry *entry = store_random(store, database, random, &slot);
-        int64_t expiry = entry == NULL ? ENTRY_NO_EXPIRY : entry_expiry(entry);
-        if (expiry > store->now_ms) {
-            sum += expiry - store->now_ms;
-            count++;
-        }
-    }
-    return count == 0 ? 0 : sum / count;
-}
-
-void info_keyspace(struct buffer *text, struct server *server) {
-    const struct keyspace *keyspace = server->node.keyspace;
-    for (uint32_t database = 0; database < keyspace->database_count; database++) {
-        uint64_t keys = keyspace_keys(keyspace, database);
-        uint64_t volatile_keys = keyspace_volatile_keys(keyspace, database);
-        if (keys != 0) {
-            buffer_format(text, "db%u:keys=%llu,expires=%llu,avg_ttl=%lld,subexpiry=%llu\r\n",
-                          database, (unsigned long long)keys, (unsigned long long)volatile_keys,
-                          volatile_keys == 0 ? 0LL : (long long)average_ttl_ms(server, database),
-                          (unsigned long long)keyspace_expiring_hashes(keyspace, database));
-        }
+void info_keyspace(struct buffer *text, struct server *server, const struct tally *tally) {
+    size_t count = 0;
+    const struct tally_database *databases = tally_databases(tally, &count);
+    (void)server;
+    for (size_t i = 0; i < count; i++) {
+        const struct tally_database *row = &databases[i];
+        buffer_format(
+            text, "db%u:keys=%llu,expires=%llu,avg_ttl=%lld,subexpiry=%llu\r\n", row->number,
+            (unsigned long long)row->keys, (unsigned long long)row->volatile_keys,
+            (long long)(row->sampled_keys == 0 ? 0 : row->sampled_ttl_ms / row->sampled_keys),
+            (unsigned long long)row->expiring_hashes);
     }
 }
 
@@ -223,31 +154,35 @@ static double tick_us(const struct worker *worker, double share) {
     return (double)histogram_quantile(&worker->tick_cpu_ns, share) / 1000;
 }
 
+void info_append_worker(struct buffer *text, const struct worker *worker) {
+    const struct tick_work *max = &worker->work_max;
+    buffer_format(text,
+                  "worker%u:ticks=%llu,requests=%llu,clients=%u,stores_borrowed=%llu"
+                  ",stores_busy=%llu",
+                  worker->index, (unsigned long long)worker->ticks,
+                  (unsigned long long)worker->executor.commands_processed,
+                  worker->connections_count, (unsigned long long)worker->locks.borrowed,
+                  (unsigned long long)worker->locks.busy);
+    buffer_format(text,
+                  ",tick_cpu_p50_us=%.3f,tick_cpu_p99_us=%.3f,tick_cpu_p999_us=%.3f"
+                  ",tick_cpu_p9999_us=%.3f,tick_cpu_max_us=%.3f",
+                  tick_us(worker, 0.5), tick_us(worker, 0.99), tick_us(worker, 0.999),
+                  tick_us(worker, 0.9999), (double)worker->tick_cpu_ns.max / 1000);
+    buffer_format(text,
+                  ",tick_requests_max=%llu,tick_reads_max=%llu,tick_read_bytes_max=%llu"
+                  ",tick_writes_max=%llu,tick_written_bytes_max=%llu,tick_buckets_max=%llu,"
+                  "tick_buried_max=%llu"
+                  ",tick_evictions_max=%llu,tick_accepts_max=%llu,tick_cut_bytes_max=%llu",
+                  (unsigned long long)max->requests, (unsigned long long)max->reads,
+                  (unsigned long long)max->read_bytes, (unsigned long long)max->writes,
+                  (unsigned long long)max->written_bytes, (unsigned long long)max->buckets,
+                  (unsigned long long)max->buried, (unsigned long long)max->evictions,
+                  (unsigned long long)max->accepts, (unsigned long long)max->cut_bytes);
+    buffer_format(text, ",busy_usec=%llu\r\n", (unsigned long long)(worker->busy_ns / 1000));
+}
+
 void info_workers(struct buffer *text, struct server *server) {
     for (uint32_t i = 0; i < server->node.worker_count; i++) {
-        const struct worker *worker = server->node.workers[i];
-        const struct tick_work *max = &worker->work_max;
-        buffer_format(text,
-                      "worker%u:ticks=%llu,requests=%llu,clients=%u,stores_borrowed=%llu"
-                      ",stores_busy=%llu",
-                      i, (unsigned long long)worker->ticks,
-                      (unsigned long long)worker->executor.commands_processed,
-                      worker->connections_count, (unsigned long long)worker->locks.borrowed,
-                      (unsigned long long)worker->locks.busy);
-        buffer_format(text,
-                      ",tick_cpu_p50_us=%.3f,tick_cpu_p99_us=%.3f,tick_cpu_p999_us=%.3f"
-                      ",tick_cpu_p9999_us=%.3f,tick_cpu_max_us=%.3f",
-                      tick_us(worker, 0.5), tick_us(worker, 0.99), tick_us(worker, 0.999),
-                      tick_us(worker, 0.9999), (double)worker->tick_cpu_ns.max / 1000);
-        buffer_format(text,
-                      ",tick_requests_max=%llu,tick_reads_max=%llu,tick_read_bytes_max=%llu"
-                      ",tick_writes_max=%llu,tick_written_bytes_max=%llu,tick_buckets_max=%llu,"
-                      "tick_buried_max=%llu"
-                      ",tick_evictions_max=%llu,tick_accepts_max=%llu,tick_cut_bytes_max=%llu\r\n",
-                      (unsigned long long)max->requests, (unsigned long long)max->reads,
-                      (unsigned long long)max->read_bytes, (unsigned long long)max->writes,
-                      (unsigned long long)max->written_bytes, (unsigned long long)max->buckets,
-                      (unsigned long long)max->buried, (unsigned long long)max->evictions,
-                      (unsigned long long)max->accepts, (unsigned long long)max->cut_bytes);
+        info_append_worker(text, server->node.workers[i]);
     }
 }

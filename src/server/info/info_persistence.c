@@ -11,16 +11,12 @@ static const char *status_text(bool has_failed) {
 
 /* Only with appendonly yes. The log may not be open yet: then its figures are 0. */
 static void append_log(struct buffer *info, const struct server *server,
-                       const struct saving_status *status) {
+                       const struct saving_status *status, uint64_t writes_held) {
     const struct oplog_figures *log = &status->log;
     char history[HISTORY_TEXT_BYTES] = "";
-    uint64_t held = 0;
     if (status->has_log) {
         struct history_origin origin = oplog_origin(server->node.log);
         history_format(history, &origin.history);
-        for (uint32_t i = 0; i < server->node.worker_count; i++) {
-            held += server->node.workers[i]->writes_held;
-        }
     }
     info_unsigned(info, "aof_current_size", status->growth_base_bytes + status->grown_bytes);
     info_unsigned(info, "aof_base_size", status->growth_base_bytes);
@@ -40,7 +36,7 @@ static void append_log(struct buffer *info, const struct server *server,
     info_unsigned(info, "tarn_log_appends_handed_over", log->appends_handed_over);
     info_unsigned(info, "tarn_log_syncs", log->syncs);
     info_unsigned(info, "tarn_log_failures", log->failures);
-    info_unsigned(info, "tarn_log_writes_held", held);
+    info_unsigned(info, "tarn_log_writes_held", status->has_log ? writes_held : 0);
 }
 
 static void append_loading(struct buffer *info, const struct server *server) {
@@ -61,7 +57,7 @@ static void append_loading(struct buffer *info, const struct server *server) {
     info_signed(info, "loading_eta_seconds", eta_s);
 }
 
-void info_persistence(struct buffer *info, struct server *server) {
+void info_persistence(struct buffer *info, struct server *server, const struct tally *tally) {
     const bool is_loading = atomic_load(&server->node.is_loading);
     const bool has_log = server->options->server.appendonly;
     /* The figures before the first save, as redis-server shows them. */
@@ -72,7 +68,7 @@ void info_persistence(struct buffer *info, struct server *server) {
     };
     struct saving *saving = atomic_load(&server->saving);
     if (saving != NULL) {
-        saving_status_read(saving, &status);
+        saving_status_read(saving, tally->sums.changes, &status);
     }
     const struct saving_tally *snapshots = &status.snapshots;
     const struct saving_tally *rewrites = &status.rewrites;
@@ -110,7 +106,7 @@ void info_persistence(struct buffer *info, struct server *server) {
     info_text(info, "module_fork_in_progress", "0");
     info_text(info, "module_fork_last_cow_size", "0");
     if (has_log) {
-        append_log(info, server, &status);
+        append_log(info, server, &status, tally->sums.writes_held);
     }
     info_bool(info, "tarn_log_is_at_max", node_log_is_at_max(&server->node));
     info_unsigned(info, "tarn_disk_log_bytes", status.disk_log_bytes);

@@ -14,8 +14,6 @@
 #include "server/info/info.h"
 #include "server/info/memory_figures.h"
 #include "worker/hot/read_leases.h"
-#include "worker/pubsub/pubsub.h"
-#include "worker/tracking/trackers.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,73 +26,6 @@
 #define US_PER_MS 1000
 #define KIB 1024.0
 
-/* ---- sums over the workers ---- */
-
-struct sums {
-    uint64_t waited_keys;
-    uint64_t waited_keys_removal;
-    uint64_t lazyfree_pending;
-    uint64_t lazyfreed;
-    uint64_t commands;
-    uint64_t command_duration_us;
-    uint64_t error_replies;
-    uint64_t read_bytes;
-    uint64_t written_bytes;
-    uint64_t reads;
-    uint64_t writes;
-    uint64_t ticks;
-    uint64_t busy_us;
-    uint64_t expired_keys;
-    uint64_t expired_fields;
-    uint64_t expired_time_cap_reached;
-    uint64_t expire_us;
-    uint64_t evicted_keys;
-    uint64_t hits;
-    uint64_t misses;
-    double expired_stale_percent; /* the largest */
-};
-
-static void add_store(const struct store *store, struct sums *sums) {
-    const struct store_statistics *statistics = &store->statistics;
-    sums->expired_keys += statistics->expired_keys;
-    sums->expired_fields += statistics->expired_fields;
-    sums->evicted_keys += statistics->evicted_keys;
-    sums->lazyfreed += statistics->lazyfreed_objects;
-    sums->lazyfree_pending += store->graveyard_count;
-    sums->expired_time_cap_reached += statistics->expired_time_cap_reached;
-    sums->waited_keys += store->watches.queues;
-    sums->waited_keys_removal += store->watches.removal_queues;
-    if (statistics->expired_stale_percent > sums->expired_stale_percent) {
-        sums->expired_stale_percent = statistics->expired_stale_percent;
-    }
-}
-
-static struct sums sums_of(const struct node *node) {
-    struct sums sums = {0};
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        const struct worker *worker = node->workers[i];
-        const struct executor *executor = &worker->executor;
-        sums.commands += executor->commands_processed;
-        sums.error_replies += executor->error_replies;
-        sums.hits += executor->environment.hits;
-        sums.misses += executor->environment.misses;
-        sums.read_bytes += worker->read_bytes + worker->work.read_bytes;
-        sums.written_bytes += worker->written_bytes + worker->work.written_bytes;
-        sums.reads += worker->reads;
-        sums.writes += worker->writes;
-        sums.ticks += worker->ticks;
-        sums.busy_us += worker->busy_ns / 1000;
-        sums.expire_us += worker->expire_us;
-        for (size_t command = 0; command < executor->statistics_count; command++) {
-            sums.command_duration_us += info_command_duration_us(&executor->statistics[command]);
-        }
-        add_store(worker->store, &sums);
-    }
-    return sums;
-}
-
-/* ---- sections ---- */
-
 static const char *supervised_name(const struct server_options *options) {
     if (!process_is_supervised(options->supervised)) {
         return "no";
@@ -102,7 +33,7 @@ static const char *supervised_name(const struct server_options *options) {
     return getenv("NOTIFY_SOCKET") != NULL ? "systemd" : "upstart";
 }
 
-void info_server(struct buffer *info, struct server *server) {
+void info_server(struct buffer *info, struct server *server, const struct tally *tally) {
     const int64_t uptime_s = (clock_monotonic_us() - server->started_us) / US_PER_SECOND;
     struct utsname name;
     char os[256] = "";
@@ -130,7 +61,7 @@ void info_server(struct buffer *info, struct server *server) {
     info_signed(info, "uptime_in_days", uptime_s / SECONDS_PER_DAY);
     info_signed(info, "hz", server->options->worker.hz);
     info_signed(info, "configured_hz", server->options->worker.hz);
-    info_unsigned(info, "lru_clock", server->node.keyspace->stores[0]->lru_clock);
+    info_unsigned(info, "lru_clock", tally->lru_clock);
     info_text(info, "executable", server->executable);
     info_text(info, "config_file", config_file(server->config));
     info_text(info, "io_threads_active", "0");
@@ -143,21 +74,19 @@ void info_server(struct buffer *info, struct server *server) {
     info_append_listeners(info, server);
 }
 
-void info_clients(struct buffer *info, struct server *server) {
+void info_clients(struct buffer *info, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
-    const struct sums sums = sums_of(node);
+    const struct tally_sums sums = tally->sums;
     struct cluster_figures cluster;
-    struct memory_figures memory = {0};
     cluster_figures_read(server->seat, &cluster);
-    memory_figures_clients(node, &memory);
     info_unsigned(info, "connected_clients",
                   atomic_load(&node->clients) + link_clients_counted(server));
     info_unsigned(info, "cluster_connections", cluster.links);
     info_signed(info, "maxclients", server->options->worker.maxclients);
-    info_unsigned(info, "client_recent_max_input_buffer", memory.input_max);
-    info_unsigned(info, "client_recent_max_output_buffer", memory.output_max);
+    info_unsigned(info, "client_recent_max_input_buffer", tally->input_max);
+    info_unsigned(info, "client_recent_max_output_buffer", tally->output_max);
     info_unsigned(info, "blocked_clients", atomic_load(&node->blocked_clients));
-    info_unsigned(info, "tracking_clients", trackers_figures(node).clients);
+    info_unsigned(info, "tracking_clients", tally->tracking.clients);
     info_unsigned(info, "clients_in_timeout_table", atomic_load(&node->blocked_with_timeout));
     info_unsigned(info, "total_blocking_keys", sums.waited_keys);
     info_unsigned(info, "total_blocking_keys_on_nokey", sums.waited_keys_removal);
@@ -177,14 +106,14 @@ static void append_policy(struct buffer *info, const struct server *server) {
     buffer_free(&policy);
 }
 
-void info_memory(struct buffer *info, struct server *server) {
+void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
-    const struct sums sums = sums_of(node);
+    const struct tally_sums sums = tally->sums;
     const uint64_t maxmemory = (uint64_t)server->options->store.maxmemory;
     struct cluster_figures cluster;
     struct memory_figures memory;
     cluster_figures_read(server->seat, &cluster);
-    memory_figures_read(server, &memory);
+    memory_figures_of(server, tally, &memory);
     const struct memory_totals *allocator = &memory.allocator;
     info_unsigned(info, "used_memory", memory.used);
     info_size(info, "used_memory_human", memory.used);
@@ -254,10 +183,10 @@ static uint64_t over_memory(const struct figures_samples *samples) {
                : (uint64_t)(clock_monotonic_us() - samples->over_since_us) / US_PER_MS;
 }
 
-void info_stats(struct buffer *info, struct server *server) {
+void info_stats(struct buffer *info, struct server *server, const struct tally *tally) {
     const struct node *node = &server->node;
-    const struct figures_samples *samples = server->samples;
-    const struct sums sums = sums_of(node);
+    const struct figures_samples *samples = &tally->samples;
+    const struct tally_sums sums = tally->sums;
     const struct replication_syncs syncs = replication_syncs(server->replication);
     const uint64_t links_read = atomic_load(&node->link_read_bytes);
     const uint64_t links_written = atomic_load(&node->link_written_bytes);
@@ -283,7 +212,7 @@ void info_stats(struct buffer *info, struct server *server) {
     info_unsigned(info, "sync_partial_err", syncs.refused);
     info_unsigned(info, "expired_keys", sums.expired_keys);
     info_unsigned(info, "expired_subkeys", sums.expired_fields);
-    info_ratio(info, "expired_stale_perc", sums.expired_stale_percent);
+    info_ratio(info, "expired_stale_perc", tally->expired_stale_percent);
     info_unsigned(info, "expired_time_cap_reached_count", sums.expired_time_cap_reached);
     info_unsigned(info, "expire_cycle_cpu_milliseconds", sums.expire_us / US_PER_MS);
     info_unsigned(info, "evicted_keys", sums.evicted_keys);
@@ -293,9 +222,9 @@ void info_stats(struct buffer *info, struct server *server) {
     info_unsigned(info, "current_eviction_exceeded_time", over_memory_ms);
     info_unsigned(info, "keyspace_hits", sums.hits);
     info_unsigned(info, "keyspace_misses", sums.misses);
-    info_unsigned(info, "pubsub_channels", pubsub_topics(node, PUBSUB_CHANNEL));
-    info_unsigned(info, "pubsub_patterns", pubsub_topics(node, PUBSUB_PATTERN));
-    info_unsigned(info, "pubsubshard_channels", pubsub_topics(node, PUBSUB_SHARD_CHANNEL));
+    info_unsigned(info, "pubsub_channels", sums.topics[PUBSUB_CHANNEL]);
+    info_unsigned(info, "pubsub_patterns", sums.topics[PUBSUB_PATTERN]);
+    info_unsigned(info, "pubsubshard_channels", sums.topics[PUBSUB_SHARD_CHANNEL]);
     info_text(info, "latest_fork_usec", "0");
     info_text(info, "total_forks", "0");
     info_unsigned(info, "migrate_cached_sockets", atomic_load(&server->migrate->targets.count));
@@ -306,7 +235,7 @@ void info_stats(struct buffer *info, struct server *server) {
     info_text(info, "active_defrag_key_misses", "0");
     info_text(info, "total_active_defrag_time", "0");
     info_text(info, "current_active_defrag_time", "0");
-    const struct tracking_figures tracking = trackers_figures(&server->node);
+    const struct tracking_figures tracking = tally->tracking;
     info_unsigned(info, "tracking_total_keys", tracking.keys);
     info_unsigned(info, "tracking_total_items", tracking.items);
     info_unsigned(info, "tracking_total_prefixes", tracking.prefixes);
@@ -341,6 +270,7 @@ void info_stats(struct buffer *info, struct server *server) {
                   atomic_load(&node->denials.totals[DENIED_DATABASE]));
     info_unsigned(info, "quorum_timeouts", atomic_load(&node->quorum_timeouts));
     info_unsigned(info, "quorum_messages_lost", atomic_load(&node->quorum_messages_lost));
+    info_unsigned(info, "tarn_stops", stop_count(&server->node.stop));
 }
 
 static double seconds_of(struct timeval time) {

@@ -1,8 +1,4 @@
-/* What the process' memory is used for, as INFO and MEMORY tell it. In bytes.
- *
- * Taken while all workers stand still. Costs a walk over all connections and over the headers of
- * all slots that hold keys.
- */
+/* What the process' memory is used for, as INFO and MEMORY tell it. In bytes. */
 #ifndef TARN_SERVER_MEMORY_FIGURES_H
 #define TARN_SERVER_MEMORY_FIGURES_H
 
@@ -11,8 +7,8 @@
 
 #include <stdint.h>
 
-struct node;
 struct server;
+struct tally;
 
 struct memory_figures {
     struct memory_totals allocator;
@@ -37,13 +33,18 @@ struct memory_figures {
     double dataset_share; /* of used without startup, in percent */
 };
 
+/* From a tally with TALLY_MEMORY and TALLY_CONNECTIONS. On any worker. */
+void memory_figures_of(struct server *server, const struct tally *tally,
+                       struct memory_figures *figures);
+/* The same with a new tally, which costs a walk over all connections and over the tables of all
+ * slots that hold keys. Under a stop. */
 void memory_figures_read(struct server *server, struct memory_figures *figures);
-/* Adds clients, input_max and output_max alone, without the walk over slots. */
-void memory_figures_clients(const struct node *node, struct memory_figures *figures);
 
 struct store;
 /* Bytes of one database's buckets and headers in this store. */
 uint64_t memory_figures_tables(const struct store *store, uint32_t database);
+/* Of the headers alone. */
+uint64_t memory_figures_headers(const struct store *store, uint32_t database);
 
 /* b to a's ratio, 0 when a is. */
 static inline double memory_figures_ratio(uint64_t b, uint64_t a) {

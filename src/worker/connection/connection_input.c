@@ -1,6 +1,7 @@
 /* Input of connections: reading, and parsing ahead. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "protocol/http.h"
 #include "worker/connection/client_info.h"
 #include "worker/slots/long_restore.h"
 #include "worker/worker.h"
@@ -172,6 +173,16 @@ static bool begins_with_tls(const struct connection *connection, size_t length) 
            memcmp(connection->input, "\x16\x03", 2) == 0;
 }
 
+/* Offers the socket to the HTTP listener if the client's first line asks for the metrics. The line
+ * may have come in pieces. True: the listener has taken the socket. */
+static bool is_taken_for_scrape(struct connection *connection, size_t fresh_bytes) {
+    struct node *node = connection->home->node;
+    const struct span input = span_of(connection->input, connection->input_length + fresh_bytes);
+    return connection->input_length == connection->read_bytes && connection->parsed == 0 &&
+           node->take_scrape != NULL && http_asks_for_metrics(input) &&
+           node->take_scrape(node, &connection->transport, input);
+}
+
 /* Reads into the input. Answers the bytes, or 0 when there is nothing more for now. */
 static size_t read_input(struct connection *connection) {
     if (connection->input == NULL) {
@@ -193,6 +204,11 @@ static size_t read_input(struct connection *connection) {
         /* As an inline command, the handshake might wait for its line's end for ever. */
         log_notice("Closing a client that speaks TLS at a port without TLS (addr=%s)",
                    connection->peer);
+        connection_close(connection);
+        return 0;
+    }
+    if (UNLIKELY(connection->read_bytes < HTTP_METRICS_LINE_BYTES_MAX) &&
+        is_taken_for_scrape(connection, result.bytes)) {
         connection_close(connection);
         return 0;
     }

@@ -1,5 +1,6 @@
 #include "worker/hot/hot_keys.h"
 
+#include "access/permit.h"
 #include "base/memory.h"
 #include "worker/hot/hot_tracking.h"
 #include "worker/housekeeping.h"
@@ -139,9 +140,32 @@ static uint8_t frequency_of(void *context, const struct call *call, struct span 
     return (uint8_t)fmin(FREQUENCY_PER_DOUBLING * log2(1 + count), UINT8_MAX);
 }
 
-size_t hot_keys_list(const struct hot_keys *hot, struct top_key *keys, size_t room, double *total) {
-    *total = hot->total;
-    return top_keys_list(hot->top, keys, room);
+size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_MAX]) {
+    struct top_key top[HOT_KEYS_LISTED_MAX];
+    pthread_mutex_lock(&hot->mutex);
+    const size_t found = top_keys_list(hot->top, top, HOT_KEYS_LISTED_MAX);
+    size_t count = 0;
+    /* A count of HOT_KEYS_FADE_SECONDS is one command a second. */
+    for (; count < found && top[count].count >= HOT_KEYS_FADE_SECONDS; count++) {
+        const struct top_key *key = &top[count];
+        keys[count] = (struct hot_key){
+            .length = key->name.length,
+            .is_cut = key->is_cut,
+            .database = key->database,
+            .slot = key->slot,
+            .per_second = key->count / HOT_KEYS_FADE_SECONDS,
+            .share = key->count / hot->total,
+        };
+        memcpy(keys[count].name, key->name.bytes, key->name.length);
+    }
+    pthread_mutex_unlock(&hot->mutex);
+    return count;
+}
+
+bool hot_key_is_readable(const struct hot_key *key, const struct user *user) {
+    /* A pattern that matches a shortened name need not match the key. */
+    return key->is_cut ? permit_reading_all(user)
+                       : permit_reading(user, span_of(key->name, key->length));
 }
 
 /* ---- time ---- */

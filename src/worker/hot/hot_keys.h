@@ -49,9 +49,23 @@ static inline bool hot_keys_count_down(struct worker *worker) {
 }
 void hot_keys_note(struct worker *worker, const struct hot_run *run);
 
-/* Writes the hottest keys, as top_keys_list() does. *total: the count of all keys together. Under a
- * stop. */
-size_t hot_keys_list(const struct hot_keys *hot, struct top_key *keys, size_t room, double *total);
+#define HOT_KEYS_LISTED_MAX 10
+
+struct hot_key {
+    char name[HOT_KEYS_NAME_BYTES_MAX];
+    size_t length;
+    bool is_cut; /* the key is longer than its name here */
+    uint32_t database;
+    uint16_t slot;
+    double per_second; /* commands */
+    double share;      /* of the commands on all keys, 0 to 1 */
+};
+
+/* Copies the hottest keys that have a command a second or more, the hottest first. Returns their
+ * number. Any thread. */
+size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_MAX]);
+/* Whether the user may be told the key's name. */
+bool hot_key_is_readable(const struct hot_key *key, const struct user *user);
 /* Forgets all samples. Under a stop. */
 void hot_keys_forget(struct hot_keys *hot);
 

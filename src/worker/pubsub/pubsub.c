@@ -447,6 +447,10 @@ void pubsub_each_topic(const struct node *node, enum pubsub_kind kind,
     }
 }
 
+size_t pubsub_own_topics(const struct worker *worker, enum pubsub_kind kind) {
+    return worker->pubsub->topics[kind].element_count;
+}
+
 /* ---- slots that have gone ---- */
 
 static void push_left(struct connection *connection, const struct topic *topic) {

@@ -85,6 +85,8 @@ void pubsub_each_topic(const struct node *node, enum pubsub_kind kind,
                        void (*found)(void *context, struct span name), void *context);
 /* How many names these are. */
 size_t pubsub_topics(const struct node *node, enum pubsub_kind kind);
+/* How many of them this worker's connections have. On its thread. */
+size_t pubsub_own_topics(const struct worker *worker, enum pubsub_kind kind);
 
 /* Keyspace events: has this worker's calls tell the classes that notify-keyspace-events names.
  * Before the worker starts, and under a stop when the option has changed. */

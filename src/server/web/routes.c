@@ -1,0 +1,42 @@
+#include "server/web/routes.h"
+
+#include "config/parts.h"
+#include "protocol/http.h"
+#include "server/metrics/exposition.h"
+#include "server/web/web.h"
+
+static void serve_metrics(struct web_request *request) {
+    struct buffer text = BUFFER_EMPTY;
+    exposition_write(
+        &(struct metric_input){
+            .node = &request->server->node,
+            .survey = request->survey,
+            .user = request->user,
+            .disk_trend = web_disk_trend(request->server->web),
+        },
+        &text);
+    web_answer(request, &(struct web_answer){
+                            .status = HTTP_OK,
+                            .type = EXPOSITION_TYPE,
+                            .body = buffer_span(&text),
+                        });
+    buffer_free(&text);
+}
+
+static void serve_nothing(struct web_request *request) {
+    web_refuse(request, HTTP_NOT_FOUND, "There is nothing at this path. Metrics are at /metrics.");
+}
+
+/* The last row has no path. */
+static const struct web_route routes[] = {
+    {.path = "/metrics", .needs_survey = true, .serve = serve_metrics},
+    {.path = NULL, .serve = serve_nothing},
+};
+
+const struct web_route *web_route_find(struct span path) {
+    const struct web_route *route = routes;
+    while (route->path != NULL && !span_equal(path, span_of_string(route->path))) {
+        route++;
+    }
+    return route;
+}

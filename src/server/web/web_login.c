@@ -1,0 +1,139 @@
+#include "server/web/web_login.h"
+
+#include "access/permit.h"
+#include "io/address_range.h"
+#include "io/tls/tls_transport.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+struct web_policy web_policy_of(struct server *server, const struct options *options) {
+    return (struct web_policy){
+        .server = server,
+        .is_protected = options->server.protected_mode,
+        .has_tls = tls_options_are_on(&options->tls),
+        .needs_tls = options->tls.port != 0 && options->server.port == 0,
+        .user_field = options->tls.auth_clients_user,
+    };
+}
+
+struct user *web_copy_user(struct server *server, struct span name) {
+    pthread_mutex_lock(&server->users_mutex);
+    const struct user *user = users_find(&server->node.users, name);
+    struct user *copy = user != NULL && user->is_enabled ? user_copy(user) : NULL;
+    pthread_mutex_unlock(&server->users_mutex);
+    return copy;
+}
+
+bool web_may_run(const struct server *server, const struct user *user, const char *command) {
+    const struct span name = span_of_string(command);
+    const struct command_attempt attempt = {
+        .command = command_table_named(server->node.commands, name),
+        .args = &name,
+        .args_count = 1,
+        .database_count = server->node.keyspace->database_count,
+    };
+    return permit_command(user, &attempt).reason == DENIED_NOTHING;
+}
+
+void web_login_free(struct web_login *login) {
+    buffer_free(&login->credentials.decoded);
+    if (login->user != NULL) {
+        user_free(login->user);
+    }
+}
+
+/* Whether the header Host names this machine in a way that no stranger controls. A web page could
+ * otherwise give its own name the address 127.0.0.1, and read the answers (DNS rebinding). */
+static bool names_this_machine(struct span host) {
+    char text[HOST_NAME_MAX + 1] = "";
+    if (host.length == 0 || span_is(host, "localhost") ||
+        (gethostname(text, sizeof(text) - 1) == 0 && span_is(host, text))) {
+        return true;
+    }
+    if (host.length >= sizeof(text)) {
+        return false;
+    }
+    struct address_range address;
+    memcpy(text, host.bytes, host.length);
+    text[host.length] = '\0';
+    return address_range_parse(text, &address);
+}
+
+/* Why protected mode refuses the request, or NULL. */
+static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
+    pthread_mutex_lock(&policy->server->users_mutex);
+    const bool needs_login = users_need_login(&policy->server->node.users);
+    pthread_mutex_unlock(&policy->server->users_mutex);
+    if (!policy->is_protected || needs_login) {
+        return NULL;
+    }
+    if (!network_peer_is_local(fd)) {
+        return "Protected mode: no password is set, so only this machine may ask. Set a password "
+               "(requirepass), or switch protected-mode off.";
+    }
+    if (!names_this_machine(host)) {
+        return "Protected mode: no password is set, so the URL must have an IP address, localhost "
+               "or this machine's name. Set a password (requirepass), or switch protected-mode "
+               "off.";
+    }
+    return NULL;
+}
+
+struct certificate_search {
+    struct server *server;
+    struct user *user;
+};
+
+static bool try_name(void *context, struct span name) {
+    struct certificate_search *search = context;
+    search->user = web_copy_user(search->server, name);
+    return search->user != NULL;
+}
+
+/* Sets login->user. False: the client has not proved to be that user. */
+static bool find_user(struct web_login *login, const struct web_policy *policy,
+                      const struct transport *transport, struct span authorization) {
+    const struct span default_name = span_of_string(USER_DEFAULT_NAME);
+    struct server *server = policy->server;
+    if (authorization.bytes == NULL) {
+        struct certificate_search search = {.server = server};
+        if (transport_is_tls(transport) &&
+            tls_transport_find_name(transport, policy->user_field, try_name, &search)) {
+            login->user = search.user;
+            return true;
+        }
+        login->user = web_copy_user(server, default_name);
+        return login->user != NULL && login->user->has_no_password;
+    }
+    const struct http_credentials *given = &login->credentials;
+    if (http_read_credentials(authorization, &login->credentials)) {
+        login->user = web_copy_user(server, given->name.length == 0 ? default_name : given->name);
+    }
+    if (login->user == NULL || !user_password_fits(login->user, given->password)) {
+        atomic_fetch_add(&server->node.denials.totals[DENIED_LOGIN], 1);
+        return false;
+    }
+    return true;
+}
+
+enum http_status web_login(struct web_login *login, const struct web_policy *policy,
+                           const struct transport *transport, struct http_request *request) {
+    request->error = policy->needs_tls && !transport_is_tls(transport)
+                         ? "This server's clients must use TLS, so HTTP needs it, too: use https."
+                         : protection_against(policy, transport->fd, request->host);
+    if (request->error != NULL) {
+        return HTTP_FORBIDDEN;
+    }
+    if (!find_user(login, policy, transport, request->authorization)) {
+        request->error = "Log in with the name and password of a user (HTTP Basic). For "
+                         "requirepass the name is \"default\".";
+        return HTTP_UNAUTHORIZED;
+    }
+    if (!web_may_run(policy->server, login->user, "info")) {
+        /* Not 403: a browser would not ask for another user then. */
+        request->error = "This user may not run INFO. Log in as a user with the rule +info.";
+        return HTTP_UNAUTHORIZED;
+    }
+    return HTTP_OK;
+}

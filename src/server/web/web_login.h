@@ -1,0 +1,44 @@
+/* Web login: who may ask by HTTP. The rules are those for a client that sends INFO:
+ *
+ *  1. If the clients have only a TLS port, HTTP needs TLS, too.
+ *  2. In protected mode, and while the default user needs no password, only this machine may ask.
+ *  3. The user is the one of the header Authorization, else the one of the client's certificate,
+ *     else the default user if that needs no password.
+ *  4. The user must be allowed to run INFO.
+ *
+ * Thread: any.
+ */
+#ifndef TARN_SERVER_WEB_LOGIN_H
+#define TARN_SERVER_WEB_LOGIN_H
+
+#include "config/parts.h"
+#include "io/transport.h"
+#include "protocol/http.h"
+
+/* What the options say, for a thread that does not stand still while they change. */
+struct web_policy {
+    struct server *server;
+    bool is_protected;
+    bool has_tls;
+    bool needs_tls;
+    enum tls_user_field user_field;
+};
+struct web_policy web_policy_of(struct server *server, const struct options *options);
+
+/* A zeroed login may be freed. */
+struct web_login {
+    struct http_credentials credentials;
+    struct user *user; /* a copy */
+};
+
+/* HTTP_OK, or the status that refuses the request; then request->error says why. */
+enum http_status web_login(struct web_login *login, const struct web_policy *policy,
+                           const struct transport *transport, struct http_request *request);
+void web_login_free(struct web_login *login);
+
+/* A copy of the enabled user with this name, or NULL. The caller frees it with user_free(). */
+struct user *web_copy_user(struct server *server, struct span name);
+/* Whether the user may run the command, which has no arguments. */
+bool web_may_run(const struct server *server, const struct user *user, const char *command);
+
+#endif
