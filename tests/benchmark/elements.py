@@ -1,4 +1,4 @@
-"""Lists, sets and sorted sets: CPU per command and memory, Tarn beside redis-server.
+"""Lists, sets and sorted sets: CPU per command and memory, Tarn beside its peers.
 
 Elements have ten bytes.
 """
@@ -6,12 +6,14 @@ Elements have ten bytes.
 from __future__ import annotations
 
 import socket
-import statistics
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 
-from server import Server, bare_start, store_start
+from peers import (BARE, Bench, Program, Target, bare_program, figures_measure, heading, line,
+                   line_of_limit)
+from server import Refused, Server
 
 SERVER_CORE = 0
 MEMBERS = 1_000_000
@@ -24,8 +26,10 @@ PIPED_COMMANDS = 10_000
 ELEMENTS_AT_ONCE = 100
 SETTLE_SECONDS = 1.0
 DIGITS = 9          # of a "#"
-BUSY = 0.45         # target of commands about one element
-BEYOND_BARE = 0.3   # the same alone in a packet
+BUSY = Target(0.45)   # of commands about one element
+ALONE = Target(0.95)  # the same with one command in a packet
+SET_MEMBER_BYTES = 20
+SORTED_MEMBER_BYTES = 32
 SECONDS = 0.4
 POPPED = 2_500_000  # more than are popped in that time
 
@@ -72,16 +76,17 @@ class Row:
 
     name: str
     words: str  # as for the load generator: "#" is a random number
-    target: float
+    target: Target
     fill: Fill = lambda: iter(())
     pipeline: int = PIPELINE
+    connections: int = 50
     text_bytes: int = 0  # of the answer; 0: it is a number
     numbers: int = MEMBERS  # from which a "#" is drawn
 
     @property
-    def is_single(self) -> bool:
-        """It is about one element, and so measured alone in a packet, too."""
-        return self.target == BUSY
+    def has_floor(self) -> bool:
+        """Whether the bare responder can give a reply of the right size."""
+        return self.target in (BUSY, ALONE)
 
     def bare_words(self) -> list[str]:
         """What the bare responder is to expect and to answer."""
@@ -106,7 +111,7 @@ def rows_make() -> list[Row]:
         return many("GEOADD", "k", lambda n: [f"{n * 0.618034 % 1 * 12:.6f}",
                                               f"{n / PLACES * 12:.6f}", element(n)], PLACES)
 
-    busy, ranges, algebra = BUSY, 0.6, 0.5
+    busy, ranges, algebra = BUSY, Target(of_old_redis=0.6), Target(of_old_redis=0.5)
     return [
         Row("LPUSH", "LPUSH k e#", busy),
         Row("RPUSH", "RPUSH k e#", busy),
@@ -123,12 +128,12 @@ def rows_make() -> list[Row]:
         Row("SMEMBERS of 100", "SMEMBERS k", ranges, filled("SADD", member, 100)),
         Row("ZRANGEBYSCORE LIMIT 10", "ZRANGEBYSCORE k # +inf LIMIT 0 10", ranges,
             filled("ZADD", scored)),
-        Row("PFADD", "PFADD k e#", 0.5),
+        Row("PFADD", "PFADD k e#", Target(of_old_redis=0.5)),
         Row("GEOSEARCH of 100", "GEOSEARCH k FROMMEMBER e# BYRADIUS 24 km", ranges, places,
             numbers=PLACES),
-        Row("SINTER of 100,000", "SINTER a b", algebra, two("SADD", lambda n: [element(n)]), 1),
+        Row("SINTER of 100,000", "SINTER a b", algebra, two("SADD", lambda n: [element(n)]), 1, 1),
         Row("ZUNIONSTORE of 100,000", "ZUNIONSTORE c 2 a b", algebra,
-            two("ZADD", lambda n: [str(n), element(n)]), 1),
+            two("ZADD", lambda n: [str(n), element(n)]), 1, 1),
     ]
 
 
@@ -157,41 +162,38 @@ def settle(connection: socket.socket, replies, waiting: list[bytes]) -> None:  #
 
 def skip_reply(replies) -> None:  # type: ignore[no-untyped-def]
     """Reads one reply, whatever it holds."""
-    line = replies.readline()
-    if line[:1] == b"$" and line != b"$-1\r\n":
-        replies.read(int(line[1:]) + 2)
-    elif line[:1] == b"*":
-        for _ in range(int(line[1:])):
+    first = replies.readline()
+    if first[:1] == b"$" and first != b"$-1\r\n":
+        replies.read(int(first[1:]) + 2)
+    elif first[:1] == b"*":
+        for _ in range(int(first[1:])):
             skip_reply(replies)
-    elif line[:1] not in (b":", b"+", b"$"):
-        raise RuntimeError(f"a fill was answered {line!r}")
+    elif first[:1] not in (b":", b"+", b"$"):
+        raise Refused(f"a fill was answered {first!r}")
 
 
-def load(bench, server: Server, row: Row, pipeline: int) -> float:  # type: ignore[no-untyped-def]
-    """The server's CPU per command, in microseconds."""
-    result = bench.load(server, "--words", row.words, "--keys", row.numbers, "--connections",
-                        1 if row.pipeline == 1 else 50, "--pipeline", pipeline,
-                        "--warmup", 0.1, "--seconds", SECONDS)
-    return float(result["cpu_us"])
+def cpu_us(bench: Bench, program: Program, row: Row) -> float:
+    """The CPU per command, in microseconds, of a new server that holds what the row needs."""
+    with program.start({SERVER_CORE}) as server:
+        if program.name != BARE:
+            send(server, row.fill())
+        result = bench.load(server, "--words", row.words, "--keys", row.numbers, "--connections",
+                            row.connections, "--pipeline", row.pipeline, "--warmup", 0.1, "--seconds", SECONDS)
+        return float(result["cpu_us"])
 
 
-def cpu_us(bench, binary: str, row: Row, pipeline: int) -> float:  # type: ignore[no-untyped-def]
-    """The same of a new server that holds what the row wants."""
-    with store_start(binary, {SERVER_CORE}) as server:
-        send(server, row.fill())
-        return load(bench, server, row, pipeline)
+def cpu_table(bench: Bench, title: str, rows: list[Row]) -> None:
+    """Measures and prints the rows that --rows names, or all."""
+    print(heading(bench, title), flush=True)
+    for row in rows:
+        if bench.wants_row(row.name):
+            floor = [bare_program(bench, row.bare_words())] if row.has_floor else []
+            figures = figures_measure(bench.programs + floor, partial(cpu_us, bench, row=row), bench.rounds)
+            print(line(bench, row.name, figures, row.target), flush=True)
 
 
-def beyond_bare(bench, row: Row) -> float:  # type: ignore[no-untyped-def]
-    """Tarn's part of what redis-server takes beyond the bare responder, one command a packet."""
-    with bare_start(bench.bare_binary, {SERVER_CORE}, row.bare_words()) as bare:
-        bare_us = load(bench, bare, row, 1)
-    tarn_us, redis_us = (cpu_us(bench, binary, row, 1) for binary in (bench.tarn, bench.redis))
-    return (tarn_us - bare_us) / (redis_us - bare_us)
-
-
-def memory_rows() -> list[tuple[str, float, Fill]]:
-    """Name, target, and what fills the server."""
+def memory_rows() -> list[tuple[str, Target | float, Fill]]:
+    """Name, target, and what fills the server. A number as the target is the most MB that pass."""
     def small(name: str, parts: Callable[[int], list[str]]) -> Fill:
         return lambda: ([name, f"key:{key:012d}"] + [part for number in range(SMALL_ELEMENTS)
                                                      for part in parts(key * 10 + number)]
@@ -207,55 +209,42 @@ def memory_rows() -> list[tuple[str, float, Fill]]:
         return [str(scattered(number)), element(number)]
 
     return [
-        ("200,000 lists of 10", 0.55, small("RPUSH", plain)),
-        ("200,000 sets of 10", 0.25, small("SADD", plain)),
-        ("200,000 sorted sets of 10", 0.8, small("ZADD", with_score)),
-        ("list of a million", 1.0, large("RPUSH", plain)),
-        ("set of a million strings", 0.5, large("SADD", plain)),
-        ("set of a million integers", 0.2, large("SADD", lambda n: [str(scattered(n) * 1000)])),
-        ("sorted set of a million", 0.35, large("ZADD", with_score)),
+        ("200,000 lists of 10", Target(of_old_redis=0.55), small("RPUSH", plain)),
+        ("200,000 sets of 10", Target(of_old_redis=0.25), small("SADD", plain)),
+        ("200,000 sorted sets of 10", Target(of_old_redis=0.8), small("ZADD", with_score)),
+        ("list of a million", Target(), large("RPUSH", plain)),
+        ("set of a million strings", SET_MEMBER_BYTES, large("SADD", plain)),
+        ("set of a million integers", Target(of_old_redis=0.2),
+         large("SADD", lambda n: [str(scattered(n) * 1000)])),
+        ("sorted set of a million", SORTED_MEMBER_BYTES, large("ZADD", with_score)),
     ]
 
 
-def memory_bytes(binary: str, fill: Fill) -> int:
-    """What the server says that the data takes."""
-    def used(server: Server) -> int:
-        for line in server.ask("INFO", "memory").splitlines():
-            if line.startswith("used_memory:"):
-                return int(line.partition(":")[2])
-        raise RuntimeError("INFO has no used_memory")
+def used_bytes(server: Server, *names: str) -> int:
+    """The sum of used_memory and these further fields of INFO."""
+    fields = dict(text.split(":", 1) for text in server.ask("INFO", "memory").splitlines() if ":" in text)
+    if "used_memory" not in fields:
+        raise Refused("INFO has no used_memory")
+    return sum(int(fields.get(name, 0)) for name in ("used_memory", *names))
 
-    with store_start(binary, {SERVER_CORE}) as server:
-        before = used(server)
+
+def memory_mb(program: Program, fill: Fill) -> float:
+    """What the server says that the data takes."""
+    with program.start({SERVER_CORE}) as server:
+        before = used_bytes(server)
         send(server, fill())
         time.sleep(SETTLE_SECONDS)
-        return used(server) - before
+        return (used_bytes(server) - before) / 1e6
 
 
-def run(bench) -> None:  # type: ignore[no-untyped-def]
-    """Both tables."""
-    binaries = {"tarn": bench.tarn, "redis": bench.redis}
-    print("\ncollections: CPU per command, microseconds\n"
-          f"{'':<26}{'tarn':>9}{'redis':>9}{'ratio':>8}{'target':>8}", flush=True)
-    for row in ROWS:
-        rounds = [{name: cpu_us(bench, binary, row, row.pipeline) for name, binary in binaries.items()}
-                  for _ in range(bench.rounds)]
-        cpu = {name: statistics.median(round_[name] for round_ in rounds) for name in binaries}
-        ratio = statistics.median(round_["tarn"] / round_["redis"] for round_ in rounds)
-        word = bench.judge(row.name, ratio, row.target)
-        print(f"{row.name:<26}{cpu['tarn']:>9.2f}{cpu['redis']:>9.2f}{ratio:>8.2f}"
-              f"{row.target:>8.2f} {word}", flush=True)
-    print(f"\ncollections: one command a packet, beyond the bare responder\n{'':<26}"
-          f"{'ratio':>8}{'target':>8}", flush=True)
-    for row in ROWS:
-        if row.is_single:
-            ratio = statistics.median(beyond_bare(bench, row) for _ in range(bench.rounds))
-            print(f"{row.name:<26}{ratio:>8.2f}{BEYOND_BARE:>8.2f} "
-                  f"{bench.judge(row.name + ', alone', ratio, BEYOND_BARE)}", flush=True)
-    print(f"\ncollections: memory, MB\n{'':<26}{'tarn':>9}{'redis':>9}{'ratio':>8}{'target':>8}",
-          flush=True)
+def run(bench: Bench) -> None:
+    """Prints the three tables."""
+    cpu_table(bench, "collections: CPU per command, microseconds", ROWS)
+    cpu_table(bench, "collections: the same with one command in a packet",
+              [replace(row, name=f"{row.name}, alone", pipeline=1, target=ALONE) for row in ROWS if row.target == BUSY])
+    print(heading(bench, "collections: memory, MB"), flush=True)
     for name, target, fill in memory_rows():
-        size = {server: memory_bytes(binary, fill) for server, binary in binaries.items()}
-        ratio = size["tarn"] / size["redis"]
-        print(f"{name:<26}{size['tarn'] / 1e6:>9.1f}{size['redis'] / 1e6:>9.1f}{ratio:>8.2f}"
-              f"{target:>8.2f} {bench.judge(name, ratio, target)}", flush=True)
+        if bench.wants_row(name):
+            figures = figures_measure(bench.programs, partial(memory_mb, fill=fill))
+            print(line(bench, name, figures, target) if isinstance(target, Target)
+                  else line_of_limit(bench, name, figures, target), flush=True)

@@ -30,7 +30,7 @@ SYNC_PROBE_BYTES = 4096
 SYNC_FAST_MS = 2.0          # the target with `always` is for disks that sync within this
 MIB = 1024 * 1024
 
-LOG_COST_TARGET = 1.2       # CPU per SET with everysec, of that without a log
+LOG_COST_TARGET = 1.15      # CPU per SET with everysec, of that without a log
 EVERYSEC_TARGET = 2.0       # throughput, of redis-server's
 ALWAYS_TARGET = 1.5
 SNAPSHOT_TIME_TARGET = 0.4  # of redis-server's

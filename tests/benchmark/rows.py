@@ -25,11 +25,6 @@ class Row:
     def large(self):
         return self.size >= 1024 * 1024
 
-    @property
-    def beyond_bare(self):
-        """With one command per packet the kernel takes most of the time; it is taken off."""
-        return self.pipeline == 1 and not self.large
-
     def key_words(self):
         prefix = {"hset": "hsh:", "hget": "hsh:", "incr": "cnt:"}.get(self.command, "key:")
         words = ["--prefix", prefix, "--keys", LARGE_KEYS if self.large else KEYS,
@@ -71,16 +66,16 @@ def rows_make():
 
 ROWS = rows_make()
 
-# Row -> (the highest ratio that meets the target, what the best peer reaches).
+# Row -> the highest ratio to the best peer that meets the target.
 TARGETS = {
-    "get1": (0.30, 0.46),
-    "set1": (0.25, 0.28),
-    "get16": (0.45, 0.59),
-    "set16": (0.38, 0.47),
-    "get64": (0.30, 0.51),
-    "set64": (0.28, 0.42),
-    "get16-1k": (0.50, 0.76),
-    "set16-1k": (0.45, 0.65),
-    "get1-1m": (1.0, 0.94),
-    "set1-1m": (0.75, 1.0),
+    "get1": 0.95,
+    "set1": 0.95,
+    "get16": 0.60,
+    "set16": 0.60,
+    "get64": 0.45,
+    "set64": 0.45,
+    "get16-1k": 0.60,
+    "set16-1k": 0.60,
+    "get1-1m": 1.0,
+    "set1-1m": 0.75,
 }

@@ -1,21 +1,20 @@
-"""Scripts: CPU per call and memory, Tarn beside redis-server."""
+"""Scripts: CPU per call and memory, Tarn beside its peers."""
 
 from __future__ import annotations
 
 import hashlib
 import json
-import os
-import statistics
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from elements import PIPELINE, SERVER_CORE, Command, Row, cpu_us, element, send
-from server import store_start
+from elements import BUSY, PIPELINE, SERVER_CORE, Command, Row, cpu_table, element, send, used_bytes
+from peers import Bench, Program, Target, figures_measure, heading, line
+from server import is_like_redis
 
 KEYS = 1000
 VALUE_BYTES = 64
 SCRIPTS = 1000
-MEMORY = 0.7
+MEMORY = Target(of_old_redis=0.7)
 DOCUMENT = json.dumps({
     "id": 4711,
     "name": "a record like many others",
@@ -51,9 +50,10 @@ class Script:
 
     name: str
     source: str
-    target: float
+    target: Target
     words: str  # behind the script's SHA-1; "#" is a random number
     pipeline: int = PIPELINE
+    text_bytes: int = 0  # of the answer, for the bare responder
 
     def fill(self) -> Iterator[Command]:
         """The script, and the keys that it reads."""
@@ -65,14 +65,14 @@ class Script:
         """For the load generator."""
         sha = hashlib.sha1(self.source.encode()).hexdigest()
         return Row(self.name, f"EVALSHA {sha} {self.words}", self.target, self.fill, self.pipeline,
-                   numbers=KEYS)
+                   1 if self.pipeline == 1 else 50, self.text_bytes, KEYS)
 
 
 SCRIPTS_RUN = [
-    Script("one redis.call()", ONE_CALL, 0.5, "1 key:#"),
-    Script("rate limiter, three calls", THREE_CALLS, 0.5, "1 limit:# 1 60"),
-    Script("a million additions", ADDITIONS, 1.0, "0", 1),
-    Script("cjson, 2 KB there and back", DECODE_AND_ENCODE, 0.8, "1 document"),
+    Script("one redis.call()", ONE_CALL, BUSY, "1 key:#", text_bytes=VALUE_BYTES),
+    Script("rate limiter, three calls", THREE_CALLS, BUSY, "1 limit:# 1 60"),
+    Script("a million additions", ADDITIONS, Target(), "0", 1),
+    Script("cjson, 2 KB there and back", DECODE_AND_ENCODE, Target(of_old_redis=0.8), "1 document"),
 ]
 
 
@@ -82,35 +82,19 @@ def loaded() -> Iterator[Command]:
         yield ["SCRIPT", "LOAD", f"local name = '{element(number)}'{THREE_CALLS}"]
 
 
-def loaded_bytes(binary: str) -> int:
-    """What they take. The used_memory of a redis-server leaves out what its interpreter has."""
-    names = ["used_memory"] + ["used_memory_vm_total"] * ("redis" in os.path.basename(binary))
-    with store_start(binary, {SERVER_CORE}) as server:
-        def used() -> int:
-            lines = server.ask("INFO", "memory").splitlines()
-            fields = dict(line.split(":", 1) for line in lines if ":" in line)
-            return sum(int(fields[name]) for name in names)
-
-        before = used()
+def loaded_kb(program: Program) -> float:
+    """What they take. The used_memory of Redis and Valkey leaves out what their interpreters have."""
+    names = ["used_memory_vm_total"] if is_like_redis(program.binary) else []
+    with program.start({SERVER_CORE}) as server:
+        before = used_bytes(server, *names)
         send(server, loaded())
-        return used() - before
+        return (used_bytes(server, *names) - before) / 1e3
 
 
-def run(bench) -> None:  # type: ignore[no-untyped-def]
-    """Both tables."""
-    binaries = {"tarn": bench.tarn, "redis": bench.redis}
-    print("\nscripts: CPU per EVALSHA, microseconds\n"
-          f"{'':<28}{'tarn':>9}{'redis':>9}{'ratio':>8}{'target':>8}", flush=True)
-    for script in SCRIPTS_RUN:
-        row = script.row()
-        rounds = [{name: cpu_us(bench, binary, row, row.pipeline)
-                   for name, binary in binaries.items()} for _ in range(bench.rounds)]
-        cpu = {name: statistics.median(round_[name] for round_ in rounds) for name in binaries}
-        ratio = statistics.median(round_["tarn"] / round_["redis"] for round_ in rounds)
-        print(f"{script.name:<28}{cpu['tarn']:>9.2f}{cpu['redis']:>9.2f}{ratio:>8.2f}"
-              f"{script.target:>8.2f} {bench.judge(script.name, ratio, script.target)}", flush=True)
-    size = {name: loaded_bytes(binary) for name, binary in binaries.items()}
-    ratio = size["tarn"] / size["redis"]
-    print(f"\nscripts: memory of {SCRIPTS} loaded ones, KB\n"
-          f"{'':<28}{size['tarn'] / 1e3:>9.0f}{size['redis'] / 1e3:>9.0f}{ratio:>8.2f}"
-          f"{MEMORY:>8.2f} {bench.judge('memory of scripts', ratio, MEMORY)}", flush=True)
+def run(bench: Bench) -> None:
+    """Prints both tables."""
+    cpu_table(bench, "scripts: CPU per EVALSHA, microseconds", [script.row() for script in SCRIPTS_RUN])
+    name = f"{SCRIPTS} loaded scripts"
+    if bench.wants_row(name):
+        print(heading(bench, "scripts: memory, KB"))
+        print(line(bench, name, figures_measure(bench.programs, loaded_kb), MEMORY), flush=True)

@@ -12,6 +12,10 @@ STOP_SECONDS_MAX = 20
 LOAD_SECONDS_MAX = 120
 
 
+class Refused(RuntimeError):
+    """A server has answered a command with an error."""
+
+
 def free_port():
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
@@ -103,7 +107,7 @@ class Server:
             if line[:1] == b"$" and line[1:2] != b"-":
                 return stream.read(int(line[1:])).decode()
             if line[:1] == b"-":
-                raise RuntimeError(f"{' '.join(words)}: {line.decode().strip()}")
+                raise Refused(f"{' '.join(words)}: {line.decode().strip()}")
             return line[1:].decode().strip()
 
     def rss_bytes(self):
@@ -117,24 +121,24 @@ class Server:
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
+def is_like_redis(binary):
+    """Whether the file's name is that of a redis-server or a valkey-server."""
+    return any(name in os.path.basename(binary) for name in ("redis", "valkey"))
+
+
 def store_start(binary, cores, workers=1, extra=(), directory=None):
-    """A Tarn or a redis-server (told apart by the file's name); unless `extra` says otherwise, with
-    nothing on disk. A directory that is given outlives the server."""
+    """Starts a Tarn, a redis-server or a valkey-server. It keeps nothing on disk, unless `extra` says
+    otherwise. A directory that is given outlives the server."""
     port = free_port()
     keeps_directory = directory is not None
     directory = directory or tempfile.mkdtemp(prefix="tarn-benchmark-")
     command = [binary, "--port", str(port), "--dir", directory, "--save", "",
                "--appendonly", "no", "--protected-mode", "no"]
-    if "redis" in os.path.basename(binary):
+    if is_like_redis(binary):
         command += ["--io-threads", "1"]
     else:
         command += ["--workers", str(workers)]
     return Server(command + list(extra), port, cores, directory, keeps_directory)
-
-
-def bare_start(binary, cores, arguments):
-    port = free_port()
-    return Server([binary, "--port", str(port)] + arguments, port, cores)
 
 
 def worker_fields(server, prefix, suffix):

@@ -1,4 +1,4 @@
-"""Streams: CPU per command and memory, Tarn beside redis-server.
+"""Streams: CPU per command and memory, Tarn beside its peers.
 
 Entries have one field, and a value of ten bytes.
 """
@@ -6,22 +6,23 @@ Entries have one field, and a value of ten bytes.
 from __future__ import annotations
 
 import socket
-import statistics
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
-from elements import PIPELINE, Command, Fill, Row, cpu_us, element, encode, memory_bytes, send
-from server import Server, store_start
+from elements import PIPELINE, Command, Fill, Row, cpu_table, element, encode, memory_mb, send
+from peers import Bench, Program, Target, figures_measure, heading, line
+from server import Server
 
 SERVER_CORE = 0
 ENTRIES = 1_000_000
 PENDING = 200_000
 READ_AT_ONCE = 10
 READS = 20_000
-BUSY = 0.5
-RANGES = 0.6
-MEMORY_ENTRIES = 0.7
-MEMORY_PENDING = 0.2
+BUSY = Target(of_old_redis=0.5)
+RANGES = Target(of_old_redis=0.6)
+MEMORY_ENTRIES = Target(of_old_redis=0.7)
+MEMORY_PENDING = Target(of_old_redis=0.2)
 FIRST_MS = 1_700_000_000_000
 
 
@@ -70,11 +71,11 @@ def read_and_acknowledge() -> Iterator[bytes]:
             packet = b""
 
 
-def consumer_us(binary: str) -> float:
+def consumer_us(program: Program) -> float:
     """The server's CPU for a read with its acknowledgement, in microseconds."""
     packets = list(read_and_acknowledge())
     done = f":{READ_AT_ONCE}\r\n".encode()
-    with store_start(binary, {SERVER_CORE}) as server:
+    with program.start({SERVER_CORE}) as server:
         send(server, group(READS * READ_AT_ONCE))
         with socket.create_connection(("127.0.0.1", server.port)) as connection:
             before = cpu_ns(server)
@@ -89,7 +90,7 @@ def consumer_us(binary: str) -> float:
             return (cpu_ns(server) - before) / 1000 / READS
 
 
-def memory_rows() -> list[tuple[str, float, Fill, Fill]]:
+def memory_rows() -> list[tuple[str, Target, Fill, Fill]]:
     """Name, target, what fills the server, and what of it does not count."""
     return [
         ("stream of a million", MEMORY_ENTRIES, lambda: entries(ENTRIES), lambda: iter(())),
@@ -97,26 +98,19 @@ def memory_rows() -> list[tuple[str, float, Fill, Fill]]:
     ]
 
 
-def run(bench) -> None:  # type: ignore[no-untyped-def]
-    """Both tables."""
-    binaries = {"tarn": bench.tarn, "redis": bench.redis}
-    print("\nstreams: CPU per command, microseconds\n"
-          f"{'':<26}{'tarn':>9}{'redis':>9}{'ratio':>8}{'target':>8}", flush=True)
-    measures = [(row.name, row.target, lambda binary, row=row: cpu_us(bench, binary, row, PIPELINE))
-                for row in ROWS]
-    measures.append(("XREADGROUP of 10, XACK", BUSY, consumer_us))
-    for name, target, measure in measures:
-        rounds = [{server: measure(binary) for server, binary in binaries.items()}
-                  for _ in range(bench.rounds)]
-        cpu = {server: statistics.median(round_[server] for round_ in rounds) for server in binaries}
-        ratio = statistics.median(round_["tarn"] / round_["redis"] for round_ in rounds)
-        print(f"{name:<26}{cpu['tarn']:>9.2f}{cpu['redis']:>9.2f}{ratio:>8.2f}{target:>8.2f} "
-              f"{bench.judge(name, ratio, target)}", flush=True)
-    print(f"\nstreams: memory, MB\n{'':<26}{'tarn':>9}{'redis':>9}{'ratio':>8}{'target':>8}",
-          flush=True)
+def added_mb(program: Program, fill: Fill, base: Fill) -> float:
+    """What the data of `fill` takes beyond that of `base`."""
+    return memory_mb(program, fill) - memory_mb(program, base)
+
+
+def run(bench: Bench) -> None:
+    """Prints both tables."""
+    cpu_table(bench, "streams: CPU per command, microseconds", ROWS)
+    name = "XREADGROUP of 10, XACK"
+    if bench.wants_row(name):
+        print(line(bench, name, figures_measure(bench.programs, consumer_us, bench.rounds), BUSY), flush=True)
+    print(heading(bench, "streams: memory, MB"), flush=True)
     for name, target, fill, base in memory_rows():
-        size = {server: memory_bytes(binary, fill) - memory_bytes(binary, base)
-                for server, binary in binaries.items()}
-        ratio = size["tarn"] / size["redis"]
-        print(f"{name:<26}{size['tarn'] / 1e6:>9.1f}{size['redis'] / 1e6:>9.1f}{ratio:>8.2f}"
-              f"{target:>8.2f} {bench.judge(name, ratio, target)}", flush=True)
+        if bench.wants_row(name):
+            figures = figures_measure(bench.programs, partial(added_mb, fill=fill, base=base))
+            print(line(bench, name, figures, target), flush=True)

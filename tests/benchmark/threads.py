@@ -7,19 +7,16 @@ after the other. A ratio is computed per round, and the median over the rounds c
 import contextlib
 import os
 import re
-import shlex
 import statistics
-import subprocess
-import tempfile
 import time
 from dataclasses import dataclass
 from typing import Any, Optional
 
+from peers import Bench, Program, in_turns
 from persistence import ALL_CORES, NO_REWRITES
 from rows import KEYS
-from server import Server, free_port, store_start
+from server import Refused, Server
 
-Bench = Any  # benchmark.Bench, which imports this file
 Result = dict[str, float]
 Results = dict[tuple[str, str], list[Result]]  # (contender's name, threads) -> a result per round
 
@@ -76,66 +73,32 @@ ROWS = (
 )
 
 
-@dataclass(frozen=True)
-class Contender:
-    """A build of Tarn, or a peer: any other server, with the command line that starts it."""
-    name: str
-    binary: str = ""
-    command: str = ""
-
-    @property
-    def is_peer(self) -> bool:
-        return bool(self.command)
-
-    def takes(self, row: Row) -> bool:
-        return not self.is_peer or (row.keys != "own" and not row.has_log)
-
-    def start(self, threads: str, has_log: bool) -> Server:
-        if not self.is_peer:
-            return store_start(self.binary, ALL_CORES, threads, DEFAULT_LOG if has_log else ())
-        port = free_port()
-        folder = tempfile.mkdtemp(prefix="tarn-benchmark-")
-        words = [word.replace("{port}", str(port)).replace("{threads}", threads)
-                 .replace("{dir}", folder) for word in shlex.split(self.command)]
-        try:
-            return Server(words, port, ALL_CORES, folder)
-        except OSError as error:
-            os.rmdir(folder)
-            raise RuntimeError(f"--peer: cannot start {words[0]}: {error.strerror}") from error
+def takes(contender: Program, row: Row) -> bool:
+    """Whether the row can be measured on it: some rows need Tarn's workers or its log."""
+    return not contender.command or (row.keys != "own" and not row.has_log)
 
 
-def contenders_of(bench: Bench) -> list[Contender]:
-    contenders = [Contender("tarn", binary=bench.tarn)]
+def contenders_of(bench: Bench) -> list[Program]:
+    """Tarn, the build of --before, and the servers of --peer."""
+    contenders = [Program("tarn", bench.tarn)]
     if bench.options.before:
         if not os.access(bench.options.before, os.X_OK):
             raise RuntimeError(f"--before: {bench.options.before} is not a program")
-        contenders.append(Contender("before", binary=bench.options.before))
-    for command in bench.options.peer:
-        if "{port}" not in command or "{threads}" not in command:
-            raise RuntimeError(f"--peer needs {{port}} and {{threads}}: {command}")
-        name = os.path.basename(shlex.split(command)[0])
-        if any(name == contender.name for contender in contenders):
-            name += f"-{len(contenders)}"
-        contenders.append(Contender(name, command=command))
+        contenders.append(Program("before", bench.options.before))
+    for peer in bench.peers:
+        if peer.command:
+            if "{threads}" not in peer.command:
+                raise RuntimeError(f"threads: --peer needs {{threads}}: {peer.command}")
+            contenders.append(peer)
     return contenders
 
 
 def chosen(bench: Bench, names: list[str]) -> list[str]:
     """The names that --rows asks for."""
-    patterns = (bench.options.rows or ".*").split(",")
-    try:
-        found = [name for name in names if any(re.fullmatch(one, name) for one in patterns)]
-    except re.error as error:
-        raise RuntimeError(f"--rows: {error}") from error
+    found = [name for name in names if bench.wants_row(name)]
     if not found:
         raise RuntimeError(f"--rows names none of: {' '.join(names)}")
     return found
-
-
-def in_turns(items: list[Any], number: int) -> list[Any]:
-    """Each round begins with another item."""
-    first = number % len(items)
-    return items[first:] + items[:first]
 
 
 def worker_counts(server: Server, field: str) -> list[int]:
@@ -177,12 +140,12 @@ def tarn_measure(bench: Bench, server: Server, row: Row, number: int) -> Result:
     return result
 
 
-def measure(bench: Bench, contender: Contender, server: Server, row: Row, number: int) -> list[Result]:
+def measure(bench: Bench, contender: Program, server: Server, row: Row, number: int) -> list[Result]:
     """One run, or none if a peer refuses the command. The load generator has printed the error."""
-    if contender.is_peer:
+    if contender.command:
         try:
             result = bench.load(server, *load_words(bench, row, number), core=-1)
-        except subprocess.CalledProcessError:
+        except Refused:
             return []
     else:
         result = tarn_measure(bench, server, row, number)
@@ -191,20 +154,20 @@ def measure(bench: Bench, contender: Contender, server: Server, row: Row, number
     return [result]
 
 
-def rounds_run(bench: Bench, entrants: list[tuple[Contender, str]], results: dict[Row, Results],
+def rounds_run(bench: Bench, entrants: list[tuple[Program, str]], results: dict[Row, Results],
                numbers: list[int]) -> None:
     """These rounds of rows that can share servers, with one set of processes."""
     with contextlib.ExitStack() as stack:
         servers = {}
         for contender, threads in entrants:
-            rows = [row for row in results if contender.takes(row)]
+            rows = [row for row in results if takes(contender, row)]
             if rows:
-                server = stack.enter_context(contender.start(threads, rows[0].has_log))
+                server = stack.enter_context(contender.start(ALL_CORES, threads, DEFAULT_LOG if rows[0].has_log else ()))
                 fill(bench, server, rows)
                 servers[contender, threads] = server
         for number in numbers:
             for row, of_row in results.items():
-                for contender, threads in in_turns([key for key in servers if key[0].takes(row)], number):
+                for contender, threads in in_turns([key for key in servers if takes(key[0], row)], number):
                     of_row.setdefault((contender.name, threads), []).extend(
                         measure(bench, contender, servers[contender, threads], row, number))
 
@@ -239,14 +202,14 @@ def scaling_line(bench: Bench, row: Row, name: str, runs: dict[str, list[Result]
             + (f"{median_of(last, 'stores_busy'):>7.2f}" if "stores_busy" in last[0] else ""))
 
 
-def comparison_line(bench: Bench, row: Row, other: Contender, results: Results) -> str:
+def comparison_line(bench: Bench, row: Row, other: Program, results: Results) -> str:
     """Tarn's CPU per command, of the other's with as many threads."""
     line = f"{'':<16}tarn / {other.name}, CPU:"
     for (name, threads), runs in sorted(results.items(), key=lambda item: (len(item[0][1]), item[0])):
         if name != other.name:
             continue
         target = None
-        if row.keys == "random" and other.is_peer:
+        if row.keys == "random" and other.command:
             target = PEER_TARGETS[row.pipeline]
         elif row.keys == "random" and threads == "1":
             target = BEFORE_TARGET
@@ -255,8 +218,8 @@ def comparison_line(bench: Bench, row: Row, other: Contender, results: Results) 
     return line
 
 
-def row_print(bench: Bench, row: Row, entrants: list[tuple[Contender, str]], results: Results) -> None:
-    for contender in dict.fromkeys(contender for contender, _ in entrants if contender.takes(row)):
+def row_print(bench: Bench, row: Row, entrants: list[tuple[Program, str]], results: Results) -> None:
+    for contender in dict.fromkeys(contender for contender, _ in entrants if takes(contender, row)):
         runs = {threads: results[contender.name, threads] for one, threads in entrants if one == contender}
         if any(len(one) != bench.rounds for one in runs.values()):
             print(f"{row.name:<16}{contender.name:<14}failed")

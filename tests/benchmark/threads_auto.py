@@ -15,10 +15,10 @@ from typing import Callable, Iterator
 from failover import encode
 from persistence import ALL_CORES
 from replication import attach, is_synced, wait_until
+from peers import Bench, in_turns
 from rows import KEYS
 from server import Server, free_port, store_start
-from threads import (DEFAULT_LOG, GET, SET, Bench, Result, chosen, in_turns, median_of, ratio_of,
-                     verdict)
+from threads import DEFAULT_LOG, GET, SET, Result, chosen, median_of, ratio_of, verdict
 
 # A row measures one round on its servers.
 Measure = Callable[[str, int], Result]
