@@ -196,7 +196,9 @@ struct command_entry {
     const struct command *command;
     const struct command_entry *parent; /* or NULL */
     uint32_t number;
+    uint8_t first_key;  /* of a data command whose keys always begin at this argument; or 0 */
     bool has_one_key;   /* and never another */
+    bool is_plain;      /* a data command with first_key that ends in one run, and never waits */
     bool is_off;        /* nobody can call it, nor see it in lists: command_table_rename() */
     char *new_name;     /* by which alone it is called, or NULL: as the row says; owned */
     char full_name[48]; /* "config|get", whatever it is called by */

@@ -92,6 +92,21 @@ static bool has_one_key(const struct command *command) {
            first->step != 0 && command->keys[1].flags == 0 && command->find_keys == NULL;
 }
 
+/* The argument at which the keys of a data command begin, or 0 if that depends on the others. */
+static uint8_t first_key_of(const struct command *command) {
+    const struct key_spec *spec = &command->keys[0];
+    bool is_fixed = spec->flags != 0 && spec->keyword == NULL && spec->begin > 0 && spec->step != 0;
+    return command->run != NULL && is_fixed ? (uint8_t)spec->begin : 0;
+}
+
+static bool is_plain(const struct command *command) {
+    const unsigned special = COMMAND_GATHERS | COMMAND_WAITS | COMMAND_BLOCKING | COMMAND_PROTECTED;
+    return first_key_of(command) != 0 && command->session == NULL &&
+           (command->flags & special) == 0 && (command->rules & RULE_RESTORES) == 0 &&
+           command->find_features == NULL;
+}
+
+/* Adds the command and its subcommands, with the facts that each request needs of a row. */
 static void add_row(struct command_table *table, const struct command *command,
                     const struct command_entry *parent) {
     struct command_entry *entry = &table->entries[table->count];
@@ -99,7 +114,9 @@ static void add_row(struct command_table *table, const struct command *command,
         .command = command,
         .parent = parent,
         .number = (uint32_t)table->count,
+        .first_key = first_key_of(command),
         .has_one_key = has_one_key(command),
+        .is_plain = is_plain(command),
     };
     table->count++;
     if (parent == NULL) {
@@ -234,11 +251,12 @@ const struct command_entry *command_table_subcommand(const struct command_table 
     return NULL;
 }
 
-const struct command_entry *command_table_resolve(const struct command_table *table,
-                                                  const struct span *args, uint32_t args_count,
-                                                  const struct command_entry **container) {
+/* The general case of command_table_resolve(). Out of line, so that the common case saves no
+ * registers. */
+__attribute__((noinline)) static const struct command_entry *
+resolve_any(const struct command_table *table, const struct span *args, uint32_t args_count,
+            const struct command_entry **container) {
     const struct command_entry *entry = command_table_find(table, args[0]);
-    *container = NULL;
     if (LIKELY(entry == NULL || entry->command->subcommands == NULL || args_count < 2)) {
         return entry;
     }
@@ -247,6 +265,21 @@ const struct command_entry *command_table_resolve(const struct command_table *ta
         *container = entry;
     }
     return sub;
+}
+
+const struct command_entry *command_table_resolve(const struct command_table *table,
+                                                  const struct span *args, uint32_t args_count,
+                                                  const struct command_entry **container) {
+    *container = NULL;
+    uint64_t word = name_word(args[0]);
+    const struct name_place *place = &table->places[name_hash(args[0], word) & table->places_mask];
+    if (LIKELY(place->word == word && place->length == args[0].length && place->is_exact)) {
+        const struct command_entry *entry = &table->entries[place->number];
+        if (LIKELY(entry->command->subcommands == NULL)) {
+            return entry;
+        }
+    }
+    return resolve_any(table, args, args_count, container);
 }
 
 size_t command_table_count(const struct command_table *table) {

@@ -254,8 +254,32 @@ static inline unsigned digit_value(char byte) {
     return (unsigned)(unsigned char)byte - '0';
 }
 
-/* Takes the short arguments that are there whole: nearly all there are. Stops, having changed
- * nothing, before anything that is not that, and leaves it to parse_item(). */
+/* Reads the argument at `cursor` if it is short and there whole, as nearly all are. Answers its
+ * end, or NULL for anything else. */
+static inline const char *take_short_item(const char *cursor, const char *end, struct span *item) {
+    if (UNLIKELY(end - cursor < ITEM_BYTES_MIN || cursor[0] != '$' || digit_value(cursor[1]) > 9)) {
+        return NULL;
+    }
+    size_t length = digit_value(cursor[1]);
+    for (cursor += 2; *cursor != '\r'; cursor++) {
+        if (UNLIKELY(digit_value(*cursor) > 9 || length == 0 || end - cursor <= LINE_END_BYTES)) {
+            return NULL;
+        }
+        length = length * 10 + digit_value(*cursor);
+        if (UNLIKELY(length >= SHORT_LENGTH_END)) {
+            return NULL;
+        }
+    }
+    cursor += LINE_END_BYTES;
+    if (UNLIKELY((size_t)(end - cursor) < length + LINE_END_BYTES)) {
+        return NULL;
+    }
+    *item = span_of(cursor, length);
+    return cursor + length + LINE_END_BYTES;
+}
+
+/* Takes the short arguments that are there whole. Stops before anything else, and leaves that to
+ * parse_item(). */
 static inline const char *take_short_items(struct arguments *arguments, const char *cursor,
                                            const char *end, int64_t *items_left) {
     if (UNLIKELY(arguments->blocks != NULL)) {
@@ -263,35 +287,37 @@ static inline const char *take_short_items(struct arguments *arguments, const ch
     }
     int64_t left = *items_left;
     uint32_t count = arguments->count;
-    while (left > 0 && end - cursor >= ITEM_BYTES_MIN && cursor[0] == '$') {
-        size_t length = digit_value(cursor[1]);
-        const char *line_end = cursor + 2;
-        if (*line_end != '\r' && length != 0) {
-            const char *bound = end - LINE_END_BYTES;
-            while (line_end < bound && length < SHORT_LENGTH_END && digit_value(*line_end) <= 9) {
-                length = length * 10 + digit_value(*line_end);
-                line_end++;
-            }
-        }
-        const char *value = line_end + LINE_END_BYTES;
-        if (UNLIKELY(digit_value(cursor[1]) > 9 || *line_end != '\r' ||
-                     length >= SHORT_LENGTH_END ||
-                     (size_t)(end - value) < length + LINE_END_BYTES)) {
+    for (; left > 0; left--) {
+        if (UNLIKELY(count == arguments->capacity) && !arguments_grow(arguments)) {
             break;
         }
-        if (UNLIKELY(count == arguments->capacity)) {
-            arguments->count = count;
-            if (!arguments_grow(arguments)) {
-                break;
-            }
+        const char *next = take_short_item(cursor, end, &arguments->items[count]);
+        if (next == NULL) {
+            break;
         }
-        arguments->items[count++] = span_of(value, length);
-        cursor = value + length + LINE_END_BYTES;
-        left--;
+        cursor = next;
+        count++;
     }
     arguments->count = count;
     *items_left = left;
     return cursor;
+}
+
+struct short_command parser_read_short(const char *bytes, size_t length, struct span *items) {
+    const struct short_command none = {0};
+    if (length <= SHORT_COUNT_LINE_BYTES || bytes[0] != '*' || bytes[2] != '\r' ||
+        digit_value(bytes[1]) > PARSER_SHORT_ARGUMENTS_MAX) {
+        return none;
+    }
+    const uint32_t count = digit_value(bytes[1]);
+    const char *cursor = bytes + SHORT_COUNT_LINE_BYTES;
+    for (uint32_t i = 0; i < count; i++) {
+        cursor = take_short_item(cursor, bytes + length, &items[i]);
+        if (UNLIKELY(cursor == NULL)) {
+            return none;
+        }
+    }
+    return (struct short_command){.count = count, .bytes = (uint32_t)(cursor - bytes)};
 }
 
 /* Parses the arguments from `cursor` on, where an argument begins or goes on. */

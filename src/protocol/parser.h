@@ -45,6 +45,7 @@
 #define PARSER_ARGUMENTS_MAX 2147483647L
 #define PARSER_UNAUTHENTICATED_ARGUMENTS_MAX 10L
 #define PARSER_UNAUTHENTICATED_BULK_BYTES_MAX ((size_t)16384)
+#define PARSER_SHORT_ARGUMENTS_MAX 9
 #define ARGUMENTS_KEPT_MAX 1024
 
 #define PARSER_OUT_OF_MEMORY "OOM there is not enough memory for the arguments of this command"
@@ -101,6 +102,21 @@ void parser_free(struct parser *parser);
  * hold for this command: ask for the next one after AUTH has been executed. */
 enum parser_status parser_next(struct parser *parser, const char *bytes, size_t length,
                                const struct parser_limits *limits);
+
+/* Whether the parser has seen nothing of the next command. */
+static inline bool parser_is_idle(const struct parser *parser) {
+    return parser->items_left < 0 && parser->scanned == 0;
+}
+
+struct short_command {
+    uint32_t count; /* of its arguments; 0: parser_next() has to parse it */
+    uint32_t bytes;
+};
+
+/* A short cut for an idle parser. Reads a command that is there whole and has few, short arguments
+ * into `items`, which has room for PARSER_SHORT_ARGUMENTS_MAX. No limit can refuse such a
+ * command. */
+struct short_command parser_read_short(const char *bytes, size_t length, struct span *items);
 
 /* The argument announced by LARGE has been collected; takes over the caller's reference. False:
  * there is no memory to note it, and the reference stays the caller's. */

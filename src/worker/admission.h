@@ -7,6 +7,7 @@
 #ifndef TARN_WORKER_ADMISSION_H
 #define TARN_WORKER_ADMISSION_H
 
+#include "worker/cluster.h"
 #include "worker/session/session.h"
 
 enum admission {
@@ -22,6 +23,24 @@ enum admission {
 
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request);
+
+/* The common case at little cost: a plain command, of a client without rules, on a node that holds
+ * nothing back. True means that admission_decide() would grant it. */
+static inline bool admission_is_plain(const struct worker *worker,
+                                      const struct connection *connection,
+                                      const struct request *request) {
+    const unsigned login = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;
+    const struct command_entry *entry = request->command;
+    const struct node *node = worker->node;
+    return entry != NULL && entry->is_plain &&
+           command_arity_fits(entry->command, request->args_count) &&
+           (connection->flags & login) == CONNECTION_AUTHENTICATED &&
+           connection->subscriptions == NULL && !worker->is_paused && !worker->may_refuse &&
+           entry->command->features <=
+               atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
+           (node->cluster == NULL ||
+            (cluster_serves(node->cluster, request) && !cluster_holds_slots(node->cluster)));
+}
 
 /* A replica that must not answer with data that may be old: ADMISSION_CUT_OFF. */
 static inline bool admission_is_cut_off(const struct node *node) {

@@ -19,8 +19,9 @@
 
 /* ---- the run ---- */
 
-static struct call call_of(struct worker *worker, struct connection *connection,
-                           const struct queued_command *command) {
+__attribute__((always_inline)) static inline struct call
+call_of(struct worker *worker, struct connection *connection,
+        const struct queued_command *command) {
     return (struct call){
         .environment = &worker->executor.environment,
         .command = command->command->command,
@@ -92,8 +93,10 @@ static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cau
 }
 
 /* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
-static int64_t finish(struct worker *worker, struct connection *connection,
-                      const struct queued_command *command, const struct execution_timer *timer) {
+__attribute__((always_inline)) static inline int64_t finish(struct worker *worker,
+                                                            struct connection *connection,
+                                                            const struct queued_command *command,
+                                                            const struct execution_timer *timer) {
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, timer);
     if (UNLIKELY(duration_us != 0)) {
@@ -165,8 +168,10 @@ static void know_key(struct call *call, const struct connection *connection) {
 
 /* The common case: a data command whose stores are usable. known: what is known of its first
  * key. */
-static void run_data(struct worker *worker, struct connection *connection,
-                     const struct queued_command *command, const struct request *known) {
+__attribute__((always_inline)) static inline void run_data(struct worker *worker,
+                                                           struct connection *connection,
+                                                           const struct queued_command *command,
+                                                           const struct request *known) {
     struct call call = call_of(worker, connection, command);
     call.is_confined = permission_confines(connection, command);
     if (LIKELY(known != NULL)) {
@@ -566,6 +571,16 @@ static bool plan_queue(struct worker *worker, struct connection *connection) {
     return connection->plan->kind->is_there(connection, connection->plan);
 }
 
+/* Makes room in memory for the request. False: it does not run now, and *outcome says why. */
+static bool make_room(struct worker *worker, struct connection *connection,
+                      const struct request *request, bool is_stopped,
+                      enum dispatch_outcome *outcome) {
+    enum admission admission = admission_for_memory(worker, connection, request);
+    *outcome = admission == ADMISSION_REFUSED ? DISPATCH_DONE : DISPATCH_HOLD;
+    /* While the others stand still for it, it has waited before. */
+    return admission == ADMISSION_GRANTED || (admission == ADMISSION_HELD && is_stopped);
+}
+
 /* What becomes of a request that was admitted. */
 static enum dispatch_outcome proceed(struct worker *worker, struct connection *connection,
                                      const struct request *request, bool is_stopped,
@@ -581,13 +596,9 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
         !plan_queue(worker, connection)) {
         return hold_for(worker, WAIT_FOR_CLUSTER);
     }
-    enum admission admission = admission_for_memory(worker, connection, request);
-    if (UNLIKELY(admission == ADMISSION_REFUSED)) {
-        return DISPATCH_DONE;
-    }
-    /* While the others stand still for it, it has waited before. */
-    if (UNLIKELY(admission == ADMISSION_HELD) && !is_stopped) {
-        return DISPATCH_HOLD;
+    enum dispatch_outcome outcome;
+    if (UNLIKELY(!make_room(worker, connection, request, is_stopped, &outcome))) {
+        return outcome;
     }
     if (route->kind == ROUTE_STOP) {
         return DISPATCH_STOP;
@@ -597,7 +608,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     }
     size_t bytes_before = reply_bytes(&connection->reply);
     size_t text_before = mark->at;
-    enum dispatch_outcome outcome = execute(worker, connection, request, is_stopped, route, mark);
+    outcome = execute(worker, connection, request, is_stopped, route, mark);
     if (LIKELY(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK)) {
         struct queued_command command = command_of(connection, request);
         /* A gather has moved the mark back to where its first part wrote. */
@@ -608,8 +619,8 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
 }
 
 /* The command has its reply. Does what few connections need then. */
-static void end_reply(struct worker *worker, struct connection *connection,
-                      struct reply_mark mark) {
+static inline void end_reply(struct worker *worker, struct connection *connection,
+                             struct reply_mark mark) {
     const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
                              CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
                              CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED;
@@ -621,14 +632,11 @@ static void end_reply(struct worker *worker, struct connection *connection,
     }
 }
 
-enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
-                                       const struct request *request, bool is_stopped,
-                                       const struct route *route) {
-    if (UNLIKELY(worker->is_late)) {
-        worker_read_clock(worker);
-    }
+/* Admits and runs any request. Out of line, so that dispatch_plain() stays short. */
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_any(struct worker *worker, struct connection *connection, const struct request *request,
+             bool is_stopped, const struct route *route) {
     struct reply_mark mark = reply_mark_here(&connection->reply);
-    connection->last_command = request->command;
     enum dispatch_outcome outcome = DISPATCH_DONE;
     /* An error must not follow the first parts of a gather's reply. */
     switch (UNLIKELY(connection->gather.store_count != 0)
@@ -648,6 +656,44 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
         end_reply(worker, connection, mark);
     }
     return outcome;
+}
+
+/* Runs a data command that is admitted, is not queued, and has its stores. It takes the same steps
+ * as in dispatch_any(), without the questions that such a command answers with no. */
+static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
+                                                   struct connection *connection,
+                                                   const struct request *request, bool is_stopped) {
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    enum dispatch_outcome outcome;
+    if (LIKELY(worker->node->store_options->maxmemory == 0) ||
+        make_room(worker, connection, request, is_stopped, &outcome)) {
+        struct queued_command command = command_of(connection, request);
+        connection_count_command(connection, request->command);
+        gate_begin_group(worker);
+        note_reply(worker, connection, request->command->command);
+        size_t bytes_before = reply_bytes(&connection->reply);
+        run_data(worker, connection, &command, request);
+        note_sizes(worker, connection, &command, request->bytes,
+                   reply_bytes(&connection->reply) - bytes_before);
+    } else if (outcome == DISPATCH_HOLD) {
+        return outcome;
+    }
+    end_reply(worker, connection, mark);
+    return DISPATCH_DONE;
+}
+
+enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
+                                       const struct request *request, bool is_stopped,
+                                       const struct route *route) {
+    if (UNLIKELY(worker->is_late)) {
+        worker_read_clock(worker);
+    }
+    connection->last_command = request->command;
+    if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&
+               admission_is_plain(worker, connection, request))) {
+        return dispatch_plain(worker, connection, request, is_stopped);
+    }
+    return dispatch_any(worker, connection, request, is_stopped, route);
 }
 
 void dispatch_answer(struct worker *worker, struct connection *connection,

@@ -3,8 +3,8 @@
 #include "store/fields.h"
 #include "worker/worker.h"
 
-static void know_key(const struct worker *worker, const struct span *args, uint32_t index,
-                     struct request *request) {
+static inline void know_key(const struct worker *worker, const struct span *args, uint32_t index,
+                            struct request *request) {
     request->first_key = index;
     request->first_slot = slot_of_key(args[index]);
     request->first_hash = hash_bytes(args[index], worker->node->keyspace->secret);
@@ -21,25 +21,27 @@ static void know_script(const struct worker *worker, const struct span *args,
     }
 }
 
-void look_ahead_know(const struct worker *worker, const struct connection *connection,
-                     struct request *request) {
+/* Finds the request's command and its first key. */
+__attribute__((always_inline)) static inline void
+know(const struct worker *worker, const struct connection *connection, struct request *request) {
     const struct span *args = connection->requests->spans + request->args_at;
     const struct command_entry *found = command_table_resolve(
         worker->node->commands, args, request->args_count, &request->container);
     request->is_known = true;
     request->command = found;
-    if (found == NULL || found->command->run == NULL) {
-        if (found != NULL && (found->command->rules & RULE_RUNS_SCRIPT) != 0) {
-            know_script(worker, args, request);
-        }
+    if (UNLIKELY(found == NULL)) {
         return;
     }
-    const struct key_spec *spec = &found->command->keys[0];
-    if (spec->flags == 0 || spec->keyword != NULL || spec->begin <= 0 || spec->step == 0 ||
-        (uint32_t)spec->begin >= request->args_count) {
-        return;
+    if (LIKELY(found->first_key != 0 && found->first_key < request->args_count)) {
+        know_key(worker, args, found->first_key, request);
+    } else if ((found->command->rules & RULE_RUNS_SCRIPT) != 0) {
+        know_script(worker, args, request);
     }
-    know_key(worker, args, (uint32_t)spec->begin, request);
+}
+
+void look_ahead_know(const struct worker *worker, const struct connection *connection,
+                     struct request *request) {
+    know(worker, connection, request);
 }
 
 #define GROUP_MOST (GROUP_REQUESTS_MAX + REQUESTS_MAX)
@@ -120,7 +122,7 @@ static void look_at_requests(const struct worker *worker, const struct connectio
     for (uint32_t i = list->next; i < list->count; i++) {
         struct request *request = &list->items[i];
         if (!request->is_known) {
-            look_ahead_know(worker, connection, request);
+            know(worker, connection, request);
         }
         if (request->first_key == 0) {
             continue;

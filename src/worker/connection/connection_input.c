@@ -385,6 +385,28 @@ static struct request *request_add(struct connection *connection) {
     return request;
 }
 
+/* Adds the short commands at the start of the input to the list, up to `most` requests. Their
+ * arguments go straight to their place. */
+static void add_short_requests(struct connection *connection, uint32_t most) {
+    struct request_list *list = connection->requests;
+    const char *next = connection->input + connection->parsed;
+    const char *end = connection->input + connection->input_length;
+    while (list->count < most && next != end &&
+           (LIKELY(list->spans_capacity - list->spans_count >= PARSER_SHORT_ARGUMENTS_MAX) ||
+            spans_grow(list, PARSER_SHORT_ARGUMENTS_MAX))) {
+        struct short_command command =
+            parser_read_short(next, (size_t)(end - next), list->spans + list->spans_count);
+        if (command.count == 0) {
+            break;
+        }
+        list->items[list->count++] = (struct request){
+            .args_at = list->spans_count, .args_count = command.count, .bytes = command.bytes};
+        list->spans_count += command.count;
+        next += command.bytes;
+    }
+    connection->parsed = (size_t)(next - connection->input);
+}
+
 /* The parser's error is told when the requests before it have run. */
 static void fail_parsing(struct connection *connection) {
     connection->flags &= ~(unsigned)CONNECTION_INPUT_LEFT;
@@ -414,7 +436,13 @@ bool connection_parse(struct connection *connection) {
     /* Before authentication the next command's limits depend on this one. */
     uint32_t most = is_authenticated ? REQUESTS_MAX : 1;
     struct parser *parser = &connection->parser;
-    while (list->count < most) {
+    for (;;) {
+        if (LIKELY(parser_is_idle(parser))) {
+            add_short_requests(connection, most);
+        }
+        if (list->count == most) {
+            break;
+        }
         enum parser_status status =
             parser_next(parser, connection->input + connection->parsed,
                         connection->input_length - connection->parsed, &limits);

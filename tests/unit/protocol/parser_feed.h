@@ -119,6 +119,23 @@ static inline void feed_write_command(struct feed *feed) {
     feed->transcript.commands_length = text->length;
 }
 
+/* parser_next(). If the short cut takes the command, too, both must agree. */
+static inline enum parser_status feed_next(struct feed *feed) {
+    struct parser *parser = &feed->parser;
+    struct span items[PARSER_SHORT_ARGUMENTS_MAX];
+    struct short_command command = {0};
+    if (parser_is_idle(parser)) {
+        command = parser_read_short(feed->held, feed->held_length, items);
+    }
+    enum parser_status status = parser_next(parser, feed->held, feed->held_length, &feed->limits);
+    if (command.count != 0) {
+        ASSERT(status == PARSER_READY);
+        ASSERT(parser->consumed == command.bytes && parser->arguments.count == command.count);
+        ASSERT(memcmp(parser->arguments.items, items, command.count * sizeof(*items)) == 0);
+    }
+    return status;
+}
+
 /* Parses all that is held; false after an error. */
 static inline bool feed_parse(struct feed *feed) {
     for (;;) {
@@ -128,7 +145,7 @@ static inline bool feed_parse(struct feed *feed) {
                 return true;
             }
         }
-        switch (parser_next(&feed->parser, feed->held, feed->held_length, &feed->limits)) {
+        switch (feed_next(feed)) {
         case PARSER_INCOMPLETE:
             return true;
         case PARSER_ERROR:
