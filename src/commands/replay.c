@@ -3,6 +3,7 @@
 #include "commands/effect_codec.h"
 
 /* Effects whose tables and entries are fetched into the cache together. */
+#define LOOK_AHEAD_ENTRY_BYTES 192
 #define LOOK_AHEAD_EFFECTS 16
 
 /* The image of this slot is from after the frame: it holds what the frame does. */
@@ -95,7 +96,7 @@ static uint32_t look_at_effects(struct targets targets, struct span content,
 
 static void look_ahead(struct targets targets, struct span content) {
     struct table_prospect prospects[LOOK_AHEAD_EFFECTS];
-    table_prefetch(prospects, look_at_effects(targets, content, prospects));
+    table_prefetch(prospects, look_at_effects(targets, content, prospects), LOOK_AHEAD_ENTRY_BYTES);
 }
 
 /* Applies each effect of the content to the replay of its slot. */

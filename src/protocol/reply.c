@@ -223,10 +223,6 @@ void reply_attribute(struct reply *reply, size_t pairs) {
     reply_header(reply, '|', (int64_t)pairs);
 }
 
-struct reply_mark reply_mark_here(const struct reply *reply) {
-    return (struct reply_mark){.at = reply->buffer.length, .blocks_count = reply->blocks_count};
-}
-
 /* Puts a header at the mark, moving what was written since. */
 static void insert_header(struct reply *reply, struct reply_mark mark, struct header header) {
     ASSERT(mark.at <= reply->buffer.length);

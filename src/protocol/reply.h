@@ -152,7 +152,10 @@ void reply_attribute(struct reply *reply, size_t pairs);
 /* For counts known only afterwards: take a mark, write the elements, then put the header at the
  * mark. Costs a move of what is behind it. Nested ones are put innermost first: a header put at
  * a mark invalidates the marks behind it. */
-struct reply_mark reply_mark_here(const struct reply *reply);
+static inline struct reply_mark reply_mark_here(const struct reply *reply) {
+    return (struct reply_mark){.at = reply->buffer.length, .blocks_count = reply->blocks_count};
+}
+
 void reply_array_at(struct reply *reply, struct reply_mark mark, size_t count);
 void reply_map_at(struct reply *reply, struct reply_mark mark, size_t pairs);
 void reply_set_at(struct reply *reply, struct reply_mark mark, size_t count);

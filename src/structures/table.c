@@ -344,37 +344,34 @@ void table_visit_bucket(const struct table *table, uint32_t index,
 
 /* Each round looks into the buckets that the round before has fetched. The first element whose tag
  * fits is taken for the one that is sought; without one the next round has the child. */
-uint32_t table_prefetch(struct table_prospect *prospects, uint32_t count) {
-    uint32_t found = 0;
-    uint32_t kept = 0;
+void table_prefetch(struct table_prospect *prospects, uint32_t count, size_t element_bytes) {
     for (uint32_t i = 0; i < count; i++) {
-        struct table_prospect prospect = prospects[i];
-        prospect.bucket = table_home(prospect.table, prospect.hash);
-        if (prospect.bucket != NULL) {
-            __builtin_prefetch(prospect.bucket);
-            prospects[kept++] = prospect;
-        }
+        prospects[i].element = NULL;
+        prospects[i].bucket = table_home(prospects[i].table, prospects[i].hash);
+        __builtin_prefetch(prospects[i].bucket);
     }
-    while (kept != 0) {
-        count = kept;
-        kept = 0;
+    /* Each round looks at one bucket of each chain, and moves the unfinished ones to the front. */
+    for (uint32_t left = 0; count != 0; count = left, left = 0) {
         for (uint32_t i = 0; i < count; i++) {
-            struct table_prospect prospect = prospects[i];
-            unsigned matches = table_matches(prospect.bucket, table_tag(prospect.hash));
+            struct table_prospect *prospect = &prospects[i];
+            const struct table_bucket *bucket = prospect->bucket;
+            unsigned matches =
+                bucket == NULL ? 0 : table_matches(bucket, table_tag(prospect->hash));
             if (matches != 0) {
-                const char *element =
-                    table_cell_element(prospect.bucket->cells[__builtin_ctz(matches)]);
-                for (size_t at = 0; at < TABLE_PREFETCH_BYTES; at += LINE_BYTES) {
+                const char *element = table_cell_element(bucket->cells[__builtin_ctz(matches)]);
+                for (size_t at = 0; at < element_bytes - 1; at += LINE_BYTES) {
                     __builtin_prefetch(element + at);
                 }
-                found++;
-            } else if ((prospect.bucket = table_child(prospect.bucket)) != NULL) {
-                child_prefetch(prospect.bucket);
-                prospects[kept++] = prospect;
+                __builtin_prefetch(element + element_bytes - 1);
+                prospect->element = element;
+            } else if (bucket != NULL && (prospect->bucket = table_child(bucket)) != NULL) {
+                child_prefetch(prospect->bucket);
+                const struct table_prospect unfinished = *prospect;
+                *prospect = prospects[left];
+                prospects[left++] = unfinished;
             }
         }
     }
-    return found;
 }
 
 void table_prefetch_bucket(const struct table *table, uint32_t index, size_t element_bytes) {

@@ -67,7 +67,6 @@
 #define TABLE_PIECE_DROPPED_BITS 9
 /* Buckets that a draw by chance tries before it walks to the next one with an element. */
 #define TABLE_RANDOM_TRIES_MAX 128
-#define TABLE_PREFETCH_BYTES 256
 /* Splits and merges that one insertion or removal may have to do. */
 #define TABLE_STEPS_MAX 2
 
@@ -219,12 +218,12 @@ struct table_prospect {
     const struct table *table;
     uint64_t hash;
     const struct table_bucket *bucket; /* table_prefetch()'s own */
+    const void *element;               /* its result: the first one with the tag, or NULL */
 };
-/* Has what these lookups will touch fetched into the cache: the buckets, the overflow buckets, the
- * first TABLE_PREFETCH_BYTES of the elements. The waits for each step overlap, so the more the
- * better; the tables themselves should be on their way. The prospects are used up. Answers how many
- * elements are there, as far as their tags tell. */
-uint32_t table_prefetch(struct table_prospect *prospects, uint32_t count);
+/* Fetches into the cache what these lookups will touch: buckets, children, and the first
+ * element_bytes of the elements. The waits of all lookups overlap, so more are better. The tables
+ * themselves should be on their way. The prospects come back in another order. */
+void table_prefetch(struct table_prospect *prospects, uint32_t count, size_t element_bytes);
 
 /* For a walk in the order of the buckets. Has the elements of that bucket fetched into the cache,
  * so many bytes of each, and the child of the next bucket. */

@@ -44,6 +44,12 @@ void look_ahead_know(const struct worker *worker, const struct connection *conne
     know(worker, connection, request);
 }
 
+/* How much is fetched: of an element of a collection, of an entry before its size is known, and of
+ * an entry at most. The processor finds the rest of a longer one by itself. */
+#define FETCHED_ELEMENT_BYTES 32
+#define FETCHED_HEAD_BYTES 64
+#define FETCHED_ENTRY_BYTES_MAX 1280
+
 #define GROUP_MOST (GROUP_REQUESTS_MAX + REQUESTS_MAX)
 
 /* Keys that are fetched for one group: the first of each request, and further ones while there is
@@ -180,14 +186,27 @@ static void look_at_elements(const struct worker *worker, struct looks *looks) {
                     keyspace_store(worker->node->keyspace, look->request->first_slot), name)};
         }
     }
-    table_prefetch(looks->prospects, looks->prospects_count);
+    table_prefetch(looks->prospects, looks->prospects_count, FETCHED_ELEMENT_BYTES);
 }
 
 /* ---- the group ---- */
 
+/* The heads of the entries are on their way, and tell how long each is. */
+static void fetch_rest_of_entries(const struct looks *looks) {
+    for (uint32_t i = 0; i < looks->prospects_count; i++) {
+        const char *entry = looks->prospects[i].element;
+        size_t bytes = entry == NULL ? 0 : entry_bytes(looks->prospects[i].element);
+        bytes = bytes < FETCHED_ENTRY_BYTES_MAX ? bytes : FETCHED_ENTRY_BYTES_MAX;
+        for (size_t end = bytes; end > FETCHED_HEAD_BYTES; end -= LOOK_AHEAD_LINE_BYTES) {
+            __builtin_prefetch(entry + end - 1);
+        }
+    }
+}
+
 /* Fetches the buckets, entries and elements that were noted, and forgets them. */
 static void fetch(const struct worker *worker, struct looks *looks) {
-    table_prefetch(looks->prospects, looks->prospects_count);
+    table_prefetch(looks->prospects, looks->prospects_count, FETCHED_HEAD_BYTES);
+    fetch_rest_of_entries(looks);
     if (looks->elements_count > 1) {
         look_at_elements(worker, looks);
     }

@@ -364,7 +364,10 @@ START_TEST(table_prefetch_reaches_every_element) {
                     .hash = fixture.elements[i % SIZE].hash,
                 };
             }
-            ck_assert_uint_eq(table_prefetch(prospects, count), count);
+            table_prefetch(prospects, count, 1);
+            for (uint32_t i = 0; i < count; i++) {
+                ck_assert_ptr_nonnull(prospects[i].element);
+            }
         }
         if (count < SIZE) {
             insert(&fixture, count);
@@ -372,7 +375,8 @@ START_TEST(table_prefetch_reaches_every_element) {
     }
     take_all(&fixture);
     prospects[0].table = &fixture.table;
-    ck_assert_uint_eq(table_prefetch(prospects, 1), 0);
+    table_prefetch(prospects, 1, 1);
+    ck_assert_ptr_null(prospects[0].element);
     fixture_close(&fixture);
 }
 END_TEST
