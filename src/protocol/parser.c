@@ -288,15 +288,14 @@ static inline const char *take_short_items(struct arguments *arguments, const ch
     int64_t left = *items_left;
     uint32_t count = arguments->count;
     for (; left > 0; left--) {
-        if (UNLIKELY(count == arguments->capacity) && !arguments_grow(arguments)) {
+        struct span item;
+        const char *next = take_short_item(cursor, end, &item);
+        if (next == NULL ||
+            (UNLIKELY(count == arguments->capacity) && !arguments_grow(arguments))) {
             break;
         }
-        const char *next = take_short_item(cursor, end, &arguments->items[count]);
-        if (next == NULL) {
-            break;
-        }
+        arguments->items[count++] = item;
         cursor = next;
-        count++;
     }
     arguments->count = count;
     *items_left = left;

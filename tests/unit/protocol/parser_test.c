@@ -289,6 +289,19 @@ START_TEST(parser_limits_bulk_strings_to_the_configured_length) {
 }
 END_TEST
 
+START_TEST(parser_reads_short_commands_that_are_whole) {
+    static const char text[] = "*2\r\n$3\r\nGET\r\n$12\r\nkey:00000001\r\n";
+    struct span items[PARSER_SHORT_ARGUMENTS_MAX];
+    for (size_t length = 0; length < strlen(text); length++) {
+        ck_assert_uint_eq(parser_read_short(text, length, items).count, 0);
+    }
+    struct short_command command = parser_read_short(text, sizeof(text), items);
+    ck_assert_uint_eq(command.count, 2);
+    ck_assert_uint_eq(command.bytes, strlen(text));
+    ck_assert(span_equal(items[1], span_of_string("key:00000001")));
+}
+END_TEST
+
 START_TEST(parser_allocates_nothing_for_an_announced_count) {
     struct parser parser;
     parser_init(&parser);
@@ -495,6 +508,7 @@ int main(void) {
         parser_takes_zero_bytes_in_bulk_strings,
         parser_limits_lengths_before_authentication,
         parser_limits_bulk_strings_to_the_configured_length,
+        parser_reads_short_commands_that_are_whole,
         parser_allocates_nothing_for_an_announced_count,
         parser_gives_back_a_long_argument_list,
         parser_answers_an_error_again,
