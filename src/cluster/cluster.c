@@ -449,6 +449,30 @@ uint64_t cluster_slot_keys(const struct server *server, uint16_t slot) {
     return table == NULL || store_hides(store, slot) ? 0 : table->element_count;
 }
 
+/* ---- the page ---- */
+
+struct page_frame {
+    struct raft_id target; /* none: all other nodes */
+    size_t length;
+    char body[];
+};
+
+static void send_page_run(void *owner, void *argument) {
+    const struct cluster_seat *seat = owner;
+    const struct page_frame *frame = argument;
+    cluster_member_send_page(seat->member, &frame->target, span_of(frame->body, frame->length));
+}
+
+void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, struct span body) {
+    const size_t size_bytes = sizeof(struct page_frame) + body.length;
+    struct page_frame *frame = memory_alloc(size_bytes);
+    *frame = (struct page_frame){.target = target == NULL ? RAFT_ID_NONE : *target,
+                                 .length = body.length};
+    memcpy(frame->body, body.bytes, body.length);
+    inbox_send(&seat->inbox, send_page_run, frame, size_bytes);
+    memory_free(frame);
+}
+
 /* ---- the thread ---- */
 
 /* The step comes behind each iteration. */

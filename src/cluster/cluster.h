@@ -153,6 +153,9 @@ struct cluster_seat {
     struct cluster_answers *answers[KEYSPACE_STORES_MAX]; /* each worker's own */
     struct cluster_question *current; /* is being carried out: the next ones wait for it */
     atomic_bool is_leaving;           /* cluster_leave() has been called, and is not answered yet */
+    /* Takes a BUS_PAGE frame, on the cluster's thread. Set before that thread begins; or NULL. */
+    void (*receive_page)(struct server *server, const struct raft_id *source, struct span body);
+    atomic_size_t page_inbox_bytes; /* of such frames that wait for the page's thread */
 };
 
 /* The ticket of cluster_leave(). */
@@ -178,6 +181,10 @@ void cluster_end(struct server *server); /* the thread ends; allowed where none 
 void cluster_close(struct server *server);
 /* Options have changed: the state that workers see follows; the part is told. Under a stop. */
 void cluster_options_changed(struct server *server);
+
+/* Sends a BUS_PAGE frame to a node, or to all other nodes if `target` is NULL. A node without a
+ * link does not get it. Any thread. */
+void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, struct span body);
 
 /* For INFO. Any thread; all zero without a cluster. */
 void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *figures);

@@ -170,7 +170,30 @@ static bool publication_receive(const struct cluster_member *part, const struct 
            cluster_publications_receive(part->seat->publications, id, body);
 }
 
-/* A kind of a later version is not for this one. */
+/* Only nodes of the map may ask for the page's figures, or send theirs. */
+static void page_receive(const struct cluster_member *part, const struct raft_id *id,
+                         struct span body) {
+    const struct cluster_seat *seat = part->seat;
+    if (seat->receive_page != NULL && map_find(member_map(part->member), id->bytes) != MAP_NOBODY) {
+        seat->receive_page(seat->server, id, body);
+    }
+}
+
+void cluster_member_send_page(struct cluster_member *part, const struct raft_id *target,
+                              struct span body) {
+    if (!raft_id_is_none(target)) {
+        cluster_links_send(part->links, target, BUS_PAGE, body);
+        return;
+    }
+    const struct map *map = member_map(part->member);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct raft_id id;
+        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+        cluster_links_send(part->links, &id, BUS_PAGE, body); /* It has no link to itself. */
+    }
+}
+
+/* Passes a frame to the code for its kind. Frames of later versions are counted and skipped. */
 static bool link_receive(void *context, const struct raft_id *id, unsigned kind, struct span body) {
     struct cluster_member *part = context;
     switch (kind) {
@@ -178,6 +201,9 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
         return member_receive(part->member, id, body, now_ms(part));
     case BUS_PUBLICATION:
         return publication_receive(part, id, body);
+    case BUS_PAGE:
+        page_receive(part, id, body);
+        return true;
     default:
         part->unknown_messages++;
         return true;

@@ -43,6 +43,10 @@ void cluster_member_reset(struct cluster_member *part, bool is_hard, uint64_t ti
 /* A majority of the voters is lost for good: founds a group of the others. */
 void cluster_member_override(struct cluster_member *part, uint64_t ticket);
 
+/* Sends a BUS_PAGE frame to a node. A target that is none stands for all other nodes. */
+void cluster_member_send_page(struct cluster_member *part, const struct raft_id *target,
+                              struct span body);
+
 /* The reply to CLUSTER REBALANCE. On a worker. */
 void cluster_member_reply_balance(struct cluster_member *part, struct reply *reply);
 

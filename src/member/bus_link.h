@@ -57,6 +57,7 @@ enum bus_kind {
     BUS_PING = 1,        /* nothing: this end is there */
     BUS_MEMBER = 2,      /* a message of member_bus.h */
     BUS_PUBLICATION = 3, /* a message for subscribers, or a piece of one: the server's */
+    BUS_PAGE = 4,        /* a message of server/page/page_message.h */
 };
 
 struct bus_link;
