@@ -21,6 +21,7 @@
 #include "server/info/figures.h"
 #include "server/info/latency.h"
 #include "server/option_changes.h"
+#include "server/page/page.h"
 #include "server/persistence.h"
 #include "server/server_users.h"
 #include "server/shutdown.h"
@@ -456,6 +457,9 @@ static int open_all(struct server *server) {
     server->pid_file = process_write_pid_file(options);
     code = start_replicator(server);
     code = code != 0 ? code : cluster_open(server);
+    if (server->seat != NULL) {
+        server->seat->receive_page = page_receive;
+    }
     return code != 0 || web_configure(server->web) ? code : EX_UNAVAILABLE;
 }
 

@@ -1,8 +1,11 @@
 #include "server/info/tally.h"
 
 #include "base/memory.h"
+#include "cluster/cluster.h"
 #include "config/parts.h"
 #include "server/info/memory_figures.h"
+#include "store/slot_memory.h"
+#include "worker/slots/slot_load.h"
 
 #include <stdlib.h>
 
@@ -268,8 +271,31 @@ static bool step_databases(struct tally *tally, struct worker *worker,
     return false;
 }
 
+/* True: some slots are left. */
+static bool step_groups(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
+    const struct node *node = worker->node;
+    struct store *store = worker->store;
+    for (uint32_t i = 0; node->cluster != NULL && cursor->grouped_slots < store->slot_count; i++) {
+        if (i == TALLY_STEP_SLOTS_MAX) {
+            return true;
+        }
+        const struct map *map = node->cluster->map;
+        const uint16_t slot = (uint16_t)(store->slot_first + cursor->grouped_slots++);
+        if (map->slots[slot].owner == map->nodes[node->cluster->myself].shard) {
+            const struct slot_load load = slot_load_read(node, slot);
+            struct tally_slots *group = &tally->groups[slot / TALLY_GROUP_SLOTS];
+            group->keys += cluster_slot_keys(node->server, slot);
+            group->bytes += store_slot_bytes(store, slot);
+            group->operations += load.operations;
+            group->cpu_us += load.cpu_us;
+        }
+    }
+    return false;
+}
+
 bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
-    if (step_connections(tally, worker, cursor) || step_databases(tally, worker, cursor)) {
+    if (step_connections(tally, worker, cursor) || step_databases(tally, worker, cursor) ||
+        step_groups(tally, worker, cursor)) {
         return true;
     }
     add_counters(tally, worker);
@@ -305,6 +331,12 @@ void tally_merge(struct tally *tally, const struct tally *other) {
     if (other->samples.last_us != 0) {
         tally->lru_clock = other->lru_clock;
         tally->samples = other->samples;
+    }
+    for (size_t i = 0; i < TALLY_GROUPS; i++) {
+        tally->groups[i].keys += other->groups[i].keys;
+        tally->groups[i].bytes += other->groups[i].bytes;
+        tally->groups[i].operations += other->groups[i].operations;
+        tally->groups[i].cpu_us += other->groups[i].cpu_us;
     }
     begin_commands(tally, other->commands_count);
     for (size_t i = 0; i < other->commands_count; i++) {

@@ -18,6 +18,10 @@
 /* Tables of slots and connections that one step looks at. */
 #define TALLY_STEP_TABLES_MAX 2048
 #define TALLY_STEP_CONNECTIONS_MAX 128
+#define TALLY_STEP_SLOTS_MAX 512
+/* The slots of a cluster are added up in groups: one bar of the page's picture each. */
+#define TALLY_GROUP_SLOTS 64
+#define TALLY_GROUPS (SLOTS / TALLY_GROUP_SLOTS)
 
 /* The parts that cost more than a few additions. */
 enum tally_part {
@@ -70,6 +74,14 @@ struct tally_database {
     int64_t sampled_keys;   /* ... so many keys that expire */
 };
 
+/* Of the slots of one group that belong to this node's shard. */
+struct tally_slots {
+    uint64_t keys;
+    uint64_t bytes;
+    uint64_t operations; /* a running total, as the next one */
+    uint64_t cpu_us;
+};
+
 struct tally {
     struct tally_sums sums;
     /* The largest of all. */
@@ -86,6 +98,8 @@ struct tally {
     struct buffer errors;    /* of struct error_statistics; once settled, sorted and distinct */
     struct buffer databases; /* of struct tally_database, those with keys; likewise */
 
+    struct tally_slots groups[TALLY_GROUPS]; /* only in a survey of a cluster's node */
+
     /* These need a stop. A survey leaves them 0. */
     struct scripts_figures scripts;
     struct tracking_figures tracking;
@@ -101,6 +115,7 @@ struct tally_cursor {
     uint32_t connections;
     uint32_t database;
     uint32_t slot;
+    uint32_t grouped_slots;
 };
 /* One bounded step of tallying a worker and its store. On that worker, which has locked the store.
  * True: more steps are needed. */

@@ -3,6 +3,7 @@
 #include "config/parts.h"
 #include "protocol/http.h"
 #include "server/metrics/exposition.h"
+#include "server/page/page.h"
 #include "server/web/web.h"
 
 static void serve_metrics(struct web_request *request) {
@@ -23,14 +24,11 @@ static void serve_metrics(struct web_request *request) {
     buffer_free(&text);
 }
 
-static void serve_nothing(struct web_request *request) {
-    web_refuse(request, HTTP_NOT_FOUND, "There is nothing at this path. Metrics are at /metrics.");
-}
-
 /* The last row has no path. */
 static const struct web_route routes[] = {
     {.path = "/metrics", .needs_survey = true, .serve = serve_metrics},
-    {.path = NULL, .serve = serve_nothing},
+    {.path = "/data", .serve = page_serve_data},
+    {.path = NULL, .serve = page_serve_file},
 };
 
 const struct web_route *web_route_find(struct span path) {

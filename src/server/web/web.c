@@ -7,6 +7,7 @@
 #include "io/files.h"
 #include "io/signals.h"
 #include "server/metrics/disk_trend.h"
+#include "server/page/page.h"
 #include "server/web/exchanges.h"
 
 #include <errno.h>
@@ -32,9 +33,10 @@ struct web {
     pthread_t thread;
 
     /* The thread's, while it runs. */
-    struct loop *loop; /* NULL until an option asks for HTTP; then the next two exist */
+    struct loop *loop; /* NULL until an option asks for HTTP; then the next three exist */
     struct surveyor *surveyor;
     struct exchanges *exchanges;
+    struct page *page;
     struct web_listener listeners[NETWORK_LISTENERS_MAX];
     int listeners_count;
     int64_t port;       /* of the listeners */
@@ -70,6 +72,7 @@ static void period_is_over(void *context) {
 }
 
 static void survey_ended(struct web *web) {
+    page_take_survey(web->page, surveyor_newest(web->surveyor));
     exchanges_survey_ended(web->exchanges);
 }
 
@@ -106,6 +109,10 @@ static void *thread_main(void *context) {
 
 struct loop *web_loop(const struct web *web) {
     return web->loop;
+}
+
+struct page *web_page(const struct web *web) {
+    return web->page;
 }
 
 const struct disk_trend *web_disk_trend(const struct web *web) {
@@ -227,6 +234,7 @@ static bool open_loop(struct web *web) {
     inbox_init(&web->inbox, web->loop, web->server);
     web->surveyor = surveyor_new(web->server, web->loop);
     web->exchanges = exchanges_new(web->server, web->loop, surveyor_newest(web->surveyor));
+    web->page = page_new(web->server, web->loop);
     web->is_survey_due = true; /* So there are figures even if the first request finds no worker. */
     loop_timer_start(web->loop, &web->period, 0, WEB_SURVEY_PERIOD_MS, period_is_over, web);
     set_takes_messages(web, true);
@@ -297,6 +305,7 @@ void web_end(struct web *web) {
         inbox_run(&web->inbox);
         close_listeners(web);
         loop_timer_stop(web->loop, &web->period);
+        page_free(web->page);
         exchanges_free(web->exchanges);
         surveyor_end(web->surveyor);
     }

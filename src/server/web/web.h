@@ -23,6 +23,7 @@
 #define WEB_SURVEY_GAP_MS 50
 
 struct disk_trend;
+struct page;
 
 struct web *web_new(struct server *server);
 /* Follows the options. False: the port cannot be opened, and the log says why. Under a stop, or
@@ -44,6 +45,7 @@ bool web_send(struct web *web, inbox_function function, const void *argument, si
 
 /* For routes, on the thread. */
 struct loop *web_loop(const struct web *web);
+struct page *web_page(const struct web *web);
 const struct disk_trend *web_disk_trend(const struct web *web);
 
 #endif

@@ -1,8 +1,10 @@
 #include "worker/session/slow_log.h"
 
 #include "base/memory.h"
+#include "base/numbers.h"
 #include "io/clock.h"
 #include "worker/pubsub/monitor.h"
+#include "worker/session/slow_commands.h"
 
 struct slow_entry {
     struct list link;
@@ -116,6 +118,49 @@ int64_t slow_log_count(struct slow_log *log, enum slow_kind kind) {
     int64_t count = log->lists[kind].count;
     pthread_mutex_unlock(&log->mutex);
     return count;
+}
+
+/* ---- slow_commands.h ---- */
+
+/* Takes a line such as "*3" or "$5" from an entry's own reply, and returns its number. */
+static size_t take_length(struct span *rest) {
+    const char *end = memchr(rest->bytes, '\r', rest->length);
+    ASSERT(end != NULL);
+    const size_t line_bytes = (size_t)(end - rest->bytes);
+    uint64_t number = 0;
+    const bool is_number = number_parse_unsigned(span_of(rest->bytes + 1, line_bytes - 1), &number);
+    ASSERT(is_number);
+    *rest = span_of(end + 2, rest->length - line_bytes - 2);
+    return number;
+}
+
+static struct span take_bulk(struct span *rest) {
+    const size_t length = take_length(rest);
+    const struct span bulk = span_of(rest->bytes, length);
+    *rest = span_of(rest->bytes + length + 2, rest->length - length - 2);
+    return bulk;
+}
+
+void slow_log_visit(struct slow_log *log, uint32_t count_max,
+                    void (*visit)(void *context, const struct slow_command *command),
+                    void *context) {
+    pthread_mutex_lock(&log->mutex);
+    const struct list *entries = &log->lists[SLOW_DURATION].entries;
+    struct list *link = entries->next;
+    for (uint32_t count = 0; count < count_max && link != entries; count++, link = link->next) {
+        const struct slow_entry *entry = LIST_ENTRY(link, struct slow_entry, link);
+        struct span rest = span_of(entry->rest, entry->length);
+        struct slow_command command = {.time_s = entry->time_s,
+                                       .duration_us = entry->amount,
+                                       .args_count = (uint32_t)take_length(&rest)};
+        for (uint32_t i = 0; i < command.args_count; i++) {
+            command.args[i] = take_bulk(&rest);
+        }
+        command.client = take_bulk(&rest);
+        command.client_name = take_bulk(&rest);
+        visit(context, &command);
+    }
+    pthread_mutex_unlock(&log->mutex);
 }
 
 /* ---- SLOWLOG, COMMANDLOG ---- */

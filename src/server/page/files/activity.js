@@ -1,0 +1,117 @@
+// What goes on: hot keys, slow commands, and moves of slots.
+
+import { element } from "./dom.js";
+import * as format from "./format.js";
+import { slotCount } from "./model.js";
+import { chip, forbidden, gauge, icon, link, remark, section, table } from "./parts.js";
+
+const ROWS_MAX = 10;
+const ENDED_MOVES_MAX = 4;
+
+/** @type {Record<Move["state"], Level>} */
+const MOVE_LEVELS = { running: "note", completed: "good", failed: "danger", cancelled: "warning" };
+
+/**
+ * @param {string} name
+ * @param {boolean} isCut
+ */
+const code = (name, isCut) => element("code", { dir: "ltr" }, name, isCut && "…");
+
+/** @param {(string | false)[]} words */
+const details = (words) => element("span.quiet.under", {}, words.filter(Boolean).join(" · "));
+
+/** @param {Member[]} members */
+export function hotKeysSection(members) {
+    const rows = members.flatMap((member) => (member.report?.hot_keys ?? []).map((key) => ({ member, key })))
+        .sort((one, other) => other.key.per_second - one.key.per_second).slice(0, ROWS_MAX);
+    return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No key stands out.") : table(
+        [["Key", ""], ["Commands/s", ".number"], ["Of its node", ".number"]],
+        rows.map(({ member, key }) => [[
+            [
+                key.name === undefined
+                    ? element("em", {}, "a key that your user may not read")
+                    : code(format.readable(key.name) || '""', key.is_cut),
+                details([member.id === "" ? `database ${key.database}` : `slot ${key.slot}`, members.length > 1 && member.address]),
+            ],
+            format.count(key.per_second),
+            [format.percent(key.per_mille / 1000), gauge(key.per_mille / 1000)],
+        ]])));
+}
+
+/**
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export function slowSection(model, members) {
+    const rows = members.flatMap((member) => (member.report?.slow ?? []).map((slow) => (
+        { member, slow, age_s: (member.report?.now_ms ?? 0) / 1000 - slow.time_s }
+    ))).sort((one, other) => other.slow.time_s - one.slow.time_s).slice(0, ROWS_MAX);
+    const empty = model.self.report?.slow ? remark("The slow log is empty.") : forbidden("SLOWLOG GET");
+    return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : table(
+        [["Command", ""], ["Took", ".number"], ["Ago", ".number"]],
+        rows.map(({ member, slow, age_s }) => [[
+            [
+                code(slow.arguments.map(format.readable).join(" "), slow.is_cut),
+                details([
+                    `from ${format.readable(slow.client_name)} ${format.readable(slow.client)}`,
+                    members.length > 1 && `at ${member.address}`,
+                ]),
+            ],
+            format.duration(slow.duration_us),
+            format.age(age_s),
+        ]])));
+}
+
+/**
+ * @param {Model} model
+ * @param {string} id
+ */
+function moveEnd(model, id) {
+    const member = model.members.find((other) => other.id === id);
+    return element("span.state", {}, member?.shard ? [chip(member.shard), link(member)] : `node ${id.slice(0, 8)}`);
+}
+
+/**
+ * @param {Model} model
+ * @param {Move} move
+ */
+function moveRow(model, move) {
+    const done = move.slots - move.slots_left;
+    const ago = format.age(((model.self.report?.now_ms ?? 0) - move.updated_ms) / 1000);
+    return [
+        [
+            element("span.route", {}, moveEnd(model, move.source), " to ", moveEnd(model, move.target)),
+            details([
+                move.is_balancing && "by the balancer",
+                `${format.bytes(move.bytes)} sent`,
+                `${move.state === "running" ? "last progress" : "ended"} ${ago} ago`,
+                format.readable(move.error),
+            ]),
+        ],
+        [
+            element("span.state", {}, icon(MOVE_LEVELS[move.state]), move.state),
+            details([`${format.exact(done)} of ${format.exact(move.slots)}`]),
+            gauge(done / move.slots),
+        ],
+    ];
+}
+
+/**
+ * @param {Model} model
+ * @param {View} view
+ * @param {ClusterReport} cluster
+ */
+export function movesSection(model, view, cluster) {
+    if (cluster.moves === undefined) {
+        return section("moves", "Moves", undefined, forbidden("CLUSTER GETSLOTMIGRATIONS"));
+    }
+    const ids = view.member?.shard?.members.map((member) => member.id);
+    const moves = cluster.moves.filter((move) => !ids || ids.includes(move.source) || ids.includes(move.target));
+    const running = moves.filter((move) => move.state === "running");
+    const shown = [...running, ...moves.filter((move) => move.state !== "running").slice(0, ENDED_MOVES_MAX)];
+    const marked = slotCount(cluster.marked ?? []);
+    return section("moves", "Moves", running.length + marked === 0 ? "no slot is moving" : `${running.length} running`,
+        shown.length > 0 && table([["From and to", ""], ["Slots", ".number"]],
+            shown.map((move) => [moveRow(model, move)])),
+        marked > 0 && remark(`A tool moves ${format.several(marked, "slot")} key by key.`));
+}

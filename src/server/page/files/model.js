@@ -1,0 +1,147 @@
+// Keeps the nodes' reports and histories, and joins them with the map of the cluster.
+
+import { address } from "./format.js";
+
+// As in page_history.h and info/tally.h.
+export const PERIOD_MS = 2000;
+export const SAMPLES_MAX = 300;
+export const GROUP_SLOTS = 64;
+export const SLOTS = 16384;
+
+const COLOURS = 8;
+// A node may miss so many answers before its figures are taken away.
+const MISSES_MAX = 1;
+
+/** @param {number[]} values */
+export const sum = (values) => values.reduce((total, value) => total + value, 0);
+
+/** @param {SlotRange[]} ranges */
+export const slotCount = (ranges) => sum(ranges.map(([first, last]) => last - first + 1));
+
+/**
+ * @param {Member} member
+ * @param {number} period
+ */
+export function sampleAt(member, period) {
+    const { history, report } = member;
+    const earlier = history.get(period - 1) ?? history.get(period - 2);
+    const later = history.get(period + 1) ?? history.get(period + 2);
+    // A short gap is covered by the sample behind it. A node that answers may not have taken that one yet.
+    return history.get(period) ?? (earlier && (later ?? (report?.info && earlier)));
+}
+
+/**
+ * A to Z, then AA.
+ * @param {number} index
+ * @returns {string}
+ */
+function letterOf(index) {
+    return (index < 26 ? "" : letterOf(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26));
+}
+
+/**
+ * Shards are lettered in the order of their lowest addresses, which no failover or move changes.
+ * @param {Member[]} members
+ * @param {ClusterReport} cluster
+ */
+function shardsOf(members, cluster) {
+    /** @type {Map<number | undefined, Shard>} */
+    const shards = new Map();
+    const order = new Intl.Collator("en", { numeric: true });
+    for (const member of [...members].sort((one, other) => order.compare(one.address, other.address))) {
+        member.shard = shards.get(member.facts?.shard) ?? {
+            letter: letterOf(shards.size),
+            colour: `shard-${shards.size % COLOURS}`,
+            members: [],
+            ranges: [],
+        };
+        member.shard.members[member.facts?.is_primary ? "unshift" : "push"](member);
+        shards.set(member.facts?.shard, member.shard);
+    }
+    for (const [first, last, shard] of cluster.owners ?? []) {
+        shards.get(shard)?.ranges.push([first, last]);
+    }
+    return [...shards.values()];
+}
+
+export class Memory {
+    /** @type {Map<string, {report: NodeReport, misses: number, history: Map<number, Sample>}>} */
+    nodes = new Map();
+    /** When the last answer came, by the clock of the browser. */
+    answeredMs = 0;
+    /** A node has appeared whose earlier samples were not asked for. */
+    lacksSamples = true;
+
+    /** Returns how many samples the next request should ask for. */
+    samplesWanted() {
+        const missed = Math.ceil(Math.abs(Date.now() - this.answeredMs) / PERIOD_MS);
+        return this.lacksSamples ? SAMPLES_MAX : Math.min(SAMPLES_MAX, missed + 2 + MISSES_MAX);
+    }
+
+    /**
+     * @param {NodeReport} report
+     * @param {number} nowMs By the clock of the node that serves the page.
+     */
+    keep(report, nowMs) {
+        const before = this.nodes.get(report.id);
+        const history = before?.history ?? new Map();
+        const shift = Math.trunc((nowMs - report.now_ms) / PERIOD_MS);
+        for (const row of report.samples ?? []) {
+            const sample = Object.fromEntries(row.map((value, i) => [report.columns?.[i], value]));
+            history.set(sample.period + shift, sample);
+        }
+        for (const period of history.keys()) {
+            if (Math.abs(nowMs / PERIOD_MS - period) > SAMPLES_MAX + 2) {
+                history.delete(period);
+            }
+        }
+        this.lacksSamples ||= before === undefined || before.misses > MISSES_MAX + 1;
+        this.nodes.set(report.id, { report, misses: 0, history });
+    }
+
+    /**
+     * @param {string} id
+     * @param {string} name
+     * @returns {Member}
+     */
+    member(id, name) {
+        const known = this.nodes.get(id);
+        const report = known !== undefined && known.misses <= MISSES_MAX ? known.report : undefined;
+        return { id, address: name, report, history: known?.history ?? new Map() };
+    }
+
+    /**
+     * @param {string} answer The body of GET /data.
+     * @param {number} samples How many were asked for.
+     * @returns {Model}
+     */
+    take(answer, samples) {
+        /** @type {(NodeReport | ClusterReport)[]} */
+        const reports = answer.trimEnd().split("\n").map((line) => JSON.parse(line));
+        const own = /** @type {NodeReport} */ (reports[0]);
+        let cluster;
+        this.nodes.forEach((known) => known.misses++);
+        for (const report of reports) {
+            if (report.kind === "node") {
+                this.keep(report, own.now_ms);
+            } else {
+                cluster = report;
+            }
+        }
+        this.answeredMs = Date.now();
+        this.lacksSamples &&= samples < SAMPLES_MAX;
+        const period = Math.floor(own.now_ms / PERIOD_MS) - 1;
+        if (cluster?.nodes === undefined) {
+            const self = this.member(own.id, address(location.hostname.replace(/[[\]]/g, ""), own.info?.tcp_port ?? ""));
+            return { self, cluster, members: [self], shards: [], period };
+        }
+        const members = cluster.nodes.map((facts) => {
+            const member = { ...this.member(facts.id, address(facts.host, facts.port)), facts };
+            const isAway = facts.id !== own.id && !facts.is_reached && this.nodes.get(facts.id)?.misses !== 0;
+            return isAway ? { ...member, report: undefined } : member;
+        });
+        const shards = shardsOf(members, cluster);
+        const self = members.find((member) => member.id === own.id) ?? members[0];
+        return { self, cluster, members: shards.flatMap((shard) => shard.members), shards, period };
+    }
+}

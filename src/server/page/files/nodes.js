@@ -1,0 +1,124 @@
+// The table of all nodes, and the details of one.
+
+import { element } from "./dom.js";
+import * as format from "./format.js";
+import { LAG_WARNING_MS } from "./health.js";
+import { sampleAt, slotCount } from "./model.js";
+import { chip, gauge, icon, link, remark, section, table } from "./parts.js";
+
+/** @param {[Level, string]} state */
+const stateCell = ([level, text]) => element("span.state", {}, icon(level), text);
+
+/**
+ * @param {Model} model
+ * @param {Member} member
+ * @returns {[Level, string]}
+ */
+function stateOf(model, member) {
+    const { facts, report } = member;
+    if (facts?.has_failed) {
+        return ["danger", "failed"];
+    }
+    if (member !== model.self && !facts?.is_reached) {
+        return ["danger", "not reached"];
+    }
+    if (report?.stuck_ms) {
+        return ["danger", `stuck for ${format.lag(report.stuck_ms)}`];
+    }
+    if (facts?.is_loading) {
+        return ["warning", "loading"];
+    }
+    if (facts?.is_primary) {
+        return ["good", "up"];
+    }
+    return facts?.is_in_sync ? ["good", "in sync"] : ["warning", "not in sync"];
+}
+
+/** @param {Replica | undefined} replica */
+function lagCell(replica) {
+    if (replica === undefined) {
+        return format.UNKNOWN;
+    }
+    const text = replica.follows ? format.lag(replica.lag_ms) : "copying";
+    return replica.lag_ms >= LAG_WARNING_MS || !replica.follows ? stateCell(["warning", text]) : text;
+}
+
+/**
+ * @param {Model} model
+ * @param {Shard} shard
+ * @param {Member} member
+ */
+function nodeRow(model, shard, member) {
+    const { facts, report } = member;
+    const sample = report?.info && sampleAt(member, model.period);
+    const limit = Number(report?.info?.maxmemory);
+    const words = [
+        facts?.is_primary ? `primary of ${format.several(slotCount(shard.ranges), "slot")}` : "replica",
+        format.readable(facts?.name ?? ""),
+        format.readable(facts?.zone ?? ""),
+        member.id === model.cluster?.leader && "leader",
+    ];
+    const busy = sample ? sample.busy_us / 1e6 / sample.workers : 0;
+    return [
+        facts?.is_primary && chip(shard),
+        [link(member), " ", element("span.quiet.below", {}, words.filter(Boolean).join(" · "))],
+        stateCell(stateOf(model, member)),
+        sample ? format.count(sample.commands) : format.UNKNOWN,
+        sample ? [format.percent(Math.min(busy, 1)), gauge(busy)] : format.UNKNOWN,
+        sample ? format.count(sample.keys) : format.UNKNOWN,
+        sample ? [format.bytes(sample.memory_bytes), limit > 0 && gauge(sample.memory_bytes / limit)] : format.UNKNOWN,
+        !facts?.is_primary && lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id)),
+    ];
+}
+
+/**
+ * @param {Model} model
+ * @param {View} view
+ */
+export function nodesSection(model, view) {
+    const shards = view.member?.shard ? [view.member.shard] : model.shards;
+    return section("nodes", view.member ? "Its shard" : "Nodes", undefined, table([
+        ["Shard", ".narrow"], ["Node", ""], ["State", ""], ["Commands/s", ".number.wide"], ["Busy", ".number.wide"],
+        ["Keys", ".number.wide"], ["Memory", ".number.wide"], ["Lag", ".number"],
+    ], shards.map((shard) => shard.members.map((member) => nodeRow(model, shard, member)))));
+}
+
+/**
+ * For a node whose cluster is not shown: the replicas as it knows them itself.
+ * @param {Replica[]} replicas
+ */
+export function replicasSection(replicas) {
+    return section("replicas", "Replicas", undefined, replicas.length === 0 ? remark("No replica is connected.") : table(
+        [["Address", ""], ["Behind by", ".number"], ["Lag", ".number"]],
+        replicas.map((replica) => [[
+            format.address(replica.host, replica.port), format.bytes(replica.lag_bytes), lagCell(replica),
+        ]])));
+}
+
+/** @param {Record<string, string | undefined>} info */
+function describeNode(info) {
+    const limit = Number(info.maxmemory);
+    const primary = format.address(info.master_host ?? "", info.master_port ?? "");
+    return {
+        "Role": info.role === "master" ? "primary" : `replica of ${primary}, link ${info.master_link_status}`,
+        "Version": format.readable(info.tarn_version ?? ""),
+        "Running for": format.age(Number(info.uptime_in_seconds)),
+        "Memory limit": limit > 0 ? `${format.bytes(limit)}, ${info.maxmemory_policy}` : "none",
+        "Evicted keys": format.count(Number(info.evicted_keys)),
+        "Log": info.aof_enabled === "1" ? `on, ${format.bytes(Number(info.tarn_disk_log_bytes ?? 0))}` : "off",
+    };
+}
+
+/**
+ * @param {Model} model
+ * @param {Member} member
+ */
+export function detailsSection(model, member) {
+    const info = member.report?.info;
+    const back = model.members.length > 1 && element("a", { href: "#" }, "Show the whole cluster");
+    return section("details", `Node ${member.address}`, back,
+        info === undefined ? remark("This node sends no figures.") : element("dl", {},
+            Object.entries(describeNode(info)).map(([name, value]) =>
+                element("div", {}, element("dt.quiet", {}, name), element("dd", {}, value)))),
+        member.id !== "" && element("p.quiet", {}, "Id ", element("code", {}, member.id)));
+}

@@ -1,0 +1,140 @@
+// What GET /data answers: one line of JSON for each report. The first line is the report of the
+// node that serves the page. Texts have one character for each byte: see readable() in format.js.
+// A part that the user may not see is missing. This file is only for the type check.
+
+type SlotRange = [first: number, last: number];
+type SlotGroup = [group: number, keys: number, bytes: number, commands: number, cpu_us: number];
+
+interface NodeReport {
+    kind: "node";
+    /** Empty without a cluster. */
+    id: string;
+    now_ms: number;
+    /** Some fields of INFO. Missing, as all that follows, if the node refuses the user. */
+    info?: Record<string, string | undefined>;
+    /** For how long the slowest worker has not answered. */
+    stuck_ms?: number;
+    columns?: string[];
+    samples?: number[][];
+    slots?: SlotGroup[];
+    replicas?: Replica[];
+    hot_keys?: HotKey[];
+    slow?: SlowCommand[];
+}
+
+interface Replica {
+    id: string;
+    host: string;
+    port: number;
+    follows: boolean;
+    lag_bytes: number;
+    lag_ms: number;
+}
+
+interface HotKey {
+    name?: string;
+    is_cut: boolean;
+    database: number;
+    slot: number;
+    per_second: number;
+    per_mille: number;
+}
+
+interface SlowCommand {
+    time_s: number;
+    duration_us: number;
+    arguments: string[];
+    is_cut: boolean;
+    client: string;
+    client_name: string;
+}
+
+interface ClusterReport {
+    kind: "cluster";
+    is_ok: boolean;
+    leader: string;
+    /** As tarn_cluster_weakness and tarn_cluster_weaknesses of INFO. */
+    weakness: string;
+    weaknesses: string;
+    nodes?: MapNode[];
+    owners?: [first: number, last: number, shard: number][];
+    /** Slots that a tool moves key by key. */
+    marked?: SlotRange[];
+    moves?: Move[];
+}
+
+interface MapNode {
+    id: string;
+    host: string;
+    port: number;
+    name: string;
+    zone: string;
+    shard: number;
+    is_primary: boolean;
+    is_in_sync: boolean;
+    has_failed: boolean;
+    is_reached: boolean;
+    is_loading: boolean;
+}
+
+interface Move {
+    source: string;
+    target: string;
+    state: "running" | "completed" | "failed" | "cancelled";
+    is_balancing: boolean;
+    slots: number;
+    slots_left: number;
+    left?: SlotRange[];
+    bytes: number;
+    updated_ms: number;
+    error: string;
+}
+
+// What the page makes of the reports: model.js.
+
+/** The figures of one period, by the names of the columns. */
+type Sample = Record<string, number>;
+
+interface Member {
+    id: string;
+    address: string;
+    /** Without a cluster, or without the right to see it, the next two are missing. */
+    facts?: MapNode;
+    shard?: Shard;
+    /** Missing if the node has not answered lately. */
+    report?: NodeReport;
+    /** By the number of the period. */
+    history: Map<number, Sample>;
+}
+
+interface Shard {
+    letter: string;
+    /** The class of its colour. */
+    colour: string;
+    /** The primary first. */
+    members: Member[];
+    ranges: SlotRange[];
+}
+
+interface Model {
+    self: Member;
+    cluster?: ClusterReport;
+    members: Member[];
+    shards: Shard[];
+    /** The newest period of which all nodes should have a sample. */
+    period: number;
+}
+
+/** What the person has chosen. */
+interface View {
+    /** Missing: the whole cluster. */
+    member?: Member;
+    /** The period at which the charts are read. Missing: the newest. */
+    period?: number;
+    /** The bar of the slots' picture that is read. Missing: the tallest. */
+    bar?: number;
+    bars: number;
+    measure: string;
+}
+
+type Level = "good" | "note" | "warning" | "danger";
