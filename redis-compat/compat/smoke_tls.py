@@ -28,8 +28,8 @@ def _started(program: str) -> Iterator[Tuple[str, str]]:
     port = str(port_pick())
     with tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
         with subprocess.Popen(  # pylint: disable=subprocess-popen-preexec-fn
-                [RUN, "--tls", "--port", port, "--dir", folder, "--workers", "3"], stdout=subprocess.DEVNULL,
-                env=_environment(program, folder), preexec_fn=die_with_parent) as server:
+                [RUN, "--tls", "--port", port, "--dir", folder, "--workers", "3", "--metrics-port", "0"],
+                stdout=subprocess.DEVNULL, env=_environment(program, folder), preexec_fn=die_with_parent) as server:
             try:
                 wait_until("the server answers",
                            lambda: tool_run(["redis-cli", "-p", port, *_cli_options(folder), "PING"]) == "PONG\n")
