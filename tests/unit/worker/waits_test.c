@@ -193,6 +193,19 @@ START_TEST(the_wait_of_a_client_that_is_closed_counts) {
 }
 END_TEST
 
+START_TEST(the_wait_of_a_paused_client_that_leaves_counts) {
+    struct logged logged;
+    begin(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    struct peer peer = peer_new(logged.workers, 0);
+    say(&logged, &peer, "CLIENT PAUSE 1000000 WRITE\r\nSET a 1\r\n");
+    now_us += SECOND_US;
+    close(peer.fd);
+    workers_settle(logged.workers);
+    ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_PAUSE], SECOND_US);
+    logged_free(&logged);
+}
+END_TEST
+
 START_TEST(a_request_that_is_held_counts_once_however_often_it_is_tried) {
     struct logged logged;
     begin(&logged, 1, OPLOG_SYNC_EVERYSEC);
@@ -277,6 +290,7 @@ int main(void) {
     tcase_add_test(tcase, the_wait_for_a_quorum_begins_when_the_own_log_has_the_write);
     tcase_add_test(tcase, waits_that_overlap_count_once_for_the_client);
     tcase_add_loop_test(tcase, the_wait_of_a_client_that_is_closed_counts, 0, 2);
+    tcase_add_test(tcase, the_wait_of_a_paused_client_that_leaves_counts);
     tcase_add_test(tcase, a_request_that_is_held_counts_once_however_often_it_is_tried);
     tcase_add_test(tcase, time_that_a_client_asks_for_is_no_wait);
     tcase_add_test(tcase, a_write_in_which_the_disk_stalls_the_worker_is_a_wait);
