@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Optional, Sequence, Tuple
 
-from . import tls
+from . import sizing, tls
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .link import Address
 from .node import parse_slots
@@ -124,12 +124,24 @@ def new_parser() -> Parser:
     restore.add_argument("--server", metavar="PROGRAM",
                          help="the tarn-server or redis-server that loads the files on this machine")
     verb("heal", "finishes interrupted moves, gives free slots an owner, and shards a replica, and moves copies apart")
+    sizing.add_options(verb("plan", "estimates the memory and disk that a data set needs; asks no server",
+                            Parser(add_help=False)))
     return parser
 
 
 def main(words: Optional[Sequence[str]] = None) -> int:
     """Runs one verb. Answers the exit code."""
-    args = new_parser().parse_args(words)
+    parser = new_parser()
+    args = parser.parse_args(words)
+
+    def plan() -> int:
+        try:
+            print(sizing.report(args), flush=True)
+        except ValueError as error:
+            parser.error(str(error))
+        return 0
+    if args.verb == "plan":
+        return run("tarn-cluster", plan)
     seed = args.address[0] if args.verb == "create" else args.node
 
     def work() -> int:

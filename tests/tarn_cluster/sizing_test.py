@@ -1,0 +1,158 @@
+"""tarn-cluster plan: its estimates against a real server, its errors, and the manual's table."""
+
+import contextlib
+import io
+import json
+import os
+import random
+import re
+import time
+import unittest
+from typing import List, Sequence, Tuple
+
+from compat.server import Server
+from tarn_cluster import footprint
+from tarn_cluster.effort import size_text
+from tarn_cluster.footprint import Key
+from tarn_cluster.link import Access, Address, Link
+from tarn_cluster.main import main
+
+TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))
+TOLERANCE = 0.1
+BATCH = 500
+# How many keys, and of which kind.
+DATA_SETS = (
+    (8000, Key("string", 24, 16, 0, 0, False)),
+    (4000, Key("string", 24, 300, 0, 0, True)),
+    (200, Key("string", 24, 5000, 0, 0, False)),
+    (50, Key("string", 24, 100000, 0, 0, False)),
+    (2000, Key("hash", 24, 20, 10, 8, False)),
+    (8, Key("hash", 24, 100, 1000, 8, False)),
+    (1000, Key("list", 24, 30, 10, 0, False)),
+    (8, Key("list", 24, 100, 2000, 0, False)),
+    (1000, Key("set", 24, 16, 10, 0, False)),
+    (8, Key("set", 24, 16, 2000, 0, False)),
+    (1000, Key("zset", 24, 16, 10, 0, False)),
+    (8, Key("zset", 24, 16, 2000, 0, False)),
+)
+
+
+def plan(*words: str) -> Tuple[int, str]:
+    """The exit code, and what the verb has printed."""
+    output = io.StringIO()
+    with contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+        try:
+            code = main(["plan", *words])
+        except SystemExit as end:
+            code = end.code
+    return code, output.getvalue()
+
+
+def needs(words: str) -> dict:
+    """The bytes of one node."""
+    return json.loads(plan(*words.split(), "--json")[1])
+
+
+def command_for(key: Key, tag: str, chance: random.Random) -> List[object]:
+    """Writes one key, with values that do not compress. The tag puts all keys in one slot, whose table is then as
+    full as those of a server with millions of keys."""
+    name = b"{%s}" % tag.encode() + chance.randbytes(key.name_bytes - 3)
+    if key.type == "string":
+        return ["SET", name, chance.randbytes(key.value_bytes), *(["EX", 100000] if key.has_expiry else [])]
+    words = [{"hash": "HSET", "list": "RPUSH", "set": "SADD", "zset": "ZADD"}[key.type], name]
+    for index in range(key.elements):
+        before = {"hash": [f"f{index}".ljust(key.field_bytes, "-")], "zset": [10**12 + chance.getrandbits(36)]}
+        words += [*before.get(key.type, []), chance.randbytes(key.value_bytes)]
+    return words
+
+
+def field(link: Link, name: str) -> int:
+    """A number of INFO."""
+    return int(re.search(rf"\n{name}:(\d+)", link.text("INFO"))[1])
+
+
+def write(link: Link, commands: Sequence[List[object]]) -> None:
+    """Runs the commands in pipelines."""
+    for first in range(0, len(commands), BATCH):
+        link.ask_in_turn(commands[first:first + BATCH])
+
+
+class Sizing(unittest.TestCase):
+    """Each test is named after what it proves."""
+
+    def expect_near(self, estimate: float, real: float, what: str) -> None:
+        """The estimate is within the tolerance."""
+        with self.subTest(what):
+            self.assertAlmostEqual(estimate / real, 1, delta=TOLERANCE, msg=f"estimated {estimate}, found {real}")
+
+    def test_the_estimates_are_near_what_a_server_takes(self) -> None:
+        """The node is a cluster of one, since CLUSTER SLOT-STATS tells the exact memory of a slot."""
+        server = Server(TARN_SERVER, ("--cluster-enabled", "yes", "--appendonly", "yes", "--workers", "1",
+                                      "--auto-aof-rewrite-percentage", "0", "--cluster-node-timeout", "60000"))
+        self.addCleanup(server.kill)
+        link = Link(Address("127.0.0.1", server.port), Access(), 600)
+        self.addCleanup(link.close)
+        link.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        while "cluster_state:ok" not in link.text("CLUSTER", "INFO"):
+            time.sleep(0.05)
+        link.ask("SAVE")
+        empty = {name: os.path.getsize(os.path.join(server.directory, name)) for name in ("dump.snapshot", "dump.rdb")}
+        chance = random.Random(1)
+        for tag, (count, key) in zip("abcdefghijklmnopqrstuvwxyz", DATA_SETS):
+            slot = link.ask("CLUSTER", "KEYSLOT", tag)
+            link.ask("FLUSHALL", "SYNC")
+            position = field(link, "tarn_log_position")
+            write(link, [command_for(key, tag, chance) for _ in range(count)])
+            figures = link.ask("CLUSTER", "SLOT-STATS", "SLOTSRANGE", slot, slot)[0][1]
+            self.expect_near(count * footprint.memory_bytes(key), figures[figures.index(b"memory-bytes") + 1],
+                             f"memory of {key}")
+            if key.type == "string":
+                self.expect_near(count * footprint.write_bytes(key), field(link, "tarn_log_position") - position,
+                                 f"log of {key}")
+            link.ask("SAVE")
+            for name, empty_bytes in empty.items():
+                with self.subTest(f"{name} of {key}"):
+                    # The lengths and names that keys have in common compress.
+                    real = os.path.getsize(os.path.join(server.directory, name)) - empty_bytes
+                    self.assertTrue(0.6 < real / (count * footprint.file_bytes(key)) < 1 + TOLERANCE, real)
+
+    def test_shards_share_the_data_and_writes_and_replicas_add_log(self) -> None:
+        """Each option changes the figure that it is about."""
+        base = "--keys 100M --value 300 "
+        one = needs(base)
+        self.assertEqual(needs("--keys 100_000_000 --value 300B"), one)
+        self.assertEqual(needs(base + "--shards 4")["snapshot_bytes"] * 4, one["snapshot_bytes"])
+        self.assertEqual(needs(base + "--replicas 1")["log_bytes"], one["log_bytes"] + (1 << 30))
+        self.assertGreater(needs(base + "--writes 50K")["log_bytes"], one["log_bytes"])
+        self.assertLess(needs(base + "--no-rdb")["disk_bytes"], one["disk_bytes"])
+        self.assertGreater(needs(base + "--expiry")["snapshot_bytes"], one["snapshot_bytes"])
+        self.assertIn("6 nodes", plan(*base.split(), "--shards", "3", "--replicas", "1")[1])
+
+    def test_bad_input_is_refused_with_its_cause(self) -> None:
+        """One line, and the exit code of a wrong command line."""
+        for words, part in (("--keys 1M", "--value"), ("--keys many --value 1", "'many' is no such number"),
+                            ("--keys 0 --value 1", "not between 1 and"), ("--keys 1.5 --value 1", "no whole number"),
+                            ("--keys 1,5M --value 1", "no such number"), ("--keys nan --value 1", "no such number"),
+                            ("--keys 1M --value 1G", "not between 0 and 536,870,912"),
+                            ("--keys 1M --value 1 --type hash", "needs --elements"),
+                            ("--keys 1M --value 1 --elements 5", "needs a --type"),
+                            ("--keys 1M --value 1 --field 5", "needs --type hash"),
+                            ("--keys 1M --value 1 --shards 600 --replicas 1", "1024 nodes"),
+                            ("--keys 1M --value 1M --writes 1K", "--disk-speed")):
+            code, text = plan(*words.split())
+            self.assertEqual((code, text.count("\n")), (64, 1), text)
+            self.assertIn(part, text)
+
+    def test_the_manual_has_what_the_command_prints(self) -> None:
+        """A failure shows the text that belongs there."""
+        with open(os.path.join(TOP, "docs", "operations.md"), encoding="utf-8") as file:
+            manual = file.read()
+        words, shown = re.search(r"\$ tarn-cluster plan (.*?)\n(.*?)```", manual, re.DOTALL).groups()
+        self.assertEqual(shown, plan(*words.split())[1])
+        rows = re.findall(r"^\| `(--keys [^`]*)` \| (.*) \|$", manual, re.MULTILINE)
+        self.assertTrue(rows)
+        for words, cells in rows:
+            node = needs(words)
+            self.assertEqual(cells, " | ".join(size_text(node[f"{name}_bytes"])
+                                               for name in ("data", "memory", "snapshot", "disk")), words)

@@ -1,0 +1,155 @@
+"""The verb plan: the memory and disk that a data set needs. It asks no server."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import math
+import re
+from typing import Callable, Dict, List, NamedTuple
+
+from . import footprint
+from .command_line import Parser, checked
+from .effort import size_text
+from .footprint import Key
+from .node import count_text
+
+MIB = 1 << 20
+COUNT_UNITS = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9, "b": 10**9}
+SIZE_UNITS = {"": 1, "b": 1, **{letter + rest: 1 << bits for letter, bits in (("k", 10), ("m", 20), ("g", 30))
+                                for rest in ("", "b", "ib")}}
+COUNT_MAX = 10**13
+VALUE_BYTES_MAX = 512 * MIB
+NODES_MAX = 1024
+
+EMPTY_SERVER_BYTES = 2 * MIB        # used_memory without keys, and the first bytes of each slot's table
+CLIENTS_BYTES = 32 * MIB
+GROWTH = 1.1                        # maxmemory over the data: the alerts begin near the limit
+FRAGMENTATION = 1.15                # partly empty slabs, after keys were deleted or have changed their sizes
+OWN_BYTES = 192 * MIB               # beside maxmemory: the buffers of the log, of a snapshot and of links
+REWRITE_BYTES_MIN = 64 * MIB        # auto-aof-rewrite-min-size
+SEGMENTS_BYTES = 128 * MIB          # the partly used segments at both ends of the log
+ABSENT_LOG_BYTES = 1024 * MIB       # repl-absent-log-size
+LOG_PART_MAX = 3 / 8                # of the disk: from 3/4 of log-size-max on, which is half of it, log is given up
+DISK_PART_MAX = 0.9                 # a fuller disk is reported
+
+
+class Needs(NamedTuple):
+    """Bytes of one node."""
+
+    data: int
+    maxmemory: int
+    memory: int
+    snapshot: int
+    log: int
+    disk: int
+    log_per_second: int
+
+
+def _number(units: Dict[str, int], least: int, most: int, example: str) -> Callable[[str], int]:
+    """A parser for a number with one of these units."""
+    def parse(text: str) -> int:
+        found = re.fullmatch(r"(\d{1,20}(?:\.\d{1,20})?) ?([a-z]*)", text.strip().lower().replace("_", ""), re.ASCII)
+        if not found or found[2] not in units:
+            raise ValueError(f"{text!r} is no such number: write {example}")
+        number = round(float(found[1]) * units[found[2]], 3)
+        if not least <= number <= most:
+            raise ValueError(f"{text!r} is not between {least:,} and {most:,}")
+        if units[found[2]] == 1 and not number.is_integer():
+            raise ValueError(f"{text!r} is no whole number")
+        return round(number)
+    return checked(parse)
+
+
+def add_options(parser: Parser) -> None:
+    """The options of the verb."""
+    many = _number(COUNT_UNITS, 1, COUNT_MAX, "5000, 250K, 100M or 1.5G")
+    size = _number(SIZE_UNITS, 0, VALUE_BYTES_MAX, "300, 4K or 1.5M")
+    add = parser.add_argument
+    add("--keys", type=many, required=True, metavar="N", help="how many keys: 100M is a hundred million")
+    add("--value", type=size, required=True, metavar="SIZE",
+        help="the average bytes of a string, or of one element of a collection: 300, 4K")
+    add("--key", type=size, default=24, metavar="SIZE", help="the average bytes of a key's name (24)")
+    add("--expiry", action="store_true", help="the keys have a time to live")
+    add("--type", choices=footprint.TYPES, default="string", help="of the values (string)")
+    add("--elements", type=many, metavar="N", help="in each hash, list, set or zset")
+    add("--field", type=size, metavar="SIZE", help="the average bytes of the name of a hash's field (8)")
+    add("--shards", type=_number({"": 1}, 1, NODES_MAX, "3"), default=1, metavar="N",
+        help="primaries that share the keys (1)")
+    add("--replicas", type=_number({"": 1}, 0, NODES_MAX - 1, "2"), default=0, metavar="N", help="of each primary (0)")
+    add("--writes", type=_number(COUNT_UNITS, 0, COUNT_MAX, "5000 or 250K"), default=0, metavar="N",
+        help="strings or elements that are written in a second, to all shards together (0)")
+    add("--disk-speed", type=_number(SIZE_UNITS, MIB, 1 << 40, "200M or 2G"), default=200 * MIB, metavar="SIZE",
+        help="bytes that a node's disk writes in a second (200M)")
+    add("--no-rdb", action="store_true", help='the nodes run with save "", and write no RDB file')
+    add("--json", action="store_true", help="for programs: the bytes of one node")
+
+
+def _key_of(args: argparse.Namespace) -> Key:
+    """ValueError: the options do not go together."""
+    if args.type == "string" and args.elements is not None:
+        raise ValueError("--elements needs a --type that has elements, such as hash")
+    if args.type != "string" and args.elements is None:
+        raise ValueError(f"--type {args.type} needs --elements")
+    if args.type != "hash" and args.field is not None:
+        raise ValueError("--field needs --type hash")
+    if args.shards * (1 + args.replicas) > NODES_MAX:
+        raise ValueError(f"--shards and --replicas make more than the {NODES_MAX} nodes that a cluster can have")
+    return Key(args.type, args.key, args.value, args.elements or 0, 8 if args.field is None else args.field,
+               args.expiry)
+
+
+def needs_of(key: Key, args: argparse.Namespace) -> Needs:
+    """What each node needs. ValueError: its disk cannot take the writes."""
+    keys = math.ceil(args.keys / args.shards)
+    data = keys * footprint.memory_bytes(key) + EMPTY_SERVER_BYTES
+    maxmemory = data * GROWTH + CLIENTS_BYTES
+    snapshot = keys * footprint.file_bytes(key)
+    files = snapshot * (1 if args.no_rdb else 2)
+    log_per_second = args.writes / args.shards * footprint.write_bytes(key)
+    if 2 * log_per_second > args.disk_speed:
+        raise ValueError(f"--writes make {size_text(log_per_second)} of log a second on each node, and snapshots "
+                         f"as much again. That is more than the --disk-speed of {size_text(args.disk_speed)}: "
+                         "take more --shards or a faster disk")
+    # A snapshot begins when the log has grown by the size of the data. The log goes on growing meanwhile.
+    snapshot_seconds = files / (args.disk_speed - log_per_second)
+    log = (max(snapshot, REWRITE_BYTES_MIN) + log_per_second * snapshot_seconds + SEGMENTS_BYTES
+           + (ABSENT_LOG_BYTES if args.replicas else 0))
+    # New files are written beside the old ones.
+    disk = max((2 * files + log) / DISK_PART_MAX, log / LOG_PART_MAX)
+    return Needs(data=round(data), maxmemory=round(maxmemory), memory=round(maxmemory * FRAGMENTATION + OWN_BYTES),
+                 snapshot=snapshot, log=round(log), disk=round(disk), log_per_second=round(log_per_second))
+
+
+def _describe(key: Key, args: argparse.Namespace) -> str:
+    values = (f"strings of {size_text(key.value_bytes)}" if key.type == "string" else
+              f"each a {key.type} with {count_text(key.elements, 'element')} of {size_text(key.value_bytes)}")
+    return (f"{count_text(args.keys, 'key')} of {size_text(key.name_bytes)}, {values}"
+            f"{', with expiry' if key.has_expiry else ''}. "
+            f"{count_text(args.shards, 'shard')} with {count_text(args.replicas, 'replica')}.")
+
+
+def _lines(key: Key, args: argparse.Namespace, needs: Needs) -> List[str]:
+    nodes = args.shards * (1 + args.replicas)
+    rows = [("Memory", needs.memory, "for the machine or container"),
+            ("  maxmemory", needs.maxmemory, "the data, a tenth more, and clients"),
+            ("  data", needs.data, f"used_memory: {footprint.memory_bytes(key):,.0f} bytes a key"),
+            ("Disk", needs.disk, "the log, and old and new files side by side"),
+            ("  snapshot", needs.snapshot, "less if the values compress"),
+            *([] if args.no_rdb else [("  RDB file", needs.snapshot, "none with --no-rdb")]),
+            ("  log", needs.log, "at its largest"),
+            *([("Log a second", needs.log_per_second, "to the disk, and to each replica")] if args.writes else [])]
+
+    def line(name: str, each: str, together: str, remark: str) -> str:
+        return f"{name:<12}{each:>11}{together if nodes > 1 else '':>{12 if nodes > 1 else 0}}  {remark}".rstrip()
+    return [_describe(key, args), "", line("", "each node", f"{nodes} nodes", ""),
+            *(line(name, size_text(size), size_text(size * nodes), remark) for name, size, remark in rows)]
+
+
+def report(args: argparse.Namespace) -> str:
+    """What the verb prints. ValueError: the options do not go together."""
+    key = _key_of(args)
+    needs = needs_of(key, args)
+    if args.json:
+        return json.dumps({f"{name}_bytes": size for name, size in needs._asdict().items()}, indent=2)
+    return "\n".join(_lines(key, args, needs))
