@@ -138,19 +138,22 @@ clean-local:
 systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf
 EXTRA_DIST += utils/systemd/tarn-server.service.in utils/systemd/tmpfiles.d/tarn.conf.in
 EXTRA_DIST += utils/systemd/sysusers.d/tarn.conf
-EXTRA_DIST += utils/monitoring/alerts.yml utils/monitoring/dashboard.json utils/monitoring/generate
 if INSTALL_UNIT
 sysusersdir = $(prefix)/lib/sysusers.d
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
-systemdsystemunit_DATA = utils/systemd/tarn-server.service
+systemdsystemunit_DATA = utils/systemd/tarn-server.service utils/systemd/tarn-server@.service
 sysusers_DATA = utils/systemd/sysusers.d/tarn.conf
 tmpfiles_DATA = utils/systemd/tmpfiles.d/tarn.conf
-CLEANFILES += $(systemd_files)
+CLEANFILES += $(systemd_files) utils/systemd/tarn-server@.service
 endif
 $(systemd_files): %: %.in Makefile
 	@$(MKDIR_P) $(@D)
 	$(AM_V_GEN)sed -e 's|@bindir[@]|$(bindir)|g' -e 's|@sysconfdir[@]|$(sysconfdir)|g' \
 		$(top_srcdir)/$@.in > $@
+# The template for several instances: each has a config file and folders of its own.
+utils/systemd/tarn-server@.service: utils/systemd/tarn-server.service
+	$(AM_V_GEN)sed -e '/^Description=/s/$$/ (%i)/' -e '/^ExecStart=/s/tarn\.conf/tarn-%i.conf/' \
+		-e '/^ExecStart=/s/$$/-%i/' -e '/^[A-Za-z]*Directory=/s/$$/-%i/' $< > $@
 
 # The tools find their parts from the folder that they are in.
 dist_bin_SCRIPTS = utils/tarn-cluster utils/move-from-redis
@@ -168,14 +171,25 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py
 completionsdir = $(datadir)/bash-completion/completions
-dist_completions_DATA = utils/completions/tarn-cluster
+dist_completions_DATA = utils/completions/tarn-cluster utils/completions/tarn-server
+# bash looks for a file with the name of the program.
+completed_as_server = tarn-log tarn-snapshot move-from-redis
+install-data-hook:
+	cd "$(DESTDIR)$(completionsdir)" && for name in $(completed_as_server); do \
+		$(INSTALL_DATA) tarn-server $$name || exit; done
+uninstall-hook:
+	for name in $(completed_as_server); do rm -f "$(DESTDIR)$(completionsdir)/$$name"; done
+
+monitoringdir = $(pkgdatadir)/monitoring
+dist_monitoring_DATA = utils/monitoring/alerts.yml utils/monitoring/dashboard.json
+EXTRA_DIST += utils/monitoring/generate
 
 dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
 nobase_dist_doc_DATA = \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/hot-keys.md \
-	docs/notifications.md \
+	docs/access.md docs/notifications.md docs/tracking.md \
 	docs/page.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md \
@@ -187,7 +201,8 @@ dist-hook:
 	if test -e .git && git ls-files >/dev/null 2>&1; then \
 		git ls-files -z; \
 	else \
-		find .ci .clang-format .clang-tidy .editorconfig .gitignore deps docs redis-compat src tests utils \
+		find .ci .clang-format .clang-tidy .editorconfig .gitignore \
+			deps docs redis-compat src tests utils \
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \
 	fi | xargs -0 tar -cf - | (cd "$(abs_top_builddir)/$(distdir)" && tar -xf -)
