@@ -189,11 +189,12 @@ dist_doc_DATA = README.md NEWS COPYING
 nobase_dist_doc_DATA = \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/hot-keys.md \
-	docs/access.md docs/notifications.md docs/tracking.md \
+	docs/access.md docs/containers.md docs/notifications.md docs/tracking.md \
 	docs/page.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md \
-	redis-compat/commands.md src/ARCHITECTURE.md tests/benchmark/README.md
+	redis-compat/commands.md src/ARCHITECTURE.md tests/benchmark/README.md \
+	utils/container/kubernetes.yaml
 
 # A release holds what git tracks; made without git, what stands in the folders that it tracks.
 dist-hook:
@@ -201,7 +202,7 @@ dist-hook:
 	if test -e .git && git ls-files >/dev/null 2>&1; then \
 		git ls-files -z; \
 	else \
-		find .ci .clang-format .clang-tidy .editorconfig .gitignore \
+		find .ci .clang-format .clang-tidy .dockerignore .editorconfig .gitignore \
 			deps docs redis-compat src tests utils \
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \

@@ -1,0 +1,160 @@
+# A cluster of Tarn in Kubernetes: three primaries with a replica each. docs/containers.md has the
+# steps. It needs the secret "tarn", and your own image in both lines "image:".
+
+# Gives each pod the name tarn-N.tarn, which stays when its address changes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tarn
+  labels: {app: tarn}
+spec:
+  clusterIP: None
+  # Nodes must find each other before they are ready.
+  publishNotReadyAddresses: true
+  selector: {app: tarn}
+  ports:
+    - {name: clients, port: 6379}
+    - {name: bus, port: 16379}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: tarn
+spec:
+  serviceName: tarn
+  replicas: 6
+  # A cluster that starts needs most of its voters at once.
+  podManagementPolicy: Parallel
+  # Time for a restarted node to count as a copy again, before an update stops the next one.
+  minReadySeconds: 10
+  selector:
+    matchLabels: {app: tarn}
+  template:
+    metadata:
+      labels: {app: tarn}
+    spec:
+      # A primary first hands over, then writes its last snapshot.
+      terminationGracePeriodSeconds: 120
+      automountServiceAccountToken: false
+      # Variables such as TARN_PORT would otherwise describe the services of the namespace.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        fsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: tarn}
+      containers:
+        - name: tarn
+          image: registry.example/tarn:latest
+          args:
+            - --cluster-enabled
+            - "yes"
+            - --cluster-announce-hostname
+            - $(POD).tarn.$(NAMESPACE).svc.cluster.local
+            - --cluster-preferred-endpoint-type
+            - hostname
+            # Copies of a shard are placed in different zones. Here each machine counts as one.
+            - --availability-zone
+            - $(MACHINE)
+            # Leaves room for buffers below the limit of the container.
+            - --maxmemory
+            - 700mb
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: TARN_PASSWORD_FILE, value: /secret/password}
+            - {name: TARN_CLUSTER_SECRET_FILE, value: /secret/cluster-secret}
+          ports:
+            - {name: clients, containerPort: 6379}
+            - {name: bus, containerPort: 16379}
+          # Ready: the data is loaded, and a replica has the link to its primary.
+          readinessProbe:
+            exec:
+              command:
+                - tarn-entrypoint
+                - sh
+                - -c
+                - redis-cli ping | grep -q PONG && ! redis-cli info replication | grep -q link_status:down
+            periodSeconds: 5
+            timeoutSeconds: 5
+          # The port is open while the data loads, so a long start is not taken for a failure.
+          livenessProbe:
+            tcpSocket: {port: clients}
+            periodSeconds: 10
+            failureThreshold: 6
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /secret, readOnly: true}
+      volumes:
+        - {name: secret, secret: {secretName: tarn}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 8Gi}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: tarn
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: tarn}
+---
+# Joins the pods once they all answer. A cluster that has its replicas already is left alone.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: tarn-create
+spec:
+  activeDeadlineSeconds: 1800
+  ttlSecondsAfterFinished: 3600
+  template:
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 999
+        runAsGroup: 999
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: create
+          image: registry.example/tarn:latest
+          args:
+            - bash
+            - -c
+            - |
+              until redis-cli -h tarn-0.tarn cluster nodes | grep -c slave | grep -qvx '[012]' ||
+                  tarn-cluster create tarn-{0..5}.tarn:6379 --replicas 1 --yes; do
+                sleep 2
+              done
+          env:
+            - {name: TARN_PASSWORD_FILE, value: /secret/password}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: secret, mountPath: /secret, readOnly: true}
+      volumes:
+        - {name: secret, secret: {secretName: tarn}}
