@@ -1,0 +1,54 @@
+"""The example for Kubernetes fits the schema of its API.
+
+The models of Kubernetes' own Python client are generated from that schema. They have the name and the type of
+each field, and refuse to be made without the required ones.
+"""
+
+import re
+import unittest
+from pathlib import Path
+from typing import Any, Dict
+
+import yaml
+from kubernetes import client
+
+EXAMPLE = Path(__file__).parents[2] / "utils/container/kubernetes.yaml"
+GROUPS = {"Service": "v1", "StatefulSet": "apps/v1", "PodDisruptionBudget": "policy/v1", "Job": "batch/v1"}
+PLAIN = {"str": (str,), "int": (int,), "bool": (bool,), "object": (int, str)}
+
+
+def check(value: Any, kind: str, path: str) -> None:
+    """Raises ValueError unless the value is of that kind."""
+    container = re.fullmatch(r"list\[(?P<element>.*)\]|dict\(str, (?P<value>.*)\)", kind)
+    if type(value) not in PLAIN.get(kind, (list,) if kind.startswith("list") else (dict,)):
+        raise ValueError(f"{path} is no {kind}")
+    if container:
+        for key, part in enumerate(value) if container["element"] else value.items():
+            check(part, container["element"] or container["value"], f"{path}[{key}]")
+    elif kind not in PLAIN:
+        model = getattr(client, kind)
+        attributes = {field: attribute for attribute, field in model.attribute_map.items()}
+        for field, part in value.items():
+            if field not in attributes:
+                raise ValueError(f"{path} has no field {field}")
+            check(part, model.openapi_types[attributes[field]], f"{path}.{field}")
+        model(**{attributes[field]: part for field, part in value.items()})
+
+
+def objects(text: str) -> Dict[str, Any]:
+    found = {item["kind"]: item for item in yaml.safe_load_all(text)}
+    for kind, item in found.items():
+        check(item, f"V1{kind}", kind)
+    return found
+
+
+class KubernetesTest(unittest.TestCase):
+    text = EXAMPLE.read_text(encoding="utf-8")
+
+    def test_the_example_fits_the_schema(self) -> None:
+        self.assertEqual({kind: item["apiVersion"] for kind, item in objects(self.text).items()}, GROUPS)
+
+    def test_mistakes_do_not_fit(self) -> None:
+        for right, wrong in (("mountPath", "mountpath"), ('"yes"', "yes"), ("  serviceName: tarn\n", "")):
+            with self.assertRaises(ValueError):
+                objects(self.text.replace(right, wrong))
