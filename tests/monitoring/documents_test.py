@@ -1,0 +1,131 @@
+"""The files that are made from the table of metrics: they are current, and each alert fires when it should."""
+
+import json
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+from typing import Any, Dict, Tuple
+
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+TARN_SERVER = os.path.abspath(os.environ["TARN_SERVER"])
+ALERTS = os.path.join(TOP, "utils", "monitoring", "alerts.yml")
+DASHBOARD = os.path.join(TOP, "utils", "monitoring", "dashboard.json")
+MANUAL = os.path.join(TOP, "docs", "metrics.md")
+
+MINUTES = 70
+# The series of a node without trouble: the first value, and what each minute adds.
+HEALTHY = {
+    "up": "1+0",
+    "tarn_workers": "4+0",
+    "redis_uptime_in_seconds": "90000+60",
+    'tarn_certificate_expires_in_seconds{use="server"}': "2000000-60",
+    'tarn_worker_silent_seconds{worker="0"}': "1+0",
+    "redis_connected_clients": "800+0",
+    "redis_config_maxclients": "1000+0",
+    "redis_rejected_connections_total": "5+0",
+    'tarn_wait_seconds_sum{cause="log"}': "0+1",
+    'tarn_wait_seconds_count{cause="log"}': "0+1000",
+    "tarn_hot_key_share": "0.9+0",
+    "tarn_hot_key_commands_per_second": "100+0",
+    "redis_memory_used_bytes": "1000+0",
+    "redis_mem_not_counted_for_eviction_bytes": "50+0",
+    "redis_memory_max_bytes": "0+0",
+    'redis_instance_info{maxmemory_policy="noeviction"}': "1+0",
+    "redis_rdb_last_bgsave_status": "1+0",
+    "redis_aof_last_bgrewrite_status": "1+0",
+    "redis_aof_last_write_status": "1+0",
+    "tarn_log_failures_total": "5+0",
+    "tarn_log_is_at_max": "0+0",
+    "tarn_disk_size_bytes": "1000+0",
+    "tarn_disk_free_bytes": "200+0",
+    "tarn_disk_full_in_seconds": "90000+0",
+    'tarn_replica_lag_seconds{slave_state="online"}': "1+0",
+    "redis_master_link_up": "1+0",
+    "redis_master_sync_in_progress": "0+0",
+    "tarn_quorum_timeouts_total": "5+0",
+    "tarn_divergences_total": "1+0",
+    "tarn_digest_differences_total": "5+0",
+    "redis_cluster_state": "1+0",
+    'tarn_cluster_weaknesses{kind="single_copy"}': "0+0",
+    'tarn_slots_moving{direction="out"}': "0+0",
+    "tarn_shard_slots": "5000+0",
+}
+# For each alert, the one series that differs.
+TROUBLES: Dict[str, Tuple[str, str]] = {
+    "TarnDown": ("up", "0+0"),
+    "TarnCertificateExpiring": ('tarn_certificate_expires_in_seconds{use="server"}', "1000000-60"),
+    "TarnWorkerStuck": ('tarn_worker_silent_seconds{worker="0"}', "0+60"),
+    "TarnClientsNearLimit": ("redis_connected_clients", "950+0"),
+    "TarnConnectionsRejected": ("redis_rejected_connections_total", "5+1"),
+    "TarnCommandsWaiting": ('tarn_wait_seconds_count{cause="log"}', "0+2"),
+    "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
+    "TarnMemoryNearLimit": ("redis_memory_max_bytes", "1000+0"),
+    "TarnSnapshotFailed": ("redis_aof_last_bgrewrite_status", "0+0"),
+    "TarnLogFailing": ("tarn_log_failures_total", "5+1"),
+    "TarnWritesRefused": ("tarn_log_is_at_max", "1+0"),
+    "TarnDiskLow": ("tarn_disk_free_bytes", "50+0"),
+    "TarnDiskFullSoon": ("tarn_disk_full_in_seconds", "9000-60"),
+    "TarnReplicaLagging": ('tarn_replica_lag_seconds{slave_state="online"}', "0+1"),
+    "TarnReplicaLinkDown": ("redis_master_link_up", "0+0"),
+    "TarnQuorumTimeouts": ("tarn_quorum_timeouts_total", "5+1"),
+    "TarnDivergence": ("redis_uptime_in_seconds", "0+30"),
+    "TarnCopiesDiffer": ("tarn_digest_differences_total", "5+1"),
+    "TarnClusterDown": ("redis_cluster_state", "0+0"),
+    "TarnClusterWeakness": ('tarn_cluster_weaknesses{kind="single_copy"}', "1+0"),
+    "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
+}
+
+
+def read(path: str) -> str:
+    """The text of a file."""
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
+def promtool(*words: str, text: str = "") -> str:
+    """What promtool objects to; nothing if it is content."""
+    done = subprocess.run(["promtool", *words], input=text, text=True, check=False,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return f"{done.stdout}exit code {done.returncode}" if done.returncode else ""
+
+
+def series_of(node: str, series: Dict[str, str]) -> Any:
+    """The series of one node, as promtool's tests have them."""
+    labelled = {name if "{" in name else name + "{}": values for name, values in series.items()}
+    return [{"series": name.replace("{", f'{{instance="{node}",'), "values": f"{values}x{MINUTES}"}
+            for name, values in labelled.items()]
+
+
+class Documents(unittest.TestCase):
+    """No server runs for these."""
+
+    def test_files_are_current(self) -> None:
+        for option, path in (("--print-alerts", ALERTS), ("--print-dashboard", DASHBOARD), ("--print-metrics", MANUAL)):
+            made = subprocess.run([TARN_SERVER, option], check=True, text=True, stdout=subprocess.PIPE).stdout
+            self.assertEqual(read(path), made, "run utils/monitoring/generate")
+
+    def test_promtool_accepts_the_rules(self) -> None:
+        self.assertEqual(promtool("check", "rules", ALERTS), "")
+
+    def test_each_alert_fires_for_its_trouble_and_for_no_other(self) -> None:
+        self.assertEqual(set(TROUBLES), set(re.findall(r"- alert: (\w+)", read(ALERTS))))
+        series = series_of("healthy", HEALTHY)
+        for alert, (name, values) in TROUBLES.items():
+            series += series_of(alert, {**HEALTHY, name: values})
+        firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",
+                  "exp_samples": [{"labels": f'{{alertname="{alert}",instance="{alert}"}}', "value": 1}
+                                  for alert in TROUBLES]}
+        with tempfile.NamedTemporaryFile("w", prefix="tarn-test-") as file:
+            json.dump({"rule_files": [ALERTS], "tests": [{"interval": "1m", "input_series": series,
+                                                          "promql_expr_test": [firing]}]}, file)
+            file.flush()
+            self.assertEqual(promtool("test", "rules", file.name), "")
+
+    def test_panels_do_not_overlap(self) -> None:
+        places = [panel["gridPos"] for panel in json.loads(read(DASHBOARD))["panels"]]
+        cells = [(place["x"] + x, place["y"] + y) for place in places for x in range(place["w"])
+                 for y in range(place["h"])]
+        self.assertEqual(len(cells), len(set(cells)))
+        self.assertEqual(max(x for x, _ in cells), 23)

@@ -1,0 +1,189 @@
+"""A real Prometheus scrapes a cluster of a primary and its replica.
+
+It asks the primary at metrics-port by TLS, and the replica at its clients' port, as a user who may only run INFO.
+"""
+
+import base64
+import http.client
+import json
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+import unittest
+import urllib.parse
+from typing import Any, Dict, List, Set
+
+from compat.cluster import wait_until
+from compat.resp import Connection
+from compat.server import Server, die_with_parent, port_pick
+from documents_test import ALERTS, DASHBOARD, MANUAL, TARN_SERVER, TOP, promtool, read
+
+HOT_KEY = b'hot "key"\n\\\xff\xc3\xa9'
+HOT_KEY_LABEL = 'hot "key"\\x0a\\x5c\\xff\u00e9'
+ANSWER_SECONDS_MAX = 180
+
+# What public dashboards for redis_exporter ask for: names without "redis_", by the labels that they need.
+PUBLIC = {
+    "": """up uptime_in_seconds connected_clients blocked_clients config_maxclients connections_received_total
+        rejected_connections_total commands_processed_total keyspace_hits_total keyspace_misses_total
+        expired_keys_total evicted_keys_total memory_used_bytes memory_max_bytes memory_used_rss_bytes
+        mem_fragmentation_ratio memory_fragmentation_ratio total_system_memory_bytes net_input_bytes_total
+        net_output_bytes_total rdb_changes_since_last_save rdb_last_save_timestamp_seconds slowlog_last_id
+        connected_slaves master_repl_offset cluster_state cluster_slots_ok cluster_slots_fail""",
+    "cmd": "commands_total commands_duration_seconds_total",
+    "cmd le": "commands_latencies_usec_bucket",
+    "cmd quantile": "latency_percentiles_usec",
+    "db": "db_keys db_keys_expiring",
+    "role redis_version": "instance_info",
+    "master_host master_port": "master_last_io_seconds_ago master_link_up slave_repl_offset",
+    "slave_ip slave_port slave_state": "connected_slave_offset_bytes connected_slave_lag_seconds",
+}
+
+
+def get(port: int, path: str) -> str:
+    """The body of a response with status 200; nothing if there is none."""
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=ANSWER_SECONDS_MAX)
+    try:
+        connection.request("GET", path, headers={"Authorization": "Basic " + base64.b64encode(b"watcher:eyes").decode()})
+        response = connection.getresponse()
+        return response.read().decode() if response.status == 200 else ""
+    except OSError:
+        return ""
+    finally:
+        connection.close()
+
+
+def names_in(text: str) -> Set[str]:
+    """The names of metrics, without the endings of histograms."""
+    return set(re.findall(r"(?<![\w{,])((?:redis|tarn)_\w+?)(?:_bucket|_sum|_count)?\b", text))
+
+
+class Scraped(unittest.TestCase):
+    """All tests share one cluster and one Prometheus."""
+
+    folder: str
+    metrics_port: int
+    prometheus_port: int
+    nodes: List[Server]
+    client: Connection
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.folder = tempfile.mkdtemp(prefix="tarn-test-")
+        cls.addClassCleanup(shutil.rmtree, cls.folder)
+        subprocess.run([os.path.join(TOP, "utils", "certificates"), cls.folder], check=True)
+        cls.metrics_port = port_pick()
+        cls.prometheus_port = port_pick()
+        cls.start_cluster()
+        cls.start_prometheus()
+        wait_until("both nodes are scraped", lambda: cls.api("query", query="count(redis_connected_slaves) == 2"))
+
+    @classmethod
+    def start_cluster(cls) -> None:
+        """Leaves a shard with all slots, in which each metric has a sample."""
+        tls = ["--tls-port", str(port_pick()), "--tls-ca-cert-file", f"{cls.folder}/ca.crt",
+               "--tls-cert-file", f"{cls.folder}/server.crt", "--tls-key-file", f"{cls.folder}/server.key"]
+        cls.nodes = []
+        clients = []
+        for options in (["--metrics-port", str(cls.metrics_port), *tls], ["--metrics-allow", "127.0.0.1"]):
+            node = Server(TARN_SERVER, ["--bind", "127.0.0.1", "--cluster-enabled", "yes", "--appendonly", "yes",
+                                        "--appendfsync", "always", "--cluster-replica-no-failover", "yes", *options],
+                          workers=2)
+            cls.addClassCleanup(node.kill)
+            cls.nodes.append(node)
+            clients.append(Connection(node.port))
+            cls.addClassCleanup(clients[-1].close)
+            clients[-1].command("ACL", "SETUSER", "watcher", "on", ">eyes", "+info", "%R~hot*")
+        cls.client, replica = clients
+
+        def until_ok(client: Connection, *words: Any) -> None:
+            wait_until(f"{words} succeeds", lambda: not client.command(*words).raw.startswith(b"-"))
+
+        until_ok(cls.client, "CLUSTER", "MEET", "127.0.0.1", str(cls.nodes[1].port))
+        until_ok(replica, "CLUSTER", "REPLICATE", cls.client.command("CLUSTER", "MYID").raw.split()[1])
+        wait_until("all slots are owned", lambda: cls.client.command("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+                   and b"cluster_slots_assigned:16384" in cls.client.command("CLUSTER", "INFO").raw)
+        cls.client.command("CLIENT", "PAUSE", "1000", "WRITE")
+        until_ok(cls.client, "SET", HOT_KEY, "1", "EX", "100000")
+
+    @classmethod
+    def start_prometheus(cls) -> None:
+        """Its config file is JSON, which is YAML, too."""
+        login = {"basic_auth": {"username": "watcher", "password": "eyes"}}
+        config = {
+            "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
+            "rule_files": [ALERTS],
+            "scrape_configs": [
+                {"job_name": "primary", "scheme": "https", **login,
+                 "tls_config": {"ca_file": "ca.crt", "cert_file": "client.crt", "key_file": "client.key"},
+                 "static_configs": [{"targets": [f"127.0.0.1:{cls.metrics_port}"]}]},
+                {"job_name": "replica", **login, "static_configs": [{"targets": [f"127.0.0.1:{cls.nodes[1].port}"]}]},
+            ],
+        }
+        with open(f"{cls.folder}/prometheus.yml", "w", encoding="utf-8") as file:
+            json.dump(config, file)
+        # pylint: disable-next=consider-using-with,subprocess-popen-preexec-fn
+        process = subprocess.Popen(["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+                                    f"--web.listen-address=127.0.0.1:{cls.prometheus_port}", "--log.level=error"],
+                                   cwd=cls.folder, preexec_fn=die_with_parent)
+        cls.addClassCleanup(process.wait)
+        cls.addClassCleanup(process.kill)
+
+    @classmethod
+    def api(cls, path: str, **parameters: str) -> Any:
+        """The result of a call of Prometheus' API; None if it fails."""
+        body = get(cls.prometheus_port, f"/api/v1/{path}?{urllib.parse.urlencode(parameters)}")
+        data = json.loads(body)["data"] if body else None
+        return data["result"] if data and path == "query" else data
+
+    def expect(self, query: str) -> List[Dict[str, Any]]:
+        """Waits until the query has a result. Meanwhile the hot key stays hot, and a command fails."""
+        def ask() -> Any:
+            result = self.api("query", query=query)
+            for _ in range(0 if result else 50):
+                self.client.command("GET", HOT_KEY)
+                self.client.command("LLEN", HOT_KEY)
+            return result
+        return wait_until(query, ask)
+
+    def test_every_metric_of_the_table_arrives(self) -> None:
+        for name, kind in re.findall(r"^\| `(\w+)` \| (\w+) \|", read(MANUAL), re.MULTILINE):
+            self.expect(f"last_over_time({name}{'_bucket' if kind == 'histogram' else ''}[1h])")
+
+    def test_promtool_has_no_objection_to_the_text(self) -> None:
+        self.expect("tarn_hot_key_share")
+        for port in (self.metrics_port, self.nodes[1].port):
+            text = get(port, "/metrics")
+            self.assertIn("\nredis_up 1\n", text)
+            self.assertEqual(promtool("check", "metrics", text=text), "")
+
+    def test_names_and_labels_of_public_dashboards_are_there(self) -> None:
+        for labels, names in PUBLIC.items():
+            for name in names.split():
+                selector = ",".join(f'{label}!=""' for label in labels.split())
+                self.expect(f"redis_{name}{{{selector}}}")
+
+    def test_name_of_a_key_arrives_as_text(self) -> None:
+        self.assertEqual(self.expect('tarn_hot_key_share{job="primary"}')[0]["metric"]["key"], HOT_KEY_LABEL)
+
+    def test_figures_of_the_cluster_are_right(self) -> None:
+        for query in ("sum(tarn_shard_members_in_sync) == 4", "sum(tarn_is_in_sync) == 2", "sum(redis_db_keys) == 2",
+                      "min(tarn_shard_slots) == 16384", "min(redis_cluster_state) == 1", "max(tarn_slots_moving) == 0",
+                      'redis_instance_info{job="replica",role="slave"}', "redis_master_link_up == 1",
+                      f'tarn_replica_lag_seconds{{slave_port="{self.nodes[1].port}"}} == 0',
+                      'tarn_cluster_weaknesses{kind="few_voters"} == 1',
+                      'tarn_certificate_expires_in_seconds{use="server"} > 30 * 86400',
+                      'ALERTS{alertname="TarnClusterWeakness",kind="few_voters"}'):
+            self.expect(query)
+
+    def test_rules_and_panels_run_and_name_only_metrics_of_the_table(self) -> None:
+        known = names_in(" ".join(re.findall(r"^\| `(\w+)`", read(MANUAL), re.MULTILINE)))
+        queries = [rule["query"] for rule in self.api("rules")["groups"][0]["rules"]]
+        queries += [panel["targets"][0]["expr"] for panel in json.loads(read(DASHBOARD))["panels"] if "targets" in panel]
+        for query in queries:
+            self.assertLessEqual(names_in(query), known)
+            self.assertNotEqual(names_in(query), set())
+            query = re.sub(r"\$(job|instance)", ".*", query).replace("$__rate_interval", "1m")
+            self.assertIsNotNone(self.api("query", query=query), query)
