@@ -13,6 +13,7 @@
 #define SLOT_LOAD_WEIGHT 0.25
 /* Rates over a shorter time would be noise. */
 #define SAMPLE_US_MIN (PAGE_PERIOD_MS * 1000 / 4)
+#define SECONDS_PER_MINUTE 60
 #define US_PER_SECOND 1e6
 #define NS_PER_US 1000
 #define COLUMN_NAME_BYTES 32
@@ -24,7 +25,7 @@ enum column {
     COLUMN_HITS,
     COLUMN_MISSES,
     COLUMN_BUSY_US,
-    COLUMN_WAITS,
+    COLUMN_WAITS,   /* per minute: the mean wait needs rates below one per second, too */
     COLUMN_WAIT_US, /* one for each cause */
     RATES = COLUMN_WAIT_US + WAIT_CAUSES,
     COLUMN_PERIOD = RATES,
@@ -47,7 +48,7 @@ static const char *const column_names[COLUMNS] = {
     [COLUMN_HITS] = "hits",
     [COLUMN_MISSES] = "misses",
     [COLUMN_BUSY_US] = "busy_us",
-    [COLUMN_WAITS] = "waits",
+    [COLUMN_WAITS] = "waits_per_minute",
     [COLUMN_PERIOD] = "period",
     [COLUMN_P50_US] = "p50_us",
     [COLUMN_P99_US] = "p99_us",
@@ -101,7 +102,7 @@ static void read_totals(const struct survey *survey, struct totals *totals) {
         const struct command_statistics *command = tally->commands[i];
         if (command != NULL) {
             histogram_merge(&totals->durations_ns, command->durations_ns);
-            totals->counters[COLUMN_WAITS] += command->waits;
+            totals->counters[COLUMN_WAITS] += command->waits * SECONDS_PER_MINUTE;
             for (size_t cause = 0; cause < WAIT_CAUSES; cause++) {
                 totals->counters[COLUMN_WAIT_US + cause] += command->wait_us[cause];
             }

@@ -110,7 +110,7 @@ export function movesSection(model, view, cluster) {
     const running = moves.filter((move) => move.state === "running");
     const shown = [...running, ...moves.filter((move) => move.state !== "running").slice(0, ENDED_MOVES_MAX)];
     const marked = slotCount(cluster.marked ?? []);
-    return section("moves", "Moves", running.length + marked === 0 ? "no slot is moving" : `${running.length} running`,
+    return section("moves", "Moves", running.length > 0 ? `${running.length} running` : marked === 0 && "no slot is moving",
         shown.length > 0 && table([["From and to", ""], ["Slots", ".number"]],
             shown.map((move) => [moveRow(model, move)])),
         marked > 0 && remark(`A tool moves ${format.several(marked, "slot")} key by key.`));

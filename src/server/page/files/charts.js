@@ -29,10 +29,10 @@ const waitedUs = (sample) => sum(Object.keys(CAUSES).map((cause) => sample[`wait
 /** @param {Sample} sample */
 function describeWaits(sample) {
     if (waitedUs(sample) === 0) {
-        return "no command waited";
+        return "nothing waited";
     }
     const [cause] = Object.keys(CAUSES).sort((one, other) => sample[`wait_${other}_us`] - sample[`wait_${one}_us`]);
-    return `${format.count(Math.max(sample.waits, 1))}/s, most for ${CAUSES[cause]}`;
+    return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, most for ${CAUSES[cause]}`;
 }
 
 /** @param {Sample} sample */
@@ -70,7 +70,7 @@ const CHARTS = [{
     title: "Time of waiting",
     unit: "mean",
     least: 1000,
-    value: (sample) => waitedUs(sample) / Math.max(sample.waits, 1),
+    value: (sample) => (60 * waitedUs(sample)) / Math.max(sample.waits_per_minute, 1),
     write: (us) => (us === 0 ? "0 ms" : format.duration(us)),
     describe: describeWaits,
 }, {
@@ -94,7 +94,7 @@ const CHARTS = [{
     least: 100,
     value: (sample) => sample.lag_ms,
     write: format.lag,
-    describe: (sample) => (sample.replicas === 0 ? "no replica is connected" : `slowest of ${sample.replicas} connected`),
+    describe: (sample) => (sample.replicas === 0 ? "no replica" : `slowest of ${sample.replicas}`),
 }];
 
 /**
