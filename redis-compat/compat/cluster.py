@@ -547,7 +547,7 @@ def utils_run_cluster(program):
         # A lease lasts longer than a busy machine holds a node up.
         start = [RUN, "--cluster", "--cluster-node-timeout", "5000"]
         output = tool_run(start, env=env)
-        expect(output, "6 nodes in 3 shards", "utils/run --cluster stop")
+        expect(output, "6 nodes in 3 shards", r"http://127.0.0.1:\d+/", "utils/run --cluster stop")
         port = re.search(r"redis-cli -c -p (\d+)", output).group(1)
         try:
             expect(tool_run(["redis-cli", "--cluster", "check", "127.0.0.1:" + port]),

@@ -80,7 +80,7 @@ const CHARTS = [{
     base: 1024,
     value: (sample) => sample.memory_bytes,
     write: format.bytes,
-    describe: (sample) => `${format.count(sample.keys)} keys`,
+    describe: (sample) => format.keys(sample.keys),
 }, {
     id: "clients",
     title: "Clients",
@@ -122,7 +122,7 @@ function joinSamples(members, period) {
  * @param {number} value
  * @param {number} base Of the value's units.
  */
-export function roundUp(value, base = 1000) {
+function roundUp(value, base = 1000) {
     const unit = base ** Math.floor(Math.log(value) / Math.log(base));
     const power = unit * 10 ** Math.floor(Math.log10(value / unit));
     return power * ([1, 2, 3, 4, 6, 8].find((step) => step * power >= value) ?? 10);

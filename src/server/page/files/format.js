@@ -44,6 +44,9 @@ function scaled(value, base, units) {
 export const count = (value) => scaled(value, 1000, ["", "k", "M", "G", "T"]);
 
 /** @param {number} value */
+export const keys = (value) => `${count(value)} key${value === 1 ? "" : "s"}`;
+
+/** @param {number} value */
 export const exact = (value) => value.toLocaleString("en-US");
 
 /** @param {number} value */

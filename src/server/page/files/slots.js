@@ -17,7 +17,7 @@ const MEASURES = {
     commands: { title: "Commands", write: (value) => `${format.count(value)} commands/s` },
     time: { title: "Time", write: (value) => `${format.duration(value)} of work per second` },
     memory: { title: "Memory", write: format.bytes },
-    keys: { title: "Keys", write: (value) => `${format.count(value)} keys` },
+    keys: { title: "Keys", write: format.keys },
 };
 
 /**
