@@ -56,7 +56,7 @@
 #define TABLE_GROUP_BITS 9   /* segments of a group, as a power of two */
 #define TABLE_FLAT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
 /* Elements per bucket, as fractions of two, above which a step grows and below which it shrinks. */
-#define TABLE_GROW_HALVES 20
+#define TABLE_GROW_HALVES 21
 #define TABLE_SHRINK_HALVES 8
 /* About what a growing table takes for each element. */
 #define TABLE_ELEMENT_BYTES 9

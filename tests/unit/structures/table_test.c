@@ -500,7 +500,7 @@ END_TEST
 START_TEST(table_random_draws_every_element_about_as_often) {
     enum { DRAWS_PER_ELEMENT = 400 };
     /* The second: right before all buckets are split, when the last ones are at their fullest. */
-    static const uint32_t sizes[] = {7, 1220, 3000};
+    static const uint32_t sizes[] = {7, 1280, 3000};
     for (size_t k = 0; k < UNIT_COUNT(sizes); k++) {
         struct fixture fixture;
         fixture_open(&fixture, sizes[k], 1);
