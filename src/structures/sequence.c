@@ -165,18 +165,33 @@ static bool is_before(const struct sequence_node *node, const struct sequence_ki
     return order > 0 || (order == 0 && sought->element != NULL);
 }
 
+/* The last child with a lower hint, or the first one. The search has no branch that depends on the
+ * hints, since the processor would guess half of them wrong. */
+static unsigned find_hint(const struct sequence_node *node, uint64_t hint) {
+    const struct sequence_child *children = node_children(node);
+    unsigned low = 0;
+    for (unsigned left = node->count; left > 1;) {
+        unsigned half = left / 2;
+        low += children[low + half].hint < hint ? half : 0;
+        left -= half;
+    }
+    return low;
+}
+
 /* The last child whose first element is before what is sought, or the first one: there, or at its
- * end, stands the element. */
+ * end, stands the element. Elements are compared only where hints are equal. */
 static unsigned find_child(const struct sequence_node *node, const struct sequence_kind *kind,
                            const struct sequence_sought *sought) {
     const struct sequence_child *children = node_children(node);
-    unsigned low = 0;
+    unsigned low = find_hint(node, sought->hint);
     unsigned high = node->count;
+    if (low + 1 == high || children[low + 1].hint != sought->hint) {
+        return low;
+    }
     while (high - low > 1) {
         unsigned middle = (low + high) / 2;
-        uint64_t hint = children[middle].hint;
-        if (hint < sought->hint ||
-            (hint == sought->hint && is_before(children[middle].node, kind, sought))) {
+        if (children[middle].hint == sought->hint &&
+            is_before(children[middle].node, kind, sought)) {
             low = middle;
         } else {
             high = middle;
@@ -188,7 +203,22 @@ static unsigned find_child(const struct sequence_node *node, const struct sequen
 /* Elements that are fetched at once. */
 #define PROBES 8
 #define LINE_BYTES 64
-#define FETCHED_BYTES 320 /* most of a leaf */
+/* Most of a leaf, and most of an inner node. */
+#define FETCHED_LEAF_BYTES 320
+#define FETCHED_INNER_BYTES 1152
+
+/* Answers a child of the node. The two lowest levels are too large for the cache, and a search
+ * would wait for their lines one after the other: so these are fetched together. */
+static const struct sequence_node *step_down(const struct sequence_node *node, unsigned chosen) {
+    const struct sequence_node *child = node_children(node)[chosen].node;
+    size_t bytes = node->level == 1   ? FETCHED_LEAF_BYTES
+                   : node->level == 2 ? FETCHED_INNER_BYTES
+                                      : 0;
+    for (size_t at = 0; at < bytes; at += LINE_BYTES) {
+        __builtin_prefetch((const char *)child + at);
+    }
+    return child;
+}
 
 static struct span leaf_element(const struct sequence_node *leaf, const struct sequence_kind *kind,
                                 uint64_t index) {
@@ -266,15 +296,16 @@ static uint64_t find_in_leaf(const struct sequence_node *leaf, const struct sequ
 static const struct sequence_node *descend(const struct sequence_node *node,
                                            const struct sequence_kind *kind,
                                            const struct sequence_sought *sought, uint64_t *before) {
-    *before = 0;
+    uint64_t count = 0;
     while (node->level != 0) {
         unsigned chosen = find_child(node, kind, sought);
         const struct sequence_child *children = node_children(node);
+        node = step_down(node, chosen);
         for (unsigned i = 0; i < chosen; i++) {
-            *before += children[i].count;
+            count += children[i].count;
         }
-        node = children[chosen].node;
     }
+    *before = count;
     return node;
 }
 
@@ -314,18 +345,7 @@ void sequence_fetch(const struct sequence *sequence, uint64_t hint) {
     const struct sequence_node *node = sequence->root;
     /* The leaf itself is not looked at. */
     for (unsigned level = node == NULL ? 0 : node->level; level != 0; level--) {
-        const struct sequence_child *children = node_children(node);
-        unsigned low = 0;
-        unsigned high = node->count;
-        while (high - low > 1) {
-            unsigned middle = (low + high) / 2;
-            low = children[middle].hint < hint ? middle : low;
-            high = children[middle].hint < hint ? high : middle;
-        }
-        node = children[low].node;
-    }
-    for (size_t i = 0; node != NULL && i < FETCHED_BYTES; i += LINE_BYTES) {
-        __builtin_prefetch((const char *)node + i);
+        node = step_down(node, find_hint(node, hint));
     }
 }
 
