@@ -5,9 +5,11 @@
 /* A leaf that has become emptier than a quarter joins a neighbour, if both leave a quarter free. */
 #define SPARSE_PARTS 4
 #define JOINED_PARTS 3
-/* Room that a growing leaf gets beyond what it needs: a part of it, and so many bytes at least. */
+/* Room that a growing leaf gets beyond what it needs: a part of it, and at least so many bytes.
+ * Elements of a fixed size need no more than room for a few. */
 #define SLACK_PARTS 8
 #define SLACK_BYTES_MIN 48
+#define SLACK_ELEMENTS 4
 #define CHILDREN_MIN 4
 #define HEAD_BYTES sizeof(struct sequence_node)
 /* Of an element, with its length: half of a leaf. So a leaf that is too full always makes two. */
@@ -32,7 +34,9 @@ static struct sequence_node *node_new(const struct sequence_context *context, un
 /* What a leaf of so many bytes has room for. */
 static size_t leaf_room(const struct sequence_context *context, size_t used) {
     size_t slack = used / SLACK_PARTS;
-    slack = slack > SLACK_BYTES_MIN ? slack : SLACK_BYTES_MIN;
+    size_t few = SLACK_ELEMENTS * (size_t)context->kind->element_bytes;
+    size_t least = few != 0 && few < SLACK_BYTES_MIN ? few : SLACK_BYTES_MIN;
+    slack = slack > least ? slack : least;
     size_t room = heap_class_bytes(HEAD_BYTES + used + slack) - HEAD_BYTES;
     return room < context->kind->leaf_bytes ? room : context->kind->leaf_bytes;
 }
