@@ -119,16 +119,22 @@ static struct entry *sample(struct store *store, uint32_t database, uint16_t *sl
 
 /* ---- the pool ---- */
 
-static bool pool_has(const struct eviction_pool *pool, const struct entry *entry) {
+/* The candidate is new, and the pool has room or a worse one. So most samples are turned away
+ * before their keys are hashed. */
+static bool pool_wants(const struct eviction_pool *pool,
+                       const struct eviction_candidate *candidate) {
+    if (pool->count == EVICTION_POOL_SIZE && pool->candidates[0].score >= candidate->score) {
+        return false;
+    }
     for (uint32_t i = 0; i < pool->count; i++) {
-        if (pool->candidates[i].entry == entry) {
-            return true;
+        if (pool->candidates[i].entry == candidate->entry) {
+            return false;
         }
     }
-    return false;
+    return true;
 }
 
-/* Takes a candidate in, in place of the worst one when the pool is full. */
+/* Takes in a candidate that the pool wants, in place of the worst one when the pool is full. */
 static void pool_offer(struct eviction_pool *pool, const struct eviction_candidate *candidate) {
     struct eviction_candidate *candidates = pool->candidates;
     uint32_t place = 0;
@@ -139,11 +145,9 @@ static void pool_offer(struct eviction_pool *pool, const struct eviction_candida
         memmove(&candidates[place + 1], &candidates[place],
                 (pool->count - place) * sizeof(*candidates));
         pool->count++;
-    } else if (place > 0) {
+    } else {
         place--;
         memmove(&candidates[0], &candidates[1], place * sizeof(*candidates));
-    } else {
-        return;
     }
     candidates[place] = *candidate;
 }
@@ -186,8 +190,8 @@ static bool offer_samples(struct store *store, struct samples *samples) {
             continue;
         }
         is_any = true;
-        if (!pool_has(store->eviction_pool, candidate->entry)) {
-            candidate->score = score_of(store, candidate->entry);
+        candidate->score = score_of(store, candidate->entry);
+        if (pool_wants(store->eviction_pool, candidate)) {
             candidate->hash = store_hash(store, entry_key(candidate->entry));
             pool_offer(store->eviction_pool, candidate);
         }
