@@ -195,7 +195,11 @@ static void settle(struct model *model) {
 }
 
 START_TEST(a_store_agrees_with_an_array_while_it_grows_shrinks_expires_and_is_scanned) {
+    /* Two of the runs cross the times at which an expiry changes its size. */
+    static const int64_t starts_ms[] = {FIXTURE_NOW_MS, ENTRY_NEAR_FIRST_MS - ROUNDS,
+                                        ENTRY_NEAR_LAST_MS - ROUNDS};
     struct model *model = model_new((uint64_t)_i + 1);
+    store_fixture_advance(&model->fixture, starts_ms[_i] - FIXTURE_NOW_MS);
     for (unsigned round = 0; round < ROUNDS; round++) {
         bool is_growing = round / PHASE_ROUNDS % 2 == 0;
         for (unsigned i = 0; i < CHANGES_PER_ROUND; i++) {
