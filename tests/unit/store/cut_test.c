@@ -591,9 +591,10 @@ static void expect_bounded_steps(bool has_huge_values) {
         struct cut_work work = {0};
         is_done = cut_step(cut, &work);
         ck_assert_uint_le(work.buckets, CUT_STEP_BUCKETS + CUT_FIELD_BUCKETS);
-        /* A piece, what it ends behind, and small ones that are cut at once. */
+        /* A piece, the bucket that it ends behind (with a child), and small ones that are cut at
+         * once. */
         ck_assert_uint_le(work.bytes, STEP_BYTES + 2 * CUT_BYTES_AT_ONCE +
-                                          TABLE_BUCKET_CELLS * LARGE_FIELD_BYTES);
+                                          2 * TABLE_BUCKET_CELLS * LARGE_FIELD_BYTES);
     }
     cut_free(cut);
     fixture_close(fixture);
