@@ -6,6 +6,7 @@
 
 #define BUCKET_BYTES sizeof(struct table_bucket)
 #define SEGMENT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
+#define SEGMENT_STEP_BUCKETS (SEGMENT_BUCKETS / 4)
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
 #define LINE_BYTES 64
 #define CHILD_CELLS_MIN 2
@@ -81,6 +82,17 @@ static void **segment_of(struct table *table, uint32_t index) {
     return &group->segments[(index >> TABLE_SEGMENT_BITS) & (GROUP_SEGMENTS - 1)];
 }
 
+/* The size of the last array of a table with so many buckets. Beyond the flat one it changes in a
+ * few large steps: what they waste is little beside the full segments. */
+static size_t last_segment_bytes(uint32_t bucket_count) {
+    size_t buckets = (bucket_count - 1) % SEGMENT_BUCKETS + 1;
+    if (bucket_count > TABLE_FLAT_BUCKETS) {
+        buckets =
+            (buckets + SEGMENT_STEP_BUCKETS - 1) / SEGMENT_STEP_BUCKETS * SEGMENT_STEP_BUCKETS;
+    }
+    return buckets * BUCKET_BYTES;
+}
+
 /* Adds an empty bucket at the end; answers it. Other buckets of its segment may move. */
 static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
     uint32_t index = table->bucket_count++;
@@ -93,7 +105,8 @@ static struct table_bucket *bucket_add(struct table *table, struct heap *heap) {
         segment_add(table, heap, index);
     }
     void **segment = segment_of(table, index);
-    *segment = heap_realloc(heap, *segment, before * BUCKET_BYTES, (before + 1) * BUCKET_BYTES);
+    *segment = heap_realloc(heap, *segment, before == 0 ? 0 : last_segment_bytes(index),
+                            last_segment_bytes(index + 1));
     struct table_bucket *bucket = (struct table_bucket *)*segment + before;
     *bucket = (struct table_bucket){.fill = 0};
     return bucket;
@@ -105,10 +118,11 @@ static void bucket_remove(struct table *table, struct heap *heap) {
     size_t before = index % SEGMENT_BUCKETS;
     void **segment = segment_of(table, index);
     if (before != 0) {
-        *segment = heap_realloc(heap, *segment, (before + 1) * BUCKET_BYTES, before * BUCKET_BYTES);
+        *segment =
+            heap_realloc(heap, *segment, last_segment_bytes(index + 1), last_segment_bytes(index));
         return;
     }
-    heap_free(heap, *segment, BUCKET_BYTES);
+    heap_free(heap, *segment, last_segment_bytes(index + 1));
     *segment = NULL;
     if (index == TABLE_FLAT_BUCKETS) {
         directory_end(table, heap);

@@ -15,7 +15,7 @@
  *
  *   bucket_count <= TABLE_FLAT_BUCKETS     root -> array of buckets, grown along size classes
  *   beyond                                 root -> directory -> groups -> segments of buckets;
- *                                          the last segment is grown along size classes
+ *                                          the last segment is grown by quarters
  *
  * With n buckets and L = floor(log2(n)), an element stands in bucket hash mod 2^(L+1) if that is
  * below n, else in bucket hash mod 2^L. Growth splits bucket n - 2^L into itself and the new bucket

@@ -289,7 +289,7 @@ START_TEST(table_takes_about_nine_bytes_an_element_at_every_size) {
     fixture_open(&fixture, 70000, 1);
     for (uint32_t i = 0; i < fixture.size; i++) {
         insert(&fixture, i);
-        size_t room = fixture.count <= TABLE_FLAT_BUCKETS ? 256 : 8192;
+        size_t room = fixture.count <= TABLE_FLAT_BUCKETS ? 256 : 12288;
         REQUIRE(!HAS_SLABS ||
                 fixture.heap.used_bytes <= fixture.count * TABLE_ELEMENT_BYTES + room);
     }
