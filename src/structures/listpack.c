@@ -494,6 +494,21 @@ size_t listpack_bodies_bytes(const unsigned char *bodies, size_t count) {
     return size;
 }
 
+/* memmove() without a call for the sizes of most names and values. */
+static inline void move_bytes(unsigned char *target, const unsigned char *source, size_t size) {
+    if (size >= sizeof(uint64_t) && size <= 2 * sizeof(uint64_t)) {
+        uint64_t last = bytes_load_u64(source + size - sizeof(last));
+        bytes_store_u64(target, bytes_load_u64(source));
+        bytes_store_u64(target + size - sizeof(last), last);
+    } else if (size >= sizeof(uint32_t) && size < sizeof(uint64_t)) {
+        uint32_t last = bytes_load_u32(source + size - sizeof(last));
+        bytes_store_u32(target, bytes_load_u32(source));
+        bytes_store_u32(target + size - sizeof(last), last);
+    } else {
+        memmove(target, source, size);
+    }
+}
+
 bool listpack_has_names(const unsigned char *pairs, const unsigned char *names) {
     if (stored_count(pairs) != 2 * stored_count(names)) {
         return false;
@@ -515,7 +530,7 @@ size_t listpack_take_values(const unsigned char *pairs, unsigned char *values) {
     for (const unsigned char *place = pairs + HEADER_BYTES; *place != ENCODING_END;) {
         place += element_bytes(place);
         size_t body = body_bytes(place);
-        memmove(values + size, place, body);
+        move_bytes(values + size, place, body);
         size += body;
         place += body + backwards_bytes(body);
     }
@@ -538,11 +553,15 @@ void listpack_join(unsigned char *pairs, const unsigned char *names, const unsig
     for (const unsigned char *name = names + HEADER_BYTES; *name != ENCODING_END;) {
         size_t size = element_bytes(name);
         size_t body = body_bytes(values);
-        memcpy(place, name, size);
-        memcpy(place + size, values, body);
+        move_bytes(place, name, size);
+        move_bytes(place + size, values, body);
         place += size + body;
-        backwards_write(place, body);
-        place += backwards_bytes(body);
+        if (LIKELY(backwards_bytes(body) == 1)) {
+            *place++ = (unsigned char)body;
+        } else {
+            backwards_write(place, body);
+            place += backwards_bytes(body);
+        }
         name += size;
         values += body;
     }

@@ -182,7 +182,7 @@ bool hash_value_put(struct store *store, struct table_cell *cell, struct span fi
             return change == SHAPED_FIELD_MISSING;
         }
         shaped_hash_leave(store, cell);
-        return pack_put(store, cell, &put);
+        entry = table_cell_element(*cell);
     }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         return pack_put(store, cell, &put);
@@ -206,7 +206,7 @@ bool hash_value_delete(struct store *store, struct table_cell *cell, struct span
             return change == SHAPED_FIELD_FOUND;
         }
         shaped_hash_leave(store, cell);
-        return pack_delete(store, cell, field);
+        entry = table_cell_element(*cell);
     }
     if (entry_kind(entry) == ENTRY_HASH_PACK) {
         return pack_delete(store, cell, field);

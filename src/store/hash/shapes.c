@@ -19,6 +19,7 @@ struct sighting {
 struct shape_tree {
     struct shape root;
     unsigned char no_names[LISTPACK_EMPTY_BYTES];
+    uint64_t freed_count;
     struct list unused;             /* shapes without references, the oldest first */
     struct shape *buckets[BUCKETS]; /* all shapes but the root, by their hashes */
     struct sighting sightings[SIGHTINGS];
@@ -102,6 +103,7 @@ static bool free_oldest(struct shapes *shapes) {
         shapes->latest = NULL;
     }
     reference_drop(shapes, shape->parent);
+    shapes->tree->freed_count++;
     shapes->count--;
     shapes->size_bytes -= shape->size_bytes;
     memory_free(shape);
@@ -236,6 +238,11 @@ struct shape *shapes_step(struct shapes *shapes, struct shape *parent, struct sp
 }
 
 struct shape *shapes_without(struct shapes *shapes, struct shape *shape, uint32_t index) {
+    struct shape_deletion *latest = &shape->latest_deletion;
+    if (latest->result != NULL && latest->index == index &&
+        latest->freed_count == shapes->tree->freed_count) {
+        return latest->result;
+    }
     struct shape *found = shape;
     while (found->count > index) {
         found = found->parent;
@@ -244,5 +251,7 @@ struct shape *shapes_without(struct shapes *shapes, struct shape *shape, uint32_
         char scratch[LISTPACK_NUMBER_TEXT_MAX];
         found = shapes_step(shapes, found, shape_name(shape, i, scratch));
     }
+    *latest = (struct shape_deletion){
+        .result = found, .freed_count = shapes->tree->freed_count, .index = index};
     return found;
 }

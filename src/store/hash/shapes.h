@@ -33,6 +33,14 @@
 #define SHAPE_SIGHTINGS 4
 #define SHAPES_BYTES_MAX ((size_t)2 * 1024 * 1024)
 
+/* Remembers where a deletion led. It holds no reference, so it is true only until any shape of the
+ * store is freed. */
+struct shape_deletion {
+    struct shape *result; /* or NULL */
+    uint64_t freed_count; /* of the store's shapes, then */
+    uint32_t index;
+};
+
 /* One allocation, with the arrays behind it. */
 struct shape {
     uint32_t count;             /* of names */
@@ -43,6 +51,7 @@ struct shape {
     uint64_t references;
     struct shape *usual_child; /* of the latest step from here, or NULL */
     struct span last_name;
+    struct shape_deletion latest_deletion;
     struct shape *parent; /* NULL: the root */
     uint64_t hash;        /* of all names */
     struct shape *next;   /* in its bucket */

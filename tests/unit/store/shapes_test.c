@@ -89,6 +89,9 @@ START_TEST(shapes_without_hashes_give_their_room_to_new_ones) {
     struct shape *held = insist(&shapes, id, span_of_string("name"));
     shapes_hold(&shapes, held);
     shapes.latest = insist(&shapes, id, span_of_string("unused"));
+    struct shape *shorter = insist(&shapes, root, span_of_string("name"));
+    ck_assert_ptr_eq(shapes_without(&shapes, held, 1), id);
+    ck_assert_ptr_eq(shapes_without(&shapes, held, 0), shorter);
     for (unsigned i = 0; i < 20000; i++) {
         char name[NAME_BYTES];
         struct shape *first = insist(&shapes, root, numbered(name, i));
@@ -97,6 +100,7 @@ START_TEST(shapes_without_hashes_give_their_room_to_new_ones) {
     }
     ck_assert_uint_lt(shapes.count, 20000);
     ck_assert_ptr_null(shapes.latest);
+    ck_assert_ptr_null(shapes_without(&shapes, held, 0));
     ck_assert_ptr_null(shapes_step(&shapes, id, span_of_string("unused")));
     ck_assert_ptr_eq(shapes_step(&shapes, root, span_of_string("id")), id);
     ck_assert_ptr_eq(shapes_step(&shapes, id, span_of_string("name")), held);
