@@ -174,6 +174,9 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "lazyfree_pending_objects",
                   background_pending(node->background) + sums.lazyfree_pending);
     info_unsigned(info, "lazyfreed_objects", sums.lazyfreed);
+    info_unsigned(info, "tarn_shaped_hashes", sums.shaped_hashes);
+    info_unsigned(info, "tarn_hash_shapes", sums.shapes);
+    info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
 }
 
 /* How long memory has been over maxmemory by now. */

@@ -105,6 +105,9 @@ static void add_store(struct tally *tally, const struct store *store) {
     sums->evicted_keys += statistics->evicted_keys;
     sums->lazyfreed += statistics->lazyfreed_objects;
     sums->lazyfree_pending += store->graveyard_count;
+    sums->shaped_hashes += store->shapes.hashes;
+    sums->shapes += store->shapes.count;
+    sums->shapes_bytes += store->shapes.size_bytes;
     sums->expired_time_cap_reached += statistics->expired_time_cap_reached;
     sums->waited_keys += store->watches.queues;
     sums->waited_keys_removal += store->watches.removal_queues;

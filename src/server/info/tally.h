@@ -59,6 +59,9 @@ struct tally_sums {
     uint64_t waited_keys_removal;
     uint64_t lazyfree_pending;
     uint64_t lazyfreed;
+    uint64_t shaped_hashes;
+    uint64_t shapes;
+    uint64_t shapes_bytes;
     uint64_t expired_keys;
     uint64_t expired_fields;
     uint64_t expired_time_cap_reached;
