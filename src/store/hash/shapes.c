@@ -7,6 +7,7 @@
 
 #define BUCKETS 2048
 #define SIGHTINGS 1024
+#define ROUND_SIGHTINGS 4096
 
 _Static_assert(SHAPE_NAMES_BYTES_MAX <= UINT16_MAX, "a position has 16 bits");
 
@@ -20,6 +21,7 @@ struct shape_tree {
     struct shape root;
     unsigned char no_names[LISTPACK_EMPTY_BYTES];
     uint64_t freed_count;
+    uint64_t sighted_count;
     struct list unused;             /* shapes without references, the oldest first */
     struct shape *buckets[BUCKETS]; /* all shapes but the root, by their hashes */
     struct sighting sightings[SIGHTINGS];
@@ -203,10 +205,12 @@ void shapes_free(struct shapes *shapes) {
 
 /* ---- steps ---- */
 
-/* Counts a step that has no shape. True: it has come often enough to get one. */
+/* Counts a step that has no shape. True: it has come often enough to get one. A step has
+ * another place in each round, so two steps that take turns cannot replace each other for ever. */
 static bool count_sighting(struct shape_tree *tree, uint64_t hash) {
-    struct sighting *sighting = &tree->sightings[hash % SIGHTINGS];
     const uint32_t mark = (uint32_t)(hash >> 32);
+    const uint64_t round = tree->sighted_count++ / ROUND_SIGHTINGS;
+    struct sighting *sighting = &tree->sightings[(hash + round * mark) % SIGHTINGS];
     if (sighting->mark != mark) {
         *sighting = (struct sighting){.mark = mark};
     }

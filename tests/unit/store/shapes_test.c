@@ -51,6 +51,20 @@ START_TEST(names_that_come_once_make_no_shapes_and_hinder_no_others) {
 }
 END_TEST
 
+/* Among so many pairs, some are counted in the same place at first. */
+START_TEST(two_steps_that_take_turns_both_get_a_shape) {
+    for (uint64_t secret = 1; secret <= 3000; secret++) {
+        struct shapes shapes = {.secret = secret};
+        struct shape *root = shapes_root(&shapes);
+        for (int i = 0; i < 10000 && shapes.count < 2; i++) {
+            shapes_step(&shapes, root, span_of_string(i % 2 == 0 ? "id" : "token"));
+        }
+        ck_assert_uint_eq(shapes.count, 2);
+        shapes_free(&shapes);
+    }
+}
+END_TEST
+
 START_TEST(a_shape_finds_each_of_its_names_up_to_the_most_that_it_may_have) {
     struct shapes shapes = {.secret = SECRET};
     struct shape *shape = shapes_root(&shapes);
@@ -132,6 +146,7 @@ int main(void) {
     const TTest *tests[] = {
         a_step_gets_a_shape_when_it_repeats,
         names_that_come_once_make_no_shapes_and_hinder_no_others,
+        two_steps_that_take_turns_both_get_a_shape,
         a_shape_finds_each_of_its_names_up_to_the_most_that_it_may_have,
         no_shape_has_a_name_twice_or_too_many_bytes_of_names,
         shapes_without_hashes_give_their_room_to_new_ones,
