@@ -22,6 +22,7 @@ from documents_test import ALERTS, DASHBOARD, MANUAL, TARN_SERVER, TOP, promtool
 
 HOT_KEY = b'hot "key"\n\\\xff\xc3\xa9'
 HOT_KEY_LABEL = 'hot "key"\\x0a\\x5c\\xff\u00e9'
+AUTHORIZATION = "Basic " + base64.b64encode(b"watcher:eyes").decode()
 ANSWER_SECONDS_MAX = 180
 
 # What public dashboards for redis_exporter ask for: names without "redis_", by the labels that they need.
@@ -46,7 +47,7 @@ def get(port: int, path: str) -> str:
     """The body of a response with status 200; nothing if there is none."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=ANSWER_SECONDS_MAX)
     try:
-        connection.request("GET", path, headers={"Authorization": "Basic " + base64.b64encode(b"watcher:eyes").decode()})
+        connection.request("GET", path, headers={"Authorization": AUTHORIZATION})
         response = connection.getresponse()
         return response.read().decode() if response.status == 200 else ""
     except OSError:
@@ -58,6 +59,44 @@ def get(port: int, path: str) -> str:
 def names_in(text: str) -> Set[str]:
     """The names of metrics, without the endings of histograms."""
     return set(re.findall(r"(?<![\w{,])((?:redis|tarn)_\w+?)(?:_bucket|_sum|_count)?\b", text))
+
+
+def until_ok(client: Connection, *words: Any) -> None:
+    """Repeats a command until it is not refused."""
+    wait_until(f"{words} succeeds", lambda: not client.command(*words).raw.startswith(b"-"))
+
+
+def own_slots(client: Connection, first: int, last: int) -> None:
+    """Gives the node its slots. An attempt whose outcome is unknown may have done so."""
+    def has_them() -> bool:
+        client.command("CLUSTER", "ADDSLOTSRANGE", str(first), str(last))
+        return f" {first}-{last}".encode() in client.command("CLUSTER", "NODES").raw
+    wait_until("the slots are owned", has_them)
+
+
+class Moves(unittest.TestCase):
+    """Two primaries, and no Prometheus."""
+
+    def test_marked_slots_count_at_both_ends(self) -> None:
+        ports, clients = [], []
+        for slots in ((0, 9), (10, 16383)):
+            node = Server(TARN_SERVER, ["--bind", "127.0.0.1", "--cluster-enabled", "yes",
+                                        "--metrics-allow", "127.0.0.1"])
+            self.addCleanup(node.kill)
+            client = Connection(node.port)
+            self.addCleanup(client.close)
+            client.command("ACL", "SETUSER", "watcher", "on", ">eyes", "+info")
+            own_slots(client, *slots)
+            ports.append(node.port)
+            clients.append(client)
+        ids = [client.command("CLUSTER", "MYID").raw.split()[1] for client in clients]
+        until_ok(clients[0], "CLUSTER", "MEET", "127.0.0.1", str(ports[1]))
+        for slot in ("3", "4"):
+            until_ok(clients[1], "CLUSTER", "SETSLOT", slot, "IMPORTING", ids[0])
+            until_ok(clients[0], "CLUSTER", "SETSLOT", slot, "MIGRATING", ids[1])
+        moving = 'tarn_slots_moving{{direction="in"}} {}\ntarn_slots_moving{{direction="out"}} {}\n'
+        wait_until("two slots leave", lambda: moving.format(0, 2) in get(ports[0], "/metrics"))
+        wait_until("two slots arrive", lambda: moving.format(2, 0) in get(ports[1], "/metrics"))
 
 
 class Scraped(unittest.TestCase):
@@ -96,15 +135,11 @@ class Scraped(unittest.TestCase):
             clients.append(Connection(node.port))
             cls.addClassCleanup(clients[-1].close)
             clients[-1].command("ACL", "SETUSER", "watcher", "on", ">eyes", "+info", "%R~hot*")
-        cls.client, replica = clients
-
-        def until_ok(client: Connection, *words: Any) -> None:
-            wait_until(f"{words} succeeds", lambda: not client.command(*words).raw.startswith(b"-"))
-
+        cls.client = clients[0]
+        replica = clients[1]
         until_ok(cls.client, "CLUSTER", "MEET", "127.0.0.1", str(cls.nodes[1].port))
         until_ok(replica, "CLUSTER", "REPLICATE", cls.client.command("CLUSTER", "MYID").raw.split()[1])
-        wait_until("all slots are owned", lambda: cls.client.command("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
-                   and b"cluster_slots_assigned:16384" in cls.client.command("CLUSTER", "INFO").raw)
+        own_slots(cls.client, 0, 16383)
         cls.client.command("CLIENT", "PAUSE", "1000", "WRITE")
         until_ok(cls.client, "SET", HOT_KEY, "1", "EX", "100000")
 
@@ -181,7 +216,8 @@ class Scraped(unittest.TestCase):
     def test_rules_and_panels_run_and_name_only_metrics_of_the_table(self) -> None:
         known = names_in(" ".join(re.findall(r"^\| `(\w+)`", read(MANUAL), re.MULTILINE)))
         queries = [rule["query"] for rule in self.api("rules")["groups"][0]["rules"]]
-        queries += [panel["targets"][0]["expr"] for panel in json.loads(read(DASHBOARD))["panels"] if "targets" in panel]
+        panels = json.loads(read(DASHBOARD))["panels"]
+        queries += [panel["targets"][0]["expr"] for panel in panels if "targets" in panel]
         for query in queries:
             self.assertLessEqual(names_in(query), known)
             self.assertNotEqual(names_in(query), set())
