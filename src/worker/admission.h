@@ -21,6 +21,7 @@ enum admission {
 #define ADMISSION_CUT_OFF                                                                          \
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 
+/* Whatever can refuse or hold a data command here must also make admission_is_plain() false. */
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request);
 

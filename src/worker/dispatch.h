@@ -2,6 +2,8 @@
  *
  *   route (route.h) -> admit (admission.h) -> queue, inside MULTI
  *                                          -> make room -> run -> bookkeeping -> reply
+ *
+ * A plain request, see admission_is_plain(), goes straight to making room.
  */
 #ifndef TARN_WORKER_DISPATCH_H
 #define TARN_WORKER_DISPATCH_H

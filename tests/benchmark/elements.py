@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import lru_cache, partial
 
 from peers import (BARE, Bench, Program, Target, bare_program, figures_measure, heading, line,
                    line_of_limit)
@@ -142,11 +142,22 @@ ROWS = rows_make()
 
 def send(server: Server, commands: Iterator[Command]) -> None:
     """Runs them, with one wait for many. An error ends the run."""
+    send_encoded(server, map(encode, commands))
+
+
+@lru_cache(maxsize=1)
+def encoded(fill: Fill) -> list[bytes]:
+    """The fill's requests. They are kept for the next server, since making them takes longer than running them."""
+    return [encode(command) for command in fill()]
+
+
+def send_encoded(server: Server, requests: Iterable[bytes]) -> None:
+    """The same as send(), for requests that are bytes already."""
     with socket.create_connection(("127.0.0.1", server.port)) as connection:
         replies = connection.makefile("rb")
         waiting = []
-        for command in commands:
-            waiting.append(encode(command))
+        for request in requests:
+            waiting.append(request)
             if len(waiting) == PIPED_COMMANDS // ELEMENTS_AT_ONCE:
                 settle(connection, replies, waiting)
         settle(connection, replies, waiting)
@@ -176,7 +187,7 @@ def cpu_us(bench: Bench, program: Program, row: Row) -> float:
     """The CPU per command, in microseconds, of a new server that holds what the row needs."""
     with program.start({SERVER_CORE}) as server:
         if program.name != BARE:
-            send(server, row.fill())
+            send_encoded(server, encoded(row.fill))
         result = bench.load(server, "--words", row.words, "--keys", row.numbers, "--connections",
                             row.connections, "--pipeline", row.pipeline, "--warmup", 0.1, "--seconds", SECONDS)
         return float(result["cpu_us"])
@@ -232,7 +243,7 @@ def memory_mb(program: Program, fill: Fill) -> float:
     """What the server says that the data takes."""
     with program.start({SERVER_CORE}) as server:
         before = used_bytes(server)
-        send(server, fill())
+        send_encoded(server, encoded(fill))
         time.sleep(SETTLE_SECONDS)
         return (used_bytes(server) - before) / 1e6
 
