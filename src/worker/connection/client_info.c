@@ -146,6 +146,12 @@ void client_info_append_line(struct buffer *text, const struct connection *conne
 }
 
 /* A connection that is away shares its buffers and its socket with its home. Their fields are 0. */
+void client_info_append_own_line(struct buffer *text, const struct connection *connection) {
+    /* Only other workers know whether its watched keys have changed, and they are not stopped. */
+    append(text, connection, false);
+    buffer_append_byte(text, '\n');
+}
+
 void client_info_append_running(struct buffer *text, const struct worker *worker,
                                 const struct connection *connection) {
     if (connection->home == worker) {

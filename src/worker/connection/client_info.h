@@ -19,7 +19,10 @@
  * has_lost: a key that it watches has changed; who does not know says false. */
 void client_info_append_line(struct buffer *text, const struct connection *connection,
                              bool has_lost);
-/* The same up to "lib-ver=", for a connection whose command runs on WORKER, at home or not. */
+/* The same for CLIENT INFO, without the fields of waits.h. Some client libraries parse that reply,
+ * and fail at a field that Redis does not have. */
+void client_info_append_own_line(struct buffer *text, const struct connection *connection);
+/* The same without the newline, for a connection whose command runs on WORKER, at home or not. */
 void client_info_append_running(struct buffer *text, const struct worker *worker,
                                 const struct connection *connection);
 /* The letters of its field `flags`, in Redis' order. */

@@ -74,8 +74,7 @@ static void unpause_command(struct session *session) {
 
 static void info_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
-    /* Whether its watched keys have changed other workers know, whom this does not stop. */
-    client_info_append_line(&text, session->connection, false);
+    client_info_append_own_line(&text, session->connection);
     reply_verbatim(session->reply, "txt", buffer_span(&text));
     buffer_free(&text);
 }
