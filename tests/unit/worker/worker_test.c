@@ -562,8 +562,8 @@ END_TEST
 
 /* Each key that comes grows its table by a step or two, whatever the table's size. */
 START_TEST(growth_touches_a_bounded_number_of_buckets_in_a_tick) {
-    static const char *const forms[] = {"SET key:%d value\r\n", "SET {tag}:%d value\r\n"};
-    for (size_t i = 0; i < UNIT_COUNT(forms); i++) {
+    static const int tags[] = {KEYS / 100, 1}; /* many small tables, and a large one */
+    for (size_t i = 0; i < UNIT_COUNT(tags); i++) {
         struct workers *workers = workers_new(1);
         struct worker *worker = workers_at(workers, 0);
         struct peer peer = peer_new(workers, 0);
@@ -572,7 +572,8 @@ START_TEST(growth_touches_a_bounded_number_of_buckets_in_a_tick) {
             char text[PIPELINE * 64];
             int length = 0;
             for (int end = key + PIPELINE; key < end; key++) {
-                length += snprintf(text + length, sizeof(text) - (size_t)length, forms[i], key);
+                length += snprintf(text + length, sizeof(text) - (size_t)length,
+                                   "SET {%d}:%d value\r\n", key % tags[i], key);
             }
             ck_assert_uint_eq(peer_send(&peer, text, (size_t)length), (size_t)length);
             workers_tick(workers, 0);
