@@ -253,6 +253,8 @@ END_TEST
 
 START_TEST(the_other_workers_report_while_a_script_holds_one) {
     struct watched watched = watched_start(1, "--busy-reply-threshold 1000000");
+    /* A stop of the start would wait for the script, and hold all workers. */
+    server_expect_log(&watched.server, "Ready to accept connections");
     redisContext *runner = server_connect(&watched.server); /* The workers take turns. */
     EXPECT(runner, "+PONG", "PING");
     expect_sample(watched.port, "redis_connected_clients 2");
