@@ -13,7 +13,7 @@ struct cut_node {
     struct cutting *cutting;
 };
 
-static void put(const struct cut_node *node, const char *name) {
+static void put_bytes(const struct cut_node *node, const char *name, size_t value_bytes) {
     static const char value[VALUE_BYTES];
     struct worker *worker = node->worker;
     struct call call = {
@@ -26,9 +26,13 @@ static void put(const struct cut_node *node, const char *name) {
     call_emit(&call, &place,
               &(struct effect){
                   .kind = EFFECT_VALUE_PUT,
-                  .value = span_of(value, sizeof(value)),
+                  .value = span_of(value, value_bytes),
                   .expiry_ms = ENTRY_NO_EXPIRY,
               });
+}
+
+static void put(const struct cut_node *node, const char *name) {
+    put_bytes(node, name, VALUE_BYTES);
 }
 
 /* Of so many workers, the last one. */
@@ -311,7 +315,14 @@ static size_t step_after(const struct cut_node *node, uint32_t requests) {
 
 START_TEST(a_tick_with_requests_takes_a_step_in_proportion_to_them) {
     struct cut_node node;
-    begin(&node, "{x}");
+    fill(&node, "{x}");
+    /* A step ends behind a whole bucket: with these values a bucket is much less than a step. */
+    for (int i = 0; i < KEYS; i++) {
+        char name[32];
+        snprintf(name, sizeof(name), "{x}%d", i);
+        put_bytes(&node, name, VALUE_BYTES / 10);
+    }
+    node.cutting = cutting_begin(&node.logged.workers->node, false);
     /* Empty slots come first. */
     for (uint16_t slot = 0; !cut_is_inside(node.worker->cut, &slot);) {
         step_after(&node, 1);
