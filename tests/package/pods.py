@@ -6,6 +6,7 @@ utils/package-test starts this in namespaces of its own, so no process, mount or
 Names are lines of a shared /etc/hosts.
 """
 
+import base64
 import json
 import os
 import re
@@ -96,9 +97,9 @@ class Container:
     def run(self, *command: str) -> "subprocess.CompletedProcess[str]":
         """As `docker exec`."""
         assert self.outer.poll() is None, self.log.read_text()
-        return subprocess.run(["nsenter", "--target", self.first_process(), "--all", "--root", *self.as_user, *command],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False, text=True,
-                              stdin=subprocess.DEVNULL, timeout=PATIENCE_SECONDS)
+        enter = ["nsenter", "--target", self.first_process(), "--all", "--root", "--wd"]
+        return subprocess.run([*enter, *self.as_user, *command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, check=False, text=True, timeout=PATIENCE_SECONDS)
 
     def ask(self, *words: str) -> str:
         return self.run("tarn-entrypoint", "redis-cli", *words).stdout.strip()
@@ -162,6 +163,10 @@ def try_example(engine: Engine) -> None:
     for key in keys:
         wait(f"{key} is written", lambda key=key: pods[0].ask("-c", "set", key, key) == "OK")
     wait("check finds nothing", lambda: pods[0].run("tarn-entrypoint", "tarn-cluster", "check").returncode == 0)
+    login = base64.b64encode(f"default:{PASSWORD}".encode()).decode()
+    assert "\nredis_up 1\n" in pods[0].run(
+        "bash", "-c", 'exec 3<>/dev/tcp/tarn-1.tarn/9121; printf %s "$0" >&3; cat <&3',
+        f"GET /metrics HTTP/1.1\r\nHost: tarn-1.tarn\r\nAuthorization: Basic {login}\r\n\r\n").stdout
 
     print("  an update replaces one pod after the other")
     for i in reversed(range(count)):

@@ -15,6 +15,7 @@ spec:
   ports:
     - {name: clients, port: 6379}
     - {name: bus, port: 16379}
+    - {name: metrics, port: 9121}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -63,6 +64,8 @@ spec:
             # Copies of a shard are placed in different zones. Here each machine counts as one.
             - --availability-zone
             - $(MACHINE)
+            - --metrics-port
+            - "9121"
             # Leaves room for buffers below the limit of the container.
             - --maxmemory
             - 700mb
@@ -75,6 +78,7 @@ spec:
           ports:
             - {name: clients, containerPort: 6379}
             - {name: bus, containerPort: 16379}
+            - {name: metrics, containerPort: 9121}
           # Ready: the data is loaded, and a replica has the link to its primary.
           readinessProbe:
             exec:
