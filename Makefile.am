@@ -190,7 +190,7 @@ nobase_dist_doc_DATA = \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/hot-keys.md docs/metrics.md \
 	docs/access.md docs/containers.md docs/notifications.md docs/tracking.md \
-	docs/page.md \
+	docs/operations.md docs/page.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md \
 	redis-compat/commands.md src/ARCHITECTURE.md tests/benchmark/README.md \
