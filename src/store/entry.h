@@ -56,7 +56,7 @@ enum entry_kind {
     ENTRY_SET_LARGE = 2 * VALUE_SET + 3,           /* store/set/set_value.h */
     ENTRY_SORTED_PACK = 2 * VALUE_SORTED_SET + 2,  /* a list pack of member, score, member, score */
     ENTRY_SORTED_LARGE = 2 * VALUE_SORTED_SET + 3, /* store/sorted_set/sorted_value.h */
-    ENTRY_HASH_PACK = 2 * VALUE_HASH + 2,          /* a list pack of field, value, field, value */
+    ENTRY_HASH_PACK = 2 * VALUE_HASH + 2,          /* fields and values; or hash/shaped_hash.h */
     ENTRY_HASH_TABLE = 2 * VALUE_HASH + 3,         /* a table of fields */
     ENTRY_STREAM_PACK = 2 * VALUE_STREAM + 2,      /* a stream in the making */
     ENTRY_STREAM_LARGE = 2 * VALUE_STREAM + 3,     /* store/stream/stream_value.h */

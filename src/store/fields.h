@@ -8,9 +8,9 @@
  *   ...     0 - 10  length of the value, if the code is FIELD_CODE_LENGTH
  *   ...             the name, the value
  *
- * The codes 0, 1 and 2 stand for values of 0, 4 and 8 bytes. So a member of a set or of a sorted
- * set needs the head alone. A length behind the head has seven bits a byte, the low ones first, and
- * the top bit set in all bytes but the last.
+ * The codes 0, 1 and 2 stand for values of 0, 4 and 8 bytes. So a short member of a set or of a
+ * sorted set needs the head alone. A length behind the head has seven bits a byte, the low ones
+ * first, and the top bit set in all bytes but the last.
  *
  * A field may have a mark, whose meaning is its type's. Its value is not empty then, and the length
  * of the value is written out with a byte 0 more.

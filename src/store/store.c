@@ -42,7 +42,7 @@ struct store *store_new(const struct store_plan *plan) {
     heap_init(&store->heap);
     store->options = plan->options;
     store->secret = plan->secret;
-    store->shapes.secret = plan->secret;
+    store->shapes = (struct shapes){.secret = plan->secret, .room_bytes = SHAPES_BYTES_MAX};
     store->slot_first = plan->slot_first;
     store->slot_count = plan->slot_count;
     store->database_count = plan->database_count;

@@ -179,7 +179,7 @@ static inline void chain_end_resize(struct heap *heap, struct chain_end *end, un
     end->bucket->fill = (uint8_t)elements;
 }
 
-/* Adds an element at the end of a chain, which stays true; answers the element's cell. A full
+/* Adds an element at the end of a chain, updates `end`, and answers the element's cell. A full
  * bucket gets a child, and hands its last element down to make room for the child's address. */
 static inline struct table_cell *chain_append(struct heap *heap, struct chain_end *end, uint8_t tag,
                                               struct table_cell cell) {
@@ -364,7 +364,7 @@ void table_prefetch(struct table_prospect *prospects, uint32_t count, size_t ele
         prospects[i].bucket = table_home(prospects[i].table, prospects[i].hash);
         __builtin_prefetch(prospects[i].bucket);
     }
-    /* Each round looks at one bucket of each chain, and moves the unfinished ones to the front. */
+    /* The unfinished prospects are moved to the front. */
     for (uint32_t left = 0; count != 0; count = left, left = 0) {
         for (uint32_t i = 0; i < count; i++) {
             struct table_prospect *prospect = &prospects[i];

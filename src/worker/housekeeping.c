@@ -113,6 +113,7 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
             moved_slots_step(worker);
         }
     }
+    shapes_fit(&worker->store->shapes, worker->store->heap.used_bytes);
     tracking_step(worker, worker->store);
     if (!digesting_step(worker)) {
         cutting_step(worker);

@@ -5,7 +5,7 @@
 #include "base/memory.h"
 #include "structures/listpack.h"
 
-#define BUCKETS 2048
+#define BUCKETS 4096
 #define SIGHTINGS 1024
 #define ROUND_SIGHTINGS 4096
 
@@ -163,7 +163,7 @@ static struct shape *child_add(struct shapes *shapes, struct shape *parent, stru
     }
     reference_add(parent);
     const size_t size_bytes = child_bytes(parent, name);
-    while (shapes->size_bytes + size_bytes > SHAPES_BYTES_MAX) {
+    while (shapes->size_bytes + size_bytes > shapes->room_bytes) {
         if (!free_oldest(shapes)) {
             reference_drop(shapes, parent);
             return NULL;
@@ -191,6 +191,13 @@ struct shape *shapes_root(struct shapes *shapes) {
         shapes->tree = tree;
     }
     return &shapes->tree->root;
+}
+
+void shapes_fit(struct shapes *shapes, size_t data_bytes) {
+    const size_t room_bytes = SHAPES_BYTES_MIN + data_bytes / SHAPES_DATA_PARTS;
+    shapes->room_bytes = room_bytes < SHAPES_BYTES_MAX ? room_bytes : SHAPES_BYTES_MAX;
+    while (shapes->size_bytes > shapes->room_bytes && free_oldest(shapes)) {
+    }
 }
 
 void shapes_free(struct shapes *shapes) {

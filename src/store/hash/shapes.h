@@ -8,14 +8,14 @@
  *                \-> token -> token user
  *
  * A step gets a shape when it is asked for SHAPE_SIGHTINGS times within a short while. So names
- * that are data, such as ids, make no shapes. The first hashes of a new kind find none either.
+ * that are data, such as ids, rarely make shapes. The first hashes of a new kind find none either.
  *
  * Invariants
  *  1. The names of a shape never change, and no name is there twice.
  *  2. A shape's references are its hashes and its children. A shape without references stays, since
- *     the next hash may go one step further. It is freed when a new shape needs its room.
- *  3. The shapes of a store take at most SHAPES_BYTES_MAX. They are not in the store's heap,
- *     because they belong to no slot.
+ *     the next hash may go one step further. It is freed when its room is needed.
+ *  3. The room for shapes follows the size of the store's data, up to SHAPES_BYTES_MAX. They are
+ *     not in the store's heap, because they belong to no slot.
  *
  * One thread at a time: the store's.
  * Source: the maps of Self. Chambers, Ungar, Lee: An efficient implementation of Self, 1989.
@@ -31,7 +31,10 @@
 #define SHAPE_FIELDS_MAX 128
 #define SHAPE_NAMES_BYTES_MAX ((size_t)4096)
 #define SHAPE_SIGHTINGS 4
-#define SHAPES_BYTES_MAX ((size_t)2 * 1024 * 1024)
+/* Their room: the least, the part of the data's size that is added to it, and the most. */
+#define SHAPES_BYTES_MIN ((size_t)64 * 1024)
+#define SHAPES_DATA_PARTS 32
+#define SHAPES_BYTES_MAX ((size_t)4 * 1024 * 1024)
 
 /* Remembers where a deletion led. It holds no reference, so it is true only until any shape of the
  * store is freed. */
@@ -58,18 +61,22 @@ struct shape {
     struct list unused;   /* linked while there are no references */
 };
 
-/* Begins with all members zero, except for the secret. */
+/* Begins with all members zero, except for the secret and the room. */
 struct shapes {
     struct shape_tree *tree; /* NULL until the store has had a hash */
     struct shape *latest;    /* of the pack that was last given one, or NULL */
     uint64_t secret;         /* seeds the hashes of names */
     uint64_t count;          /* of shapes, without the root */
     uint64_t size_bytes;     /* of these */
+    uint64_t room_bytes;     /* the most that they may take */
     uint64_t hashes;         /* that have a shape */
 };
 
 /* No hash has a shape any more. */
 void shapes_free(struct shapes *shapes);
+
+/* Sets the room for so many bytes of data, and frees shapes without references beyond it. */
+void shapes_fit(struct shapes *shapes, size_t data_bytes);
 
 /* The shape without names. */
 struct shape *shapes_root(struct shapes *shapes);
