@@ -65,6 +65,7 @@ class Bench:
         self.profile = options.profile
         self.options = options
         self.judged = []
+        self.has_wanted_row = False
         self.load_binary = self.compile("load", "generator", "options", "parts", "program", "replies")
         self.bare_binary = self.compile("bare", "program")
 
@@ -79,10 +80,9 @@ class Bench:
 
     def wants_row(self, name):
         """Whether --rows names this row, or is not given."""
-        try:
-            return any(re.fullmatch(pattern, name) for pattern in (self.options.rows or ".*").split(","))
-        except re.error as error:
-            raise RuntimeError(f"--rows: {error}") from error
+        is_wanted = any(re.fullmatch(pattern, name) for pattern in (self.options.rows or ".*").split(","))
+        self.has_wanted_row |= is_wanted
+        return is_wanted
 
     def judge(self, name, figure, target, at_least=False):
         """Says whether a figure meets its target, and remembers it for the end. A target is the
@@ -186,10 +186,20 @@ def main():
         what = ["targets", "memory", "tick", *PARTS]
 
     special = ("memory", "tick", *PARTS)
+    for pattern in what + (options.rows or "").split(","):
+        try:
+            re.compile(pattern)
+        except re.error as error:
+            parser.error(f"{pattern} is not a pattern: {error}")
     rows = rows_find([name for name in what if name not in special])
     for name in what:
         if name not in special and not rows_find([name]):
             parser.error(f"no such row: {name}")
+    for name in ("rounds", "seconds", "keys"):
+        if getattr(options, name) is not None and getattr(options, name) <= 0:
+            parser.error(f"--{name} must be above 0")
+    if options.profile and not rows:
+        parser.error("--profile needs a CPU row, such as get16")
 
     with tempfile.TemporaryDirectory(prefix="tarn-benchmark-") as directory:
         bench = Bench(options, directory)
@@ -207,6 +217,8 @@ def main():
         for name, run in PARTS.items():
             if name in what or "all" in what:
                 run(bench)
+        if options.rows and not bench.has_wanted_row:
+            raise RuntimeError(f"--rows names no row of {' '.join(what)}")
         summary(bench)
 
 
