@@ -181,10 +181,13 @@ bool permit_reading(const struct user *user, struct span key) {
     return is_allowed;
 }
 
-bool permit_reading_all(const struct user *user) {
+bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut) {
     bool is_allowed = user->is_unrestricted;
     for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
-        is_allowed = patterns_have(&user->selectors[i].keys, span_of_string("*"), PATTERN_READ);
+        const struct selector *selector = &user->selectors[i];
+        is_allowed = selector_has_database(selector, database) &&
+                     (is_cut ? patterns_have(&selector->keys, span_of_string("*"), PATTERN_READ)
+                             : patterns_match(&selector->keys, name, PATTERN_READ));
     }
     return is_allowed;
 }

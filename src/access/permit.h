@@ -38,8 +38,9 @@ struct denial permit_command(const struct user *user, const struct command_attem
 bool permit_unnamed_keys(const struct user *user, const struct command_attempt *attempt);
 /* Whether any selector lets the user read KEY, with whatever command. */
 bool permit_reading(const struct user *user, struct span key);
-/* The same for every key. */
-bool permit_reading_all(const struct user *user);
+/* The same for a key of this database. A pattern that matches a shortened name need not match the
+ * key, so with is_cut the selector must allow all keys. */
+bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut);
 /* Whether the user may stay subscribed to a channel, or to a pattern of PSUBSCRIBE. */
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern);
 

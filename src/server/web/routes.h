@@ -1,7 +1,7 @@
 /* Routes: what the HTTP listener answers. A route is a row of the table in routes.c.
  *
  * The listener has checked method, address and login before it calls a route. The user may run
- * INFO. A route checks anything more by itself, such as permit_reading() for the name of a key.
+ * INFO. A route checks anything more by itself, such as permit_key_name() for the name of a key.
  *
  * Thread: the listener's. A route must not wait, and must not touch workers, stores or options.
  */

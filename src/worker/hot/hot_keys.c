@@ -163,9 +163,7 @@ size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_M
 }
 
 bool hot_key_is_readable(const struct hot_key *key, const struct user *user) {
-    /* A pattern that matches a shortened name need not match the key. */
-    return key->is_cut ? permit_reading_all(user)
-                       : permit_reading(user, span_of(key->name, key->length));
+    return permit_key_name(user, key->database, span_of(key->name, key->length), key->is_cut);
 }
 
 /* ---- time ---- */

@@ -100,6 +100,11 @@ START_TEST(reading_a_key_needs_a_pattern_for_reading_in_any_selector) {
     ck_assert(!permit_reading(ann, span_of_string("w1")));
     ck_assert(permit_reading(&user_superuser, span_of_string("w1")));
     ck_assert(!permit_reading(&user_deleted, span_of_string("r1")));
+    const struct user *bob = add(&users, "bob", "~* db=1 (~s* db=2)");
+    ck_assert(permit_key_name(bob, 1, span_of_string("s1"), true));
+    ck_assert(permit_key_name(bob, 2, span_of_string("s1"), false));
+    ck_assert(!permit_key_name(bob, 2, span_of_string("s1"), true));
+    ck_assert(!permit_key_name(bob, 0, span_of_string("s1"), false));
 }
 END_TEST
 
