@@ -325,6 +325,7 @@ START_TEST(a_scraper_logs_in_as_a_user_who_may_run_info) {
     ck_assert_int_eq(ask(watched.port, LOGIN("ZGVmYXVsdDpzZWNyZQ==")), 401); /* default:secre */
     ck_assert_int_eq(ask(watched.port, REQUEST("Authorization: Bearer secret\r\n")), 401);
     scrape_until(watched.port, AS_DEFAULT, "\nredis_acl_access_denied_auth_total 3\n");
+    EXPECT_PART(watched.client, "object HTTP username watcher", "ACL LOG");
 
     EXPECT(watched.client, "+OK", "ACL SETUSER watcher on >eyes +@all -info");
     ck_assert_int_eq(ask(watched.port, AS_WATCHER), 401);

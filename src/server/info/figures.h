@@ -1,7 +1,7 @@
 /* Figures that must be sampled over time, since INFO cannot tell them from one look: rates and
  * peaks.
  *
- * Worker 0 adds a sample each HOUSEKEEPING_PERIOD_MS; who reads them does so under a stop.
+ * Worker 0 adds a sample each HOUSEKEEPING_PERIOD_MS. They are read on worker 0, or under a stop.
  */
 #ifndef TARN_SERVER_FIGURES_H
 #define TARN_SERVER_FIGURES_H

@@ -177,6 +177,16 @@ void source_command_histograms(struct exposition *exposition) {
     each_command(exposition, add_durations);
 }
 
+/* The option may name a percentile twice, but a series must come once. */
+static bool is_repeated(const struct latency_percentiles *percentiles, size_t index) {
+    for (size_t i = 0; i < index; i++) {
+        if (percentiles->values[i] == percentiles->values[index]) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* As with redis_exporter, a quantile is in percent. */
 static void add_percentiles(struct exposition *exposition, struct span name,
                             const struct command_statistics *statistics) {
@@ -186,6 +196,9 @@ static void add_percentiles(struct exposition *exposition, struct span name,
         return;
     }
     for (size_t i = 0; i < percentiles->count; i++) {
+        if (is_repeated(percentiles, i)) {
+            continue;
+        }
         const uint64_t ns = histogram_quantile(plan.histogram, percentiles->values[i] / 100);
         exposition_add(exposition, &(struct metric_sample){
                                        .labels = {name},

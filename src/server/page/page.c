@@ -149,6 +149,10 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
     const struct page_question *question = &message->question;
     struct user *user = web_copy_user(page->server, question->user);
     const bool fits = user != NULL && password_fits(user, question->password_hash);
+    if (!fits) {
+        char id[MAP_ID_TEXT_BYTES];
+        web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
+    }
     const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL};
     struct buffer report = BUFFER_EMPTY;
     page_report_node(&viewer, page->history, question->samples, &report);
@@ -196,7 +200,7 @@ static void arrival_run(void *owner, void *argument) {
     struct page *page = web_page(server->web);
     struct page_message message;
     atomic_fetch_sub(&server->seat->page_inbox_bytes, sizeof(*arrival) + arrival->length);
-    if (page->survey == NULL || page->survey->map == NULL ||
+    if (!web_has_port(server->web) || page->survey == NULL || page->survey->map == NULL ||
         !page_message_read(span_of(arrival->body, arrival->length), &message)) {
         return;
     }

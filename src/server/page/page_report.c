@@ -1,11 +1,11 @@
 #include "server/page/page_report.h"
 
-#include "access/permit.h"
 #include "base/memory.h"
 #include "io/clock.h"
 #include "map/map.h"
 #include "saving/replication.h"
 #include "server/page/json.h"
+#include "server/web/web_login.h"
 #include "worker/session/slow_commands.h"
 
 #include <math.h>
@@ -38,14 +38,8 @@ bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
     const struct command_entry *command =
         command_table_named(viewer->server->node.commands, span_of_string(full_name));
     const struct command_entry *top = command->parent == NULL ? command : command->parent;
-    if (viewer->user == NULL || top->is_off || top->new_name != NULL) {
-        return false;
-    }
-    const struct span args[] = {span_of_string(top->command->name),
-                                span_of_string(command->command->name)};
-    const struct command_attempt attempt = {
-        .command = command, .args = args, .args_count = top == command ? 1 : 2};
-    return permit_command(viewer->user, &attempt).reason == DENIED_NOTHING;
+    return !top->is_off && top->new_name == NULL &&
+           web_may_run(viewer->server, viewer->user, full_name);
 }
 
 static void write_info(const struct page_viewer *viewer, struct buffer *out) {
@@ -134,7 +128,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
     json_text(out, "kind", "node");
     json_text(out, "id", id);
     json_number(out, "now_ms", (uint64_t)clock_wall_ms());
-    if (page_viewer_may(viewer, "info")) {
+    if (web_may_run(viewer->server, viewer->user, "info")) { /* As for /metrics. */
         write_info(viewer, out);
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);

@@ -39,8 +39,9 @@ struct web {
     struct page *page;
     struct web_listener listeners[NETWORK_LISTENERS_MAX];
     int listeners_count;
-    int64_t port;       /* of the listeners */
-    struct buffer bind; /* likewise */
+    int64_t port;        /* of the listeners */
+    struct buffer bind;  /* likewise */
+    int64_t denials_max; /* acllog-max-len */
     struct loop_timer period;
     bool is_survey_due;
     int64_t survey_began_ms;
@@ -117,6 +118,14 @@ struct page *web_page(const struct web *web) {
 
 const struct disk_trend *web_disk_trend(const struct web *web) {
     return &web->disk_trend;
+}
+
+bool web_has_port(const struct web *web) {
+    return web->port != 0;
+}
+
+void web_note_failed_login(const struct web *web, struct span user, const char *address) {
+    denial_log_add_http(&web->server->node.denials, user, address, web->denials_max);
 }
 
 /* ---- from other threads ---- */
@@ -272,6 +281,7 @@ static bool configure(struct web *web, const struct options *options) {
         return false;
     }
     end_thread(web);
+    web->denials_max = options->worker.acllog_max_len;
     exchanges_configure(web->exchanges, options);
     const bool listens = follow_listeners(web, &options->server);
     return start_thread(web) && listens;

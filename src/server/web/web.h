@@ -47,5 +47,9 @@ bool web_send(struct web *web, inbox_function function, const void *argument, si
 struct loop *web_loop(const struct web *web);
 struct page *web_page(const struct web *web);
 const struct disk_trend *web_disk_trend(const struct web *web);
+/* False: only metrics-allow is set, or nothing. Then no surveys are taken unasked. */
+bool web_has_port(const struct web *web);
+/* Counts a wrong password, and notes it in ACL LOG. */
+void web_note_failed_login(const struct web *web, struct span user, const char *address);
 
 #endif

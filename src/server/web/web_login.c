@@ -3,6 +3,7 @@
 #include "access/permit.h"
 #include "io/address_range.h"
 #include "io/tls/tls_transport.h"
+#include "server/web/web.h"
 
 #include <limits.h>
 #include <unistd.h>
@@ -25,15 +26,15 @@ struct user *web_copy_user(struct server *server, struct span name) {
     return copy;
 }
 
-bool web_may_run(const struct server *server, const struct user *user, const char *command) {
-    const struct span name = span_of_string(command);
+bool web_may_run(const struct server *server, const struct user *user, const char *full_name) {
+    const struct command_entry *command =
+        command_table_named(server->node.commands, span_of_string(full_name));
+    const struct command_entry *top = command->parent == NULL ? command : command->parent;
+    const struct span args[] = {span_of_string(top->command->name),
+                                span_of_string(command->command->name)};
     const struct command_attempt attempt = {
-        .command = command_table_named(server->node.commands, name),
-        .args = &name,
-        .args_count = 1,
-        .database_count = server->node.keyspace->database_count,
-    };
-    return permit_command(user, &attempt).reason == DENIED_NOTHING;
+        .command = command, .args = args, .args_count = top == command ? 1 : 2};
+    return user != NULL && permit_command(user, &attempt).reason == DENIED_NOTHING;
 }
 
 void web_login_free(struct web_login *login) {
@@ -107,11 +108,13 @@ static bool find_user(struct web_login *login, const struct web_policy *policy,
         return login->user != NULL && login->user->has_no_password;
     }
     const struct http_credentials *given = &login->credentials;
-    if (http_read_credentials(authorization, &login->credentials)) {
-        login->user = web_copy_user(server, given->name.length == 0 ? default_name : given->name);
-    }
+    const bool is_read = http_read_credentials(authorization, &login->credentials);
+    const struct span name = is_read && given->name.length != 0 ? given->name : default_name;
+    login->user = is_read ? web_copy_user(server, name) : NULL;
     if (login->user == NULL || !user_password_fits(login->user, given->password)) {
-        atomic_fetch_add(&server->node.denials.totals[DENIED_LOGIN], 1);
+        char address[NETWORK_ADDRESS_BYTES] = "";
+        network_peer_address(transport->fd, address);
+        web_note_failed_login(server->web, name, address);
         return false;
     }
     return true;

@@ -38,7 +38,8 @@ void web_login_free(struct web_login *login);
 
 /* A copy of the enabled user with this name, or NULL. The caller frees it with user_free(). */
 struct user *web_copy_user(struct server *server, struct span name);
-/* Whether the user may run the command, which has no arguments. */
-bool web_may_run(const struct server *server, const struct user *user, const char *command);
+/* Whether the user's rules allow the command with this full name, such as "slowlog|get". A user
+ * that is NULL may run nothing. */
+bool web_may_run(const struct server *server, const struct user *user, const char *full_name);
 
 #endif

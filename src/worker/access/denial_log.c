@@ -60,18 +60,16 @@ static const char *context_of(const struct connection *connection) {
     return is_in_exec || connection_in_multi(connection) ? "multi" : "toplevel";
 }
 
-static struct denial_entry *make_entry(const struct worker *worker,
-                                       const struct connection *connection,
-                                       const struct denial_note *note) {
+/* An entry without its client. */
+static struct denial_entry *make_entry(const struct denial_note *note, const char *context) {
     struct denial_entry *entry = memory_alloc_zeroed(sizeof(*entry));
     entry->reason = note->reason;
-    entry->context = context_of(connection);
+    entry->context = context;
     entry->count = 1;
     entry->created_ms = clock_wall_ms();
     entry->updated_ms = entry->created_ms;
     buffer_append_span(&entry->object, quoted_part(note->object, DENIAL_LOG_TEXT_BYTES_MAX));
     buffer_append_span(&entry->user, quoted_part(note->user, DENIAL_LOG_TEXT_BYTES_MAX));
-    client_info_append_running(&entry->client, worker, connection);
     return entry;
 }
 
@@ -92,11 +90,9 @@ static struct denial_entry *find_equal(const struct denial_log *log,
     return NULL;
 }
 
-void denial_log_add(struct worker *worker, const struct connection *connection,
-                    const struct denial_note *note) {
-    struct denial_log *log = &worker->node->denials;
-    atomic_fetch_add(&log->totals[note->reason], 1);
-    struct denial_entry *entry = make_entry(worker, connection, note);
+/* Counts the refusal, and takes its entry into the log, which keeps COUNT_MAX entries. */
+static void add_entry(struct denial_log *log, struct denial_entry *entry, int64_t count_max) {
+    atomic_fetch_add(&log->totals[entry->reason], 1);
     pthread_mutex_lock(&log->mutex);
     struct denial_entry *old = find_equal(log, entry);
     entry->id = old == NULL ? log->next_id++ : old->id;
@@ -107,8 +103,28 @@ void denial_log_add(struct worker *worker, const struct connection *connection,
     }
     list_push_front(&log->entries, &entry->link);
     log->count++;
-    trim(log, worker->node->options->acllog_max_len);
+    trim(log, count_max);
     pthread_mutex_unlock(&log->mutex);
+}
+
+void denial_log_add(struct worker *worker, const struct connection *connection,
+                    const struct denial_note *note) {
+    struct denial_entry *entry = make_entry(note, context_of(connection));
+    client_info_append_running(&entry->client, worker, connection);
+    add_entry(&worker->node->denials, entry, worker->node->options->acllog_max_len);
+}
+
+void denial_log_add_http(struct denial_log *log, struct span user, const char *address,
+                         int64_t count_max) {
+    const struct denial_note note = {DENIED_LOGIN, span_of_string("HTTP"), user};
+    struct denial_entry *entry = make_entry(&note, "toplevel");
+    /* Client libraries expect these fields. */
+    buffer_format(&entry->client,
+                  "id=0 addr=%s laddr= fd=-1 name= age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 "
+                  "multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 "
+                  "omem=0 tot-mem=0 events=r cmd=NULL user=default redir=-1 resp=2",
+                  address);
+    add_entry(log, entry, count_max);
 }
 
 static void reply_text(struct reply *reply, const char *name, struct span text) {

@@ -1,7 +1,7 @@
 /* Denial log: the latest commands and logins that were refused, for ACL LOG, and the counts of all
  * of them, for INFO.
  *
- * Thread: any worker. A mutex guards the list.
+ * Thread: any. A mutex guards the list.
  */
 #ifndef TARN_WORKER_DENIAL_LOG_H
 #define TARN_WORKER_DENIAL_LOG_H
@@ -41,6 +41,9 @@ void denial_log_free(struct denial_log *log);
 /* Counts a refusal and adds it to the node's log. WORKER has the connection. */
 void denial_log_add(struct worker *worker, const struct connection *connection,
                     const struct denial_note *note);
+/* The same for a login by HTTP from this address. COUNT_MAX is acllog-max-len. */
+void denial_log_add_http(struct denial_log *log, struct span user, const char *address,
+                         int64_t count_max);
 /* Writes the reply of ACL LOG: the newest COUNT entries. */
 void denial_log_reply(struct denial_log *log, int64_t count, struct reply *reply);
 /* ACL LOG RESET. */
