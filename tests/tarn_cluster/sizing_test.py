@@ -14,7 +14,7 @@ from compat.server import Server
 from tarn_cluster import footprint
 from tarn_cluster.effort import size_text
 from tarn_cluster.footprint import Key
-from tarn_cluster.link import Access, Address, Link
+from tarn_cluster.link import Access, Address, Link, NodeError
 from tarn_cluster.main import main
 
 TOP = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
@@ -93,8 +93,11 @@ class Sizing(unittest.TestCase):
         self.addCleanup(server.kill)
         link = Link(Address("127.0.0.1", server.port), Access(), 600)
         self.addCleanup(link.close)
-        link.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        deadline = time.monotonic() + 600
         while "cluster_state:ok" not in link.text("CLUSTER", "INFO"):
+            self.assertLess(time.monotonic(), deadline, "the node does not get its slots")
+            with contextlib.suppress(NodeError):  # before the first election, or if it has the slots already
+                link.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
             time.sleep(0.05)
         link.ask("SAVE")
         empty = {name: os.path.getsize(os.path.join(server.directory, name)) for name in ("dump.snapshot", "dump.rdb")}
@@ -132,7 +135,8 @@ class Sizing(unittest.TestCase):
     def test_bad_input_is_refused_with_its_cause(self) -> None:
         """One line, and the exit code of a wrong command line."""
         for words, part in (("--keys 1M", "--value"), ("--keys many --value 1", "'many' is no such number"),
-                            ("--keys 0 --value 1", "not between 1 and"), ("--keys 1.5 --value 1", "no whole number"),
+                            ("--keys 0,000 --value 1", "not between 1 and"),
+                            ("--keys 1.5 --value 1", "no whole number"),
                             ("--keys 1,5M --value 1", "no such number"), ("--keys nan --value 1", "no such number"),
                             ("--keys 1M --value 1G", "not between 0 and 536,870,912"),
                             ("--keys 1M --value 1 --type hash", "needs --elements"),

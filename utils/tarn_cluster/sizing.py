@@ -49,7 +49,8 @@ class Needs(NamedTuple):
 def _number(units: Dict[str, int], least: int, most: int, example: str) -> Callable[[str], int]:
     """A parser for a number with one of these units."""
     def parse(text: str) -> int:
-        found = re.fullmatch(r"(\d{1,20}(?:\.\d{1,20})?) ?([a-z]*)", text.strip().lower().replace("_", ""), re.ASCII)
+        plain = re.sub(r"_|(?<=\d),(?=\d{3}(?!\d))", "", text.strip().lower())
+        found = re.fullmatch(r"(\d{1,20}(?:\.\d{1,20})?) ?([a-z]*)", plain, re.ASCII)
         if not found or found[2] not in units:
             raise ValueError(f"{text!r} is no such number: write {example}")
         number = round(float(found[1]) * units[found[2]], 3)
