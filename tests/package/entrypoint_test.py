@@ -62,6 +62,17 @@ class EntrypointTest(unittest.TestCase):
                           TARN_PASSWORD_FILE=self.file("password", AWKWARD + b"\n"))
         self.assertEqual((done.returncode, done.stdout), (7, b"%d%s" % (os.getuid(), AWKWARD)))
 
+    def test_each_name_of_the_server_reads_the_variables(self) -> None:
+        (self.folder / "redis-server").symlink_to(ENTRYPOINT)
+        for args in ([str(self.folder / "tarn-server")], ["/usr/local/bin/redis-server"],
+                     ["sh", "-c", 'redis-server "$0"']):
+            self.assertIn(b"\nprotected-mode no\n", self.options(*args))
+            self.assertIn(b"SECRET is empty", self.entry(*args, "--check-config", TARN_CLUSTER_SECRET="").stderr)
+
+    def test_a_server_that_a_shell_starts_gets_a_warning(self) -> None:
+        self.assertIn(b"ignores TARN_PASSWORD", self.entry("sh", "-c", "tarn-server --version").stderr)
+        self.assertEqual(self.entry("sh", "-c", ": tarn-entrypoint tarn-server").stderr, b"")
+
     def test_a_password_that_is_missing_refuses_the_start(self) -> None:
         for reason, env in (
                 (b"names no file", {"TARN_PASSWORD_FILE": str(self.folder / "absent")}),
