@@ -158,8 +158,8 @@ def try_example(engine: Engine) -> None:
     job = start_job()
     pods: List[Container] = [start(i) for i in range(count)]
     assert job.outer.wait(PATIENCE_SECONDS) == 0, job.log.read_text()
-    assert re.match(r"MOVED \d+ tarn-\d\.tarn\.shop\.svc\.cluster\.local:6379", "".join(
-        answer for answer in (pod.ask("get", "key") for pod in pods) if answer))
+    moved = re.compile(r"MOVED \d+ tarn-\d\.tarn\.shop\.svc\.cluster\.local:6379")
+    wait("a client is sent to a name", lambda: any(moved.match(pod.ask("get", "key")) for pod in pods))
     for key in keys:
         wait(f"{key} is written", lambda key=key: pods[0].ask("-c", "set", key, key) == "OK")
     wait("check finds nothing", lambda: pods[0].run("tarn-entrypoint", "tarn-cluster", "check").returncode == 0)
