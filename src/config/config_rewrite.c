@@ -187,12 +187,23 @@ static struct config *text_load(const struct config *config, struct span text,
     return loaded;
 }
 
+/* Marks the options that were changed while the server ran. acl-pubsub-default changes what the old
+ * lines `user` mean, so it marks the users, too. */
+static void changes_mark(const struct config *config) {
+    for (size_t i = 0; i < config->count; i++) {
+        struct config_entry *entry = &config->entries[i];
+        entry->is_set = entry->is_set || !config_entry_is(entry, buffer_span(&entry->source_text));
+    }
+    config_find(config, span_of_string("user"))->is_set |=
+        config_find(config, span_of_string("acl-pubsub-default"))->is_set;
+}
+
 /* What a new text is made of at first. An option that nobody has set at run time and whose lines
  * add up keeps them: its value may have parts of included files and of the command line. */
 static void lines_begin(struct rewriting *rewriting) {
+    changes_mark(rewriting->config);
     for (size_t i = 0; i < rewriting->config->count; i++) {
-        struct config_entry *entry = &rewriting->config->entries[i];
-        entry->is_set = entry->is_set || !config_entry_is(entry, buffer_span(&entry->source_text));
+        const struct config_entry *entry = &rewriting->config->entries[i];
         rewriting->lines[i].is_needed = (entry->row->flags & OPTION_REWRITE_ALWAYS) != 0;
         rewriting->lines[i].is_kept = (entry->row->flags & OPTION_ADDITIVE) != 0 && !entry->is_set;
     }
