@@ -78,10 +78,14 @@ void user_copy_passwords(struct user *user, const struct user *source) {
     user->has_no_password = source->has_no_password;
 }
 
+bool user_password_hash_fits(const struct user *user, const unsigned char *hash) {
+    return user->has_no_password || find_hash(user, hash) < user->hashes.length;
+}
+
 bool user_password_fits(const struct user *user, struct span password) {
     unsigned char hash[SHA256_BYTES];
     sha256_bytes(password, hash);
-    return user->has_no_password || find_hash(user, hash) < user->hashes.length;
+    return user_password_hash_fits(user, hash);
 }
 
 /* ---- selectors ---- */

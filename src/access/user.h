@@ -51,6 +51,8 @@ void user_copy_passwords(struct user *user, const struct user *source);
 
 /* The time that this takes does not tell how much of the password is right. */
 bool user_password_fits(const struct user *user, struct span password);
+/* The same for the SHA-256 of a password. */
+bool user_password_hash_fits(const struct user *user, const unsigned char *hash);
 
 static inline size_t user_passwords_count(const struct user *user) {
     return user->hashes.length / SHA256_BYTES;

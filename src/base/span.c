@@ -29,3 +29,21 @@ bool span_equal_nocase(struct span a, struct span b) {
 bool span_is(struct span a, const char *word) {
     return span_equal_nocase(a, span_of_string(word));
 }
+
+bool span_take_until(struct span *rest, char separator, struct span *piece) {
+    const char *found = rest->length == 0 ? NULL : memchr(rest->bytes, separator, rest->length);
+    if (found == NULL) {
+        return false;
+    }
+    *piece = span_of(rest->bytes, (size_t)(found - rest->bytes));
+    *rest = span_of(found + 1, rest->length - piece->length - 1);
+    return true;
+}
+
+bool span_take_line(struct span *rest, struct span *line) {
+    if (!span_take_until(rest, '\n', line)) {
+        return false;
+    }
+    line->length -= line->length != 0 && line->bytes[line->length - 1] == '\r';
+    return true;
+}

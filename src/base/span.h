@@ -47,4 +47,10 @@ int span_compare(struct span a, struct span b);
 bool span_equal_nocase(struct span a, struct span b);
 bool span_is(struct span a, const char *word); /* span_equal_nocase against a C string */
 
+/* Moves the text before the first separator from `rest` to `piece`, and drops the separator. False:
+ * there is no separator, and nothing has changed. */
+bool span_take_until(struct span *rest, char separator, struct span *piece);
+/* The same for a line, which ends with LF or with CR LF. */
+bool span_take_line(struct span *rest, struct span *line);
+
 #endif

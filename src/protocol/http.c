@@ -2,27 +2,6 @@
 
 /* ---- pieces of text ---- */
 
-/* Takes the text before the first separator from `rest`, and the separator. False: there is none,
- * and nothing has changed. */
-static bool take_until(struct span *rest, char separator, struct span *piece) {
-    const char *found = rest->length == 0 ? NULL : memchr(rest->bytes, separator, rest->length);
-    if (found == NULL) {
-        return false;
-    }
-    *piece = span_of(rest->bytes, (size_t)(found - rest->bytes));
-    *rest = span_of(found + 1, rest->length - piece->length - 1);
-    return true;
-}
-
-/* A line ends with LF, with or without a CR before it. */
-static bool take_line(struct span *rest, struct span *line) {
-    if (!take_until(rest, '\n', line)) {
-        return false;
-    }
-    line->length -= line->length != 0 && line->bytes[line->length - 1] == '\r';
-    return true;
-}
-
 static struct span trim(struct span text) {
     while (text.length != 0 && byte_is_space(text.bytes[0])) {
         text = span_of(text.bytes + 1, text.length - 1);
@@ -60,7 +39,7 @@ static enum http_status refuse(struct http_request *request, enum http_status st
 static enum http_status parse_request_line(struct span line, struct http_request *request) {
     struct span method;
     struct span target;
-    if (!take_until(&line, ' ', &method) || !take_until(&line, ' ', &target) ||
+    if (!span_take_until(&line, ' ', &method) || !span_take_until(&line, ' ', &target) ||
         !span_starts_with(line, span_of_string("HTTP/"))) {
         return refuse(request, HTTP_BAD_REQUEST,
                       "This port speaks HTTP. Clients of Redis use the server's other port.");
@@ -76,7 +55,7 @@ static enum http_status parse_request_line(struct span line, struct http_request
         return refuse(request, HTTP_BAD_REQUEST, "The request's target is not a path.");
     }
     request->path = target;
-    if (take_until(&target, '?', &request->path)) {
+    if (span_take_until(&target, '?', &request->path)) {
         request->query = target;
     }
     return HTTP_OK;
@@ -84,16 +63,16 @@ static enum http_status parse_request_line(struct span line, struct http_request
 
 static struct span host_of(struct span value) {
     struct span host = value;
-    if (value.length != 0 && value.bytes[0] == '[' && take_until(&value, ']', &host)) {
+    if (value.length != 0 && value.bytes[0] == '[' && span_take_until(&value, ']', &host)) {
         return span_of(host.bytes + 1, host.length - 1);
     }
-    take_until(&value, ':', &host);
+    span_take_until(&value, ':', &host);
     return host;
 }
 
 static enum http_status parse_header(struct span line, struct http_request *request) {
     struct span name;
-    if (!take_until(&line, ':', &name) || !is_word(name)) {
+    if (!span_take_until(&line, ':', &name) || !is_word(name)) {
         return refuse(request, HTTP_BAD_REQUEST, "A header is not of the form Name: value.");
     }
     const struct span value = trim(line);
@@ -116,7 +95,7 @@ enum http_status http_parse(struct span input, struct http_request *request) {
     *request = (struct http_request){.is_head = false};
     const bool is_full = input.length >= HTTP_HEAD_BYTES_MAX;
     input.length = is_full ? HTTP_HEAD_BYTES_MAX : input.length;
-    for (struct span line; take_line(&input, &line);) {
+    for (struct span line; span_take_line(&input, &line);) {
         const bool is_first = request->path.bytes == NULL;
         if (line.length == 0) {
             if (is_first) {
@@ -137,7 +116,7 @@ enum http_status http_parse(struct span input, struct http_request *request) {
 bool http_asks_for_metrics(struct span input) {
     const struct span begin = SPAN_LITERAL("GET /metrics ");
     struct span line;
-    return span_starts_with(input, begin) && take_line(&input, &line) &&
+    return span_starts_with(input, begin) && span_take_line(&input, &line) &&
            is_version_1(span_of(line.bytes + begin.length, line.length - begin.length));
 }
 
@@ -168,12 +147,12 @@ static bool decode_base64(struct span text, struct buffer *bytes) {
 bool http_read_credentials(struct span authorization, struct http_credentials *credentials) {
     *credentials = (struct http_credentials){.decoded = BUFFER_EMPTY};
     struct span scheme;
-    if (!take_until(&authorization, ' ', &scheme) || !span_is(scheme, "basic") ||
+    if (!span_take_until(&authorization, ' ', &scheme) || !span_is(scheme, "basic") ||
         !decode_base64(trim(authorization), &credentials->decoded)) {
         return false;
     }
     credentials->password = buffer_span(&credentials->decoded);
-    return take_until(&credentials->password, ':', &credentials->name);
+    return span_take_until(&credentials->password, ':', &credentials->name);
 }
 
 /* ---- responses ---- */

@@ -302,10 +302,16 @@ static inline const char *take_short_items(struct arguments *arguments, const ch
     return cursor;
 }
 
+/* Whether the bytes begin with a count line of one digit, and have more behind it. */
+static inline bool has_short_count(const char *bytes, size_t length) {
+    _Static_assert(PARSER_SHORT_ARGUMENTS_MAX == 9, "a short count is any one digit");
+    return length > SHORT_COUNT_LINE_BYTES && bytes[0] == '*' && bytes[2] == '\r' &&
+           digit_value(bytes[1]) <= PARSER_SHORT_ARGUMENTS_MAX;
+}
+
 struct short_command parser_read_short(const char *bytes, size_t length, struct span *items) {
     const struct short_command none = {0};
-    if (length <= SHORT_COUNT_LINE_BYTES || bytes[0] != '*' || bytes[2] != '\r' ||
-        digit_value(bytes[1]) > PARSER_SHORT_ARGUMENTS_MAX) {
+    if (!has_short_count(bytes, length)) {
         return none;
     }
     const uint32_t count = digit_value(bytes[1]);
@@ -508,8 +514,7 @@ enum parser_status parser_next(struct parser *parser, const char *bytes, size_t 
                            limits);
     }
     drop_arguments(parser);
-    if (LIKELY(length > SHORT_COUNT_LINE_BYTES && bytes[0] == '*' && bytes[2] == '\r' &&
-               digit_value(bytes[1]) <= 9)) {
+    if (LIKELY(has_short_count(bytes, length))) {
         return parse_items(parser, bytes, bytes + SHORT_COUNT_LINE_BYTES, length,
                            digit_value(bytes[1]), limits);
     }

@@ -194,9 +194,7 @@ static bool authorise(struct worker *worker, struct connection *connection,
         !authorise_protected(worker, connection, entry)) {
         return false;
     }
-    const unsigned unusual = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;
-    if (LIKELY((connection->flags & unusual) == CONNECTION_AUTHENTICATED) &&
-        LIKELY(connection->subscriptions == NULL)) {
+    if (LIKELY(admission_has_plain_client(connection))) {
         return true;
     }
     bool is_listener =

@@ -25,18 +25,23 @@ enum admission {
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request);
 
+/* Whether the client is logged in as a user without rules, and neither subscribes nor monitors. */
+static inline bool admission_has_plain_client(const struct connection *connection) {
+    const unsigned login = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;
+    return (connection->flags & login) == CONNECTION_AUTHENTICATED &&
+           connection->subscriptions == NULL;
+}
+
 /* The common case at little cost: a plain command, of a client without rules, on a node that holds
  * nothing back. True means that admission_decide() would grant it. */
 static inline bool admission_is_plain(const struct worker *worker,
                                       const struct connection *connection,
                                       const struct request *request) {
-    const unsigned login = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;
     const struct command_entry *entry = request->command;
     const struct node *node = worker->node;
     return entry != NULL && entry->is_plain &&
            command_arity_fits(entry->command, request->args_count) &&
-           (connection->flags & login) == CONNECTION_AUTHENTICATED &&
-           connection->subscriptions == NULL && !worker->is_paused && !worker->may_refuse &&
+           admission_has_plain_client(connection) && !worker->is_paused && !worker->may_refuse &&
            entry->command->features <=
                atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
            (node->cluster == NULL ||

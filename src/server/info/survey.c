@@ -255,16 +255,13 @@ bool surveyor_step(struct surveyor *surveyor) {
 /* ---- reading ---- */
 
 bool survey_next_line(struct span *rest, struct span *name, struct span *value) {
-    const char *end = rest->length == 0 ? NULL : memchr(rest->bytes, '\n', rest->length);
-    if (end == NULL) {
+    if (!span_take_line(rest, value)) {
         return false;
     }
-    struct span line = span_of(rest->bytes, (size_t)(end - rest->bytes));
-    *rest = span_of(end + 1, rest->length - line.length - 1);
-    line.length -= line.length != 0 && end[-1] == '\r';
-    const char *colon = memchr(line.bytes, ':', line.length);
-    *name = span_of(line.bytes, colon == NULL ? line.length : (size_t)(colon - line.bytes));
-    *value = colon == NULL ? span_of(end, 0) : span_of(colon + 1, line.length - name->length - 1);
+    if (!span_take_until(value, ':', name)) {
+        *name = *value;
+        value->length = 0;
+    }
     return true;
 }
 

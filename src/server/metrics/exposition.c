@@ -83,15 +83,13 @@ void exposition_add_value(struct exposition *exposition, double value) {
 /* ---- samples from INFO ---- */
 
 bool exposition_next_pair(struct span *rest, struct span *name, struct span *value) {
-    const char *equals = rest->length == 0 ? NULL : memchr(rest->bytes, '=', rest->length);
-    if (equals == NULL) {
+    if (!span_take_until(rest, '=', name)) {
         return false;
     }
-    const char *end = rest->bytes + rest->length;
-    const char *comma = memchr(equals, ',', (size_t)(end - equals));
-    *name = span_of(rest->bytes, (size_t)(equals - rest->bytes));
-    *value = span_of(equals + 1, (size_t)((comma == NULL ? end : comma) - equals - 1));
-    *rest = comma == NULL ? span_of(end, 0) : span_of(comma + 1, (size_t)(end - comma - 1));
+    if (!span_take_until(rest, ',', value)) {
+        *value = *rest;
+        rest->length = 0;
+    }
     return true;
 }
 

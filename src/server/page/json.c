@@ -3,8 +3,6 @@
 #include "base/hex.h"
 #include "base/numbers.h"
 
-#define DIGITS_MAX 32
-
 static void begin_value(struct buffer *out, const char *name) {
     if (out->length > 0 && strchr("{[\n", out->bytes[out->length - 1]) == NULL) {
         buffer_append_byte(out, ',');
@@ -27,7 +25,7 @@ void json_close(struct buffer *out, char bracket) {
 
 void json_number(struct buffer *out, const char *name, uint64_t number) {
     begin_value(out, name);
-    buffer_commit(out, number_format_unsigned(buffer_reserve(out, DIGITS_MAX), number));
+    buffer_commit(out, number_format_unsigned(buffer_reserve(out, NUMBER_TEXT_BYTES_MAX), number));
 }
 
 void json_bool(struct buffer *out, const char *name, bool value) {

@@ -1,6 +1,5 @@
 #include "server/page/page.h"
 
-#include "base/hash/hmac.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "cluster/cluster.h"
@@ -136,19 +135,11 @@ void page_serve_data(struct web_request *request) {
 
 /* ---- messages of other nodes ---- */
 
-static bool password_fits(const struct user *user, const unsigned char hash[SHA256_BYTES]) {
-    bool fits = user->has_no_password;
-    for (size_t at = 0; at < user->hashes.length; at += SHA256_BYTES) {
-        fits |= hmac_equal((const unsigned char *)user->hashes.bytes + at, hash, SHA256_BYTES);
-    }
-    return fits;
-}
-
 static void answer_question(const struct page *page, const struct raft_id *source,
                             const struct page_message *message) {
     const struct page_question *question = &message->question;
     struct user *user = web_copy_user(page->server, question->user);
-    const bool fits = user != NULL && password_fits(user, question->password_hash);
+    const bool fits = user != NULL && user_password_hash_fits(user, question->password_hash);
     if (!fits) {
         char id[MAP_ID_TEXT_BYTES];
         web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
