@@ -1,4 +1,4 @@
-/* What a command can wait for while it takes no processor time: worker/connection/waits.h.
+/* The causes for which a command waits without running. worker/connection/waits.h counts them.
  *
  * Time that a client asks for is no such wait: BLPOP, WAIT, or the job of SAVE and MIGRATE.
  */

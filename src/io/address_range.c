@@ -31,7 +31,7 @@ bool address_range_parse(const char *text, struct address_range *range) {
 
 bool address_range_has(const struct address_range *range, const char *host) {
     struct address_range peer;
-    /* The scope of a link-local address follows a percent sign. */
+    /* Ignores the interface behind a link-local address, as in "fe80::1%eth0". */
     if (!parse_address(span_of(host, strcspn(host, "%")), &peer) ||
         peer.is_ipv6 != range->is_ipv6) {
         return false;

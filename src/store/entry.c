@@ -27,7 +27,7 @@ static size_t value_length_bytes(enum entry_form form) {
                                 : sizeof(uint16_t);
 }
 
-/* What follows from a plan. */
+/* The form and the sizes of the entry that a plan describes. */
 struct measures {
     enum entry_form form;
     size_t key_at;

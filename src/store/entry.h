@@ -84,7 +84,7 @@ enum {
 #define ENTRY_ACCESS_MAX ((1 << (8 * ENTRY_ACCESS_BYTES)) - 1)
 #define ENTRY_KEY_BYTES_MAX ((size_t)UINT32_MAX)
 #define ENTRY_NO_EXPIRY ((int64_t)-1)
-/* Near expiries are those from 2023 to 2057. Others are as exact, and take more bytes. */
+/* An expiry from 2023 to 2057 is stored as an offset of 5 bytes. Any other one takes 8 bytes. */
 #define ENTRY_NEAR_FIRST_MS INT64_C(1672531200000)
 #define ENTRY_NEAR_BYTES 5
 #define ENTRY_NEAR_LAST_MS (ENTRY_NEAR_FIRST_MS + (INT64_C(1) << 8 * ENTRY_NEAR_BYTES) - 1)

@@ -169,7 +169,7 @@ static struct chain_end chain_end(struct table_bucket *bucket) {
     return end;
 }
 
-/* Sets the number of elements in the last bucket. A child gets the size for them, and may move. */
+/* Sets the element count of a chain's last bucket. An overflow bucket is reallocated to fit. */
 static inline void chain_end_resize(struct heap *heap, struct chain_end *end, unsigned elements) {
     if (end->parent != NULL) {
         end->bucket = heap_packed_realloc(heap, end->bucket, child_bytes(end->bucket->fill),

@@ -181,7 +181,7 @@ static void find_route(struct worker *worker, struct connection *connection,
     worker->running = connection;
 }
 
-/* The connection's next request waits for worker.hold_cause. The replies so far may leave. */
+/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. */
 static void hold(struct worker *worker, struct connection *connection) {
     waits_hold(worker, connection, worker->hold_cause);
     list_push_back(&worker->held, &connection->run_link);

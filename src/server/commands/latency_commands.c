@@ -172,7 +172,7 @@ static bool is_about(const struct latency_event *event, const char *word) {
     return strstr(event->name, word) != NULL;
 }
 
-/* What may help against events of this kind. */
+/* Appends LATENCY DOCTOR's advice for this kind of event. */
 static void append_advice(struct buffer *text, const struct latency_event *event) {
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
         if (is_about(event, "wait-") && is_about(event, wait_cause_name(cause))) {

@@ -1,4 +1,4 @@
-/* What the process' memory is used for, as INFO and MEMORY tell it. In bytes. */
+/* The bytes of the process by their use, for INFO and MEMORY. */
 #ifndef TARN_SERVER_MEMORY_FIGURES_H
 #define TARN_SERVER_MEMORY_FIGURES_H
 

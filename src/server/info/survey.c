@@ -9,7 +9,7 @@
 #define US_PER_MS 1000
 #define PATIENCE_US ((int64_t)SURVEY_PATIENCE_MS * US_PER_MS)
 
-/* What a worker reports of itself. */
+/* The figures of one worker and its store. */
 struct report {
     struct tally tally;
     struct buffer line; /* of INFO workers */

@@ -17,8 +17,8 @@ enum metric_type { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_SUMMAR
 
 struct metric_label {
     const char *name;
-    /* The field that has its value: one of the sample's line, or else of INFO. NULL: the field is
-     * named as the label. */
+    /* The field from which the label takes its value. It is looked up in a line such as
+     * "db0:keys=1" first, then in all of INFO. NULL: the field has the label's name. */
     const char *field;
 };
 /* Fields of each numbered line: "db0" has the name "db0" and the number "0". */

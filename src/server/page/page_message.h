@@ -18,7 +18,7 @@
 /* Permanent. */
 enum page_message_kind { PAGE_QUESTION = 1, PAGE_ANSWER = 2 };
 
-/* Who asks for a report. Each node checks this against its own users. */
+/* A request for a report, with the login that each node checks against its own users. */
 struct page_question {
     struct span user;
     unsigned char password_hash[SHA256_BYTES];

@@ -15,7 +15,7 @@
 #include "io/transport.h"
 #include "protocol/http.h"
 
-/* What the options say, for a thread that does not stand still while they change. */
+/* A copy of the options for logins. The HTTP thread runs on during CONFIG SET, so it needs one. */
 struct web_policy {
     struct server *server;
     bool is_protected;

@@ -7,7 +7,7 @@
 /* Beyond this size the names are too small a part to matter. */
 #define CONTENT_BYTES_MAX ((size_t)64 * 1024)
 
-/* What the entry holds. Valid until it changes. */
+/* The shape and the values of a hash. The pointers are valid until its entry changes. */
 struct shaped {
     struct shape *shape;
     const unsigned char *values;

@@ -58,7 +58,7 @@ uint32_t quorum_gate_members(const struct node *node);
 void quorum_gate_choose(struct connection *connection, const struct quorum_choice *choice);
 /* The options may have changed, or the connection is new. At home, or under a stop of all. */
 void quorum_gate_configure(struct connection *connection);
-/* The client leaves: counts the waits of the replies that are held. At home. */
+/* Counts the waits of a closing connection's held replies. Called on its home worker. */
 void quorum_gate_abandon(struct connection *connection);
 void quorum_gate_free(struct connection *connection);
 

@@ -28,8 +28,8 @@
 struct connection;
 struct worker;
 
-/* The last commands of a connection. Its commands are numbered from 0, in the order of their runs:
- * connection.commands. */
+/* Remembers a connection's latest commands, so that a later wait can be counted for them. The
+ * ring's index is connection.commands, the number of commands that have run. */
 struct wait_trail {
     uint16_t rows[WAITS_TRAIL_COMMANDS]; /* command_entry.number; a ring */
     uint64_t key_commands;               /* connection.commands when the key was kept */
@@ -82,7 +82,7 @@ void waits_count(struct worker *worker, struct connection *connection,
                  const struct wait_batch *batch, struct wait_span wait);
 /* The log's gate lets the connection's replies go. */
 void waits_end_gated(struct connection *connection);
-/* The worker's own write to the log took so long. Counts that for the replies of this tick. */
+/* Counts a slow write of this worker to the log as a wait of every reply of this tick. */
 void waits_count_stall(struct worker *worker, int64_t duration_us);
 
 /* ---- clients ---- */

@@ -1,4 +1,4 @@
-// What goes on: hot keys, slow commands, and moves of slots.
+// Draws hot keys, slow commands, and moves of slots.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
