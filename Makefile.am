@@ -22,6 +22,7 @@ LAYERS = \
 	libconfig.a \
 	libworker.a \
 	libtools.a \
+	libpast.a \
 	libmember.a \
 	libmove.a \
 	libmap.a \
@@ -52,6 +53,7 @@ include src/access/sources.am
 include src/snapshot/sources.am
 include src/execute/sources.am
 include src/replication/sources.am
+include src/past/sources.am
 include src/raft/sources.am
 include src/map/sources.am
 include src/member/sources.am
@@ -84,6 +86,7 @@ include tests/unit/access/tests.am
 include tests/unit/snapshot/tests.am
 include tests/unit/execute/tests.am
 include tests/unit/replication/tests.am
+include tests/unit/past/tests.am
 include tests/unit/raft/tests.am
 include tests/unit/map/tests.am
 include tests/unit/member/tests.am

@@ -1,0 +1,69 @@
+/* Difference: compares a part of the past with the data of now, and may write the old values back.
+ *
+ * Lifecycle: difference_new(), difference_step() until it is done, difference_free(). Thread: any
+ * that has the live store. Other changes may come between two steps.
+ */
+#ifndef TARN_PAST_DIFFERENCE_H
+#define TARN_PAST_DIFFERENCE_H
+
+#include "commands/call.h"
+#include "past/past.h"
+
+#define DIFFERENCE_STEP_WORK ((size_t)64 * 1024)
+
+enum difference_kind {
+    DIFFERENCE_MISSING, /* the key was there, and is gone */
+    DIFFERENCE_CHANGED, /* it has another value or expiry */
+    DIFFERENCE_ADDED,   /* it was not there, or would have expired since */
+    DIFFERENCE_EXPIRED, /* it is gone and stays gone, because its expiry has passed */
+    DIFFERENCE_NO_ROOM, /* it differs and stays as it is, because memory is short */
+    DIFFERENCE_KINDS,
+};
+
+/* What may happen to a slot or a key now. */
+enum difference_permit {
+    DIFFERENCE_GO,
+    DIFFERENCE_WAIT,   /* the step ends, and the next one asks again */
+    DIFFERENCE_REFUSE, /* the slot or key is left as it is */
+};
+
+struct difference_write {
+    uint16_t slot;
+    struct span key;
+    bool is_missing;
+    size_t growth_bytes; /* about what the write adds to the memory */
+};
+
+/* The functions may be NULL. */
+struct difference_caller {
+    void *context;
+    /* Asked in each step that works on the slot. */
+    enum difference_permit (*enter)(void *context, uint16_t slot);
+    /* Asked before each write, which is a group of its own. It may evict keys. */
+    enum difference_permit (*write)(void *context, const struct difference_write *write);
+    /* Told once for each key that differs. */
+    void (*found)(void *context, enum difference_kind kind, uint32_t database, struct span key);
+};
+
+struct difference;
+
+struct difference_plan {
+    const struct past_part *part; /* its store has the secret and the databases of the live one */
+    const struct key_choice *choice;
+    struct store *store; /* the live one. Only slots that both stores have are compared */
+    int64_t moment_ms;
+    bool writes;
+    size_t step_work; /* 0: DIFFERENCE_STEP_WORK; less in tests */
+    struct difference_caller caller;
+};
+
+struct difference *difference_new(const struct difference_plan *plan);
+/* Also before it is done. */
+void difference_free(struct difference *difference);
+
+enum difference_status { DIFFERENCE_DONE, DIFFERENCE_GOES_ON, DIFFERENCE_WAITS };
+
+/* A bounded piece of work. Writes go through the call, which has the environment and the time. */
+enum difference_status difference_step(struct difference *difference, struct call *call);
+
+#endif
