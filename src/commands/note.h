@@ -5,7 +5,17 @@
  *   slots   which slots the shard had whole, from the slots note before it up to this one
  *
  * A note is a sharded message (commands/effect.h) on NOTE_CHANNEL. Every version reads that effect,
- * so notes need no feature level.
+ * so notes need no feature level. The message's text begins with the kind, in one byte. Numbers are
+ * varints (base/varint.h), and a text is its length and its bytes.
+ *
+ *   KIND    BEHIND THE FIRST BYTE
+ *   change  keys, then the texts command, arguments, client, name and user
+ *   slots   the set `slots`, then the set of slots in which `slots_after` differs from it
+ *
+ * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
+ * number of slots since the run before it, and its own length. The shorter form is written.
+ *
+ * A reader ignores what follows the fields that it knows, so later versions can append fields.
  */
 #ifndef TARN_COMMANDS_NOTE_H
 #define TARN_COMMANDS_NOTE_H
@@ -16,6 +26,9 @@
 #define NOTE_CHANNEL "__tarn__:note"
 /* A command, script or transaction that changes more keys than this leaves a note. */
 #define NOTE_KEYS_MIN 1000
+/* A note shows so many arguments, and so many bytes of an argument or a name. */
+#define NOTE_ARGUMENTS_MAX 6
+#define NOTE_WORD_BYTES_MAX 80
 
 /* Permanent. */
 enum note_kind { NOTE_CHANGE = 1, NOTE_SLOTS = 2 };
@@ -33,6 +46,7 @@ struct note {
     enum note_kind kind;
     struct note_change change;
     struct slot_set slots;
+    struct slot_set slots_after; /* that the writer had from this note on: for its successor */
 };
 
 /* Whether the effect is a note of any kind. */
@@ -42,5 +56,13 @@ bool note_is(const struct effect *effect);
 bool note_read(const struct effect *effect, struct note *note);
 /* Answers the note as an effect. Its value is appended to `room`, which must be empty. */
 struct effect note_effect(const struct note *note, struct buffer *room);
+
+/* Appends the word as printable ASCII, shortened. A word with blanks or other bytes is quoted as
+ * redis-cli does it. */
+void note_append_word(struct buffer *text, struct span word);
+/* Appends the first arguments as such words, and how many are left out. */
+void note_append_arguments(struct buffer *text, const struct span *args, uint32_t count);
+/* Appends the note's fields for tarn-log, each behind a blank. */
+void note_append_fields(struct buffer *text, const struct note *note);
 
 #endif

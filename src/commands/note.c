@@ -1,0 +1,208 @@
+#include "commands/note.h"
+
+#include "base/option.h"
+#include "base/varint.h"
+
+#define SHARDED 1
+#define SET_AS_BITS 0
+
+bool note_is(const struct effect *effect) {
+    return effect->kind == EFFECT_MESSAGE && effect->number == SHARDED &&
+           span_equal(effect->field, span_of_string(NOTE_CHANNEL));
+}
+
+/* Flips the slots that are in `flipped`. */
+static void flip_slots(struct slot_set *set, const struct slot_set *flipped) {
+    for (size_t i = 0; i < SLOT_SET_BYTES; i++) {
+        set->bits[i] ^= flipped->bits[i];
+    }
+}
+
+/* The slots from `first` on and before `end`. */
+struct run {
+    uint32_t first;
+    uint32_t end;
+};
+
+/* Goes on to the set's next run. False: there is none. */
+static bool next_run(const struct slot_set *set, struct run *run) {
+    run->first = slot_set_next(set, run->end);
+    run->end = slot_set_next_missing(set, run->first);
+    return run->first < SLOTS;
+}
+
+/* ---- reading ---- */
+
+static bool take_run(struct span *rest, uint64_t *slot, struct slot_set *set) {
+    uint64_t gap = 0;
+    uint64_t length = 0;
+    if (!varint_read(rest, &gap) || !varint_read(rest, &length) || gap > SLOTS - *slot ||
+        length > SLOTS - *slot - gap) {
+        return false;
+    }
+    for (*slot += gap; length > 0; length--) {
+        slot_set_add(set, (uint16_t)(*slot)++);
+    }
+    return true;
+}
+
+/* The set is empty before. */
+static bool take_set(struct span *rest, struct slot_set *set) {
+    uint64_t form = 0;
+    if (!varint_read(rest, &form) || (form == SET_AS_BITS && rest->length < SLOT_SET_BYTES)) {
+        return false;
+    }
+    if (form == SET_AS_BITS) {
+        memcpy(set->bits, rest->bytes, SLOT_SET_BYTES);
+        *rest = span_of(rest->bytes + SLOT_SET_BYTES, rest->length - SLOT_SET_BYTES);
+    }
+    for (uint64_t slot = 0; form > 1; form--) {
+        if (!take_run(rest, &slot, set)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool take_change(struct span *rest, struct note_change *change) {
+    return varint_read(rest, &change->keys) && varint_read_span(rest, &change->command) &&
+           varint_read_span(rest, &change->arguments) && varint_read_span(rest, &change->client) &&
+           varint_read_span(rest, &change->name) && varint_read_span(rest, &change->user);
+}
+
+bool note_read(const struct effect *effect, struct note *note) {
+    if (!note_is(effect) || effect->value.length == 0) {
+        return false;
+    }
+    struct span rest = span_of(effect->value.bytes + 1, effect->value.length - 1);
+    if (effect->value.bytes[0] == NOTE_CHANGE) {
+        *note = (struct note){.kind = NOTE_CHANGE};
+        return take_change(&rest, &note->change);
+    }
+    *note = (struct note){.kind = NOTE_SLOTS};
+    if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
+        !take_set(&rest, &note->slots_after)) {
+        return false;
+    }
+    flip_slots(&note->slots_after, &note->slots);
+    return true;
+}
+
+/* ---- writing ---- */
+
+static void put_number(struct buffer *out, uint64_t number) {
+    char *place = buffer_reserve(out, VARINT_BYTES_MAX);
+    buffer_commit(out, (size_t)(varint_write(place, number) - place));
+}
+
+static void put_set(struct buffer *out, const struct slot_set *set) {
+    const size_t begin = out->length;
+    uint64_t runs = 0;
+    for (struct run run = {0}; next_run(set, &run);) {
+        runs++;
+    }
+    put_number(out, 1 + runs);
+    uint32_t end_before = 0;
+    for (struct run run = {0}; next_run(set, &run); end_before = run.end) {
+        put_number(out, run.first - end_before);
+        put_number(out, run.end - run.first);
+    }
+    if (out->length - begin > SLOT_SET_BYTES) {
+        out->length = begin;
+        put_number(out, SET_AS_BITS);
+        buffer_append(out, set->bits, SLOT_SET_BYTES);
+    }
+}
+
+static void put_change(struct buffer *out, const struct note_change *change) {
+    const struct span texts[] = {change->command, change->arguments, change->client, change->name,
+                                 change->user};
+    put_number(out, change->keys);
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        put_number(out, texts[i].length);
+        buffer_append_span(out, texts[i]);
+    }
+}
+
+struct effect note_effect(const struct note *note, struct buffer *room) {
+    ASSERT(room->length == 0);
+    buffer_append_byte(room, (char)note->kind);
+    if (note->kind == NOTE_CHANGE) {
+        put_change(room, &note->change);
+    } else {
+        struct slot_set difference = note->slots_after;
+        flip_slots(&difference, &note->slots);
+        put_set(room, &note->slots);
+        put_set(room, &difference);
+    }
+    return (struct effect){
+        .kind = EFFECT_MESSAGE,
+        .field = span_of_string(NOTE_CHANNEL),
+        .value = buffer_span(room),
+        .number = SHARDED,
+        .expiry_ms = ENTRY_NO_EXPIRY,
+    };
+}
+
+/* ---- text ---- */
+
+static bool needs_quotes(struct span word) {
+    for (size_t i = 0; i < word.length; i++) {
+        const unsigned char byte = (unsigned char)word.bytes[i];
+        if (byte <= ' ' || byte > '~' || byte == '"') {
+            return true;
+        }
+    }
+    return word.length == 0;
+}
+
+void note_append_word(struct buffer *text, struct span word) {
+    const bool is_long = word.length > NOTE_WORD_BYTES_MAX;
+    const struct span shown = span_of(word.bytes, is_long ? NOTE_WORD_BYTES_MAX : word.length);
+    if (needs_quotes(shown)) {
+        option_quote(shown, text);
+    } else {
+        buffer_append_span(text, shown);
+    }
+    buffer_append_string(text, is_long ? "..." : "");
+}
+
+void note_append_arguments(struct buffer *text, const struct span *args, uint32_t count) {
+    for (uint32_t i = 0; i < count && i < NOTE_ARGUMENTS_MAX; i++) {
+        buffer_append_string(text, i == 0 ? "" : " ");
+        note_append_word(text, args[i]);
+    }
+    if (count > NOTE_ARGUMENTS_MAX) {
+        buffer_format(text, " ... (%u more)", count - NOTE_ARGUMENTS_MAX);
+    }
+}
+
+static void append_set(struct buffer *text, const char *name, const struct slot_set *set) {
+    buffer_format(text, " %s=%s", name, slot_set_is_empty(set) ? "none" : "");
+    const char *comma = "";
+    for (struct run run = {0}; next_run(set, &run); comma = ",") {
+        buffer_format(text, "%s%u", comma, run.first);
+        if (run.end - run.first > 1) {
+            buffer_format(text, "-%u", run.end - 1);
+        }
+    }
+}
+
+static void append_text(struct buffer *text, const char *name, struct span value) {
+    buffer_format(text, " %s=", name);
+    option_quote(value, text);
+}
+
+void note_append_fields(struct buffer *text, const struct note *note) {
+    if (note->kind == NOTE_SLOTS) {
+        append_set(text, "slots", &note->slots);
+        append_set(text, "slots_after", &note->slots_after);
+        return;
+    }
+    append_text(text, "command", note->change.command);
+    append_text(text, "arguments", note->change.arguments);
+    append_text(text, "client", note->change.client);
+    append_text(text, "name", note->change.name);
+    append_text(text, "user", note->change.user);
+    buffer_format(text, " keys=%llu", (unsigned long long)note->change.keys);
+}
