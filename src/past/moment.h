@@ -46,4 +46,10 @@ enum moment_status moment_find(const struct past_files *files, const struct mome
                                struct buffer *report);
 void moment_close(struct moment *moment);
 
+/* The part of a frame's content that stands before the moment. */
+struct span moment_content_before(const struct moment *moment, const struct oplog_frame *frame);
+
+/* Appends a time as "2026-01-31T12:00:00.000Z". */
+void moment_time_append(struct buffer *text, int64_t time_ms);
+
 #endif

@@ -1,7 +1,7 @@
 /* Past: the data of a moment, rebuilt in parts that fit into bounded memory.
  *
  *   past_new()    one pass over the log, from the base to the moment. It sorts the effects on the
- *                 chosen slots aside, by runs of slots. The log is not needed afterwards
+ *                 chosen slots aside, by runs of slots
  *   past_next()   loads the images of a run into a store of its own, and applies its effects
  *   past_free()
  *
@@ -12,7 +12,14 @@
  *     not.
  *  3. A part's store has the covered keys as they were, expired ones too. It may have other keys,
  *     and these may be wrong. With a choice of all keys it has no others.
- *  4. The first part with slot 0 has the libraries of functions.
+ *
+ * Memory: two parts, about two thirds of a part's limit for what is sorted aside, and a filter
+ * (past_names.h). Two things are never split, whatever their size: one key, and those keys of one
+ * slot whose names took part in a rename since the base.
+ *
+ * Disk: about the size of the chosen keys' effects. A run that is split takes as much again, and a
+ * slot that is split also the size of its image. Without that room the work goes on more slowly:
+ * each part then costs a pass over the log.
  *
  * Thread: one; blocks. Other threads may read a part, which never changes.
  */
@@ -32,11 +39,13 @@ struct past_plan {
     const struct disk *log; /* NULL: the moment is the end of its base */
     const struct key_choice *choice;
     const struct store_options *options;
-    uint64_t secret;            /* of the parts' stores */
-    uint32_t databases;         /* of the parts' stores; a key in a later one is a failure */
-    const struct disk *scratch; /* for what is sorted aside (snapshot/scratch.h) */
+    uint64_t secret; /* of the parts' stores */
+    /* Of the parts' stores; a key in a later one is a failure. 0: as many as the files need. */
+    uint32_t databases;
+    const struct disk *scratch; /* for what is sorted aside (snapshot/scratch.h), or NULL */
     const char *scratch_name;
-    size_t part_bytes_max; /* 0: PAST_PART_BYTES_MAX; less in tests */
+    uint64_t scratch_bytes_max; /* 0: as much as the disk takes */
+    size_t part_bytes_max;      /* 0: PAST_PART_BYTES_MAX; less in tests */
     struct past_pace pace;
     struct buffer *report; /* a sentence is appended for a failure */
 };
@@ -54,11 +63,20 @@ struct past *past_new(const struct past_plan *plan);
 /* All of its parts have been freed. NULL is allowed. */
 void past_free(struct past *past);
 
+/* Whether later parts will read the log, because there was no room to sort it aside. If not, the
+ * log may be removed; a split that finds no room later then fails. */
+bool past_needs_log(const struct past *past);
+/* How many databases the parts' stores have. */
+uint32_t past_databases(const struct past *past);
+/* The libraries of functions at the moment. The parts' stores have none. */
+const struct libraries *past_libraries(const struct past *past);
+
 enum past_status { PAST_PART, PAST_END, PAST_FAILED };
 
-/* The caller may keep one earlier part meanwhile. */
+/* The caller may keep one earlier part meanwhile. After a failure only freeing is allowed. */
 enum past_status past_next(struct past *past, struct past_part **part);
-void past_part_free(struct past_part *part); /* NULL is allowed */
+/* Calls the pace. NULL is allowed. */
+void past_part_free(struct past_part *part);
 
 /* Whether the name is chosen, and this part answers for it. The slot is chosen, and is the part's.
  * hash: store_hash() of the name. Any thread. */

@@ -399,7 +399,9 @@ void table_prefetch_bucket(const struct table *table, uint32_t index, size_t ele
 
 /* ---- scanning: an element's place is the low bits of its hash, reversed ---- */
 
-#define SCAN_SPACE (UINT64_C(1) << TABLE_SCAN_BITS)
+uint64_t table_scan_position(uint64_t hash) {
+    return reverse_bits(hash) >> (64 - TABLE_SCAN_BITS);
+}
 
 /* A bucket has all elements whose places are in its range. */
 struct scan_bucket {
@@ -415,19 +417,19 @@ static struct scan_bucket scan_bucket(const struct table *table, uint64_t positi
     uint32_t level = (uint32_t)(31 - __builtin_clz(table->bucket_count));
     uint32_t level_buckets = UINT32_C(1) << level;
     bool is_split = index >= level_buckets || index < table->bucket_count - level_buckets;
-    uint64_t places = SCAN_SPACE >> (level + (is_split ? 1 : 0));
+    uint64_t places = TABLE_SCAN_END >> (level + (is_split ? 1 : 0));
     uint64_t begin = position & ~(places - 1);
     return (struct scan_bucket){.index = index, .begin = begin, .end = begin + places};
 }
 
 uint64_t table_scan(const struct table *table, uint64_t position,
                     void (*visit)(void *element, void *context), void *context) {
-    if (table->bucket_count == 0 || position >= SCAN_SPACE) {
+    if (table->bucket_count == 0 || position >= TABLE_SCAN_END) {
         return 0;
     }
     struct scan_bucket bucket = scan_bucket(table, position);
     table_visit_bucket(table, bucket.index, visit, context);
-    return bucket.end == SCAN_SPACE ? 0 : bucket.end;
+    return bucket.end == TABLE_SCAN_END ? 0 : bucket.end;
 }
 
 /* A part of a full bucket, for a scan that visits it in several steps. The place of an element
@@ -443,8 +445,7 @@ struct piece {
 };
 
 static uint64_t place_of(const struct piece *piece, const void *element) {
-    uint64_t hash = piece->elements->hash(element, piece->elements->context);
-    return reverse_bits(hash) >> (64 - TABLE_SCAN_BITS);
+    return table_scan_position(piece->elements->hash(element, piece->elements->context));
 }
 
 /* Keeps the element's place if it is one of the lowest so far. */
@@ -478,7 +479,7 @@ static void piece_visit(void *element, void *context) {
 uint64_t table_scan_piece(const struct table *table, uint64_t position,
                           const struct table_elements *elements,
                           void (*visit)(void *element, void *context), void *context) {
-    if (table->bucket_count == 0 || position >= SCAN_SPACE) {
+    if (table->bucket_count == 0 || position >= TABLE_SCAN_END) {
         return 0;
     }
     struct scan_bucket bucket = scan_bucket(table, position);
@@ -497,7 +498,7 @@ uint64_t table_scan_piece(const struct table *table, uint64_t position,
         piece.end = ((last >> TABLE_PIECE_DROPPED_BITS) + 1) << TABLE_PIECE_DROPPED_BITS;
     }
     table_visit_bucket(table, bucket.index, piece_visit, &piece);
-    return piece.end == SCAN_SPACE ? 0 : piece.end;
+    return piece.end == TABLE_SCAN_END ? 0 : piece.end;
 }
 
 /* ---- drawing ---- */

@@ -61,6 +61,7 @@
 /* About what a growing table takes for each element. */
 #define TABLE_ELEMENT_BYTES 9
 #define TABLE_SCAN_BITS 48
+#define TABLE_SCAN_END (UINT64_C(1) << TABLE_SCAN_BITS) /* behind the last position */
 /* A piece of a scan: so many elements at most, but for those whose places differ in their last
  * TABLE_PIECE_DROPPED_BITS. Positions have zeros there, so that cursors of SCAN stay short. */
 #define TABLE_PIECE_ELEMENTS (3 * TABLE_BUCKET_CELLS)
@@ -201,9 +202,12 @@ void table_step_buckets(const struct table *table, uint32_t buckets[2]);
 uint64_t table_scan(const struct table *table, uint64_t position,
                     void (*visit)(void *element, void *context), void *context);
 
-/* The same, but a bucket with many elements is visited in pieces. A client that always removes the
- * first elements of a scan and adds others makes such buckets: the new ones spread evenly, so those
- * in the last buckets are never reached and become more and more. */
+/* The position at which a scan meets the elements of this hash. */
+uint64_t table_scan_position(uint64_t hash);
+
+/* The same as table_scan(), but a bucket with many elements is visited in pieces. A client that
+ * always removes the first elements of a scan and adds others makes such buckets: the new ones
+ * spread evenly, so those in the last buckets are never reached and become more and more. */
 uint64_t table_scan_piece(const struct table *table, uint64_t position,
                           const struct table_elements *elements,
                           void (*visit)(void *element, void *context), void *context);
