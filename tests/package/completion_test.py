@@ -17,7 +17,8 @@ def offered(*words: str) -> str:
 class CompletionTest(unittest.TestCase):
 
     def test_paths_are_offered_where_they_are_expected(self) -> None:
-        for words in (["backup", ""], ["restore", "--yes", "/v"], ["restore", "--server", ""]):
+        for words in (["backup", ""], ["restore", "--yes", "/v"], ["restore", "--server", ""],
+                      ["undo", "--keys", ""]):
             self.assertEqual(offered(*words), "paths")
 
     def test_help_is_offered_before_a_verb(self) -> None:

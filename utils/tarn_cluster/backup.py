@@ -13,7 +13,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Dict, List, NamedTuple, Set, Tuple
+from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
 from .cluster import Cluster, read_again
 from .effort import Amount
@@ -65,10 +65,10 @@ def sources(cluster: Cluster) -> List[Source]:
 class Backup:
     """Fetches all shards. Another thread may read what is done, and set `stop`."""
 
-    def __init__(self, cluster: Cluster, folder: str) -> None:
+    def __init__(self, cluster: Cluster, folder: str, found: Optional[List[Source]] = None) -> None:
         self.cluster = cluster
         self.folder = os.path.abspath(folder)
-        self.sources = sources(cluster)
+        self.sources = found or sources(cluster)
         self.done = Amount()
         self.stop = threading.Event()
         self.notes: List[str] = []
@@ -117,15 +117,18 @@ class Backup:
         if failures:
             raise failures[0]
         shards = [job.result() for job in jobs]
-        after = read_again(self.cluster)
-        if _parts(sources(after)) != _parts(self.sources):
-            raise NodeError("slots have moved meanwhile, so keys may be missing: back up again")
-        text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), "note": NOTE,
+        text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), **self._conclude(),
                            "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
         with open(os.path.join(self._partial, DESCRIPTION), "w", encoding="utf-8") as file:
             file.write(text + "\n")
             file.flush()
             os.fsync(file.fileno())
+
+    def _conclude(self) -> Dict[str, Any]:
+        """Checks that the files fit together. Answers what the description says about their moments."""
+        if _parts(sources(read_again(self.cluster))) != _parts(self.sources):
+            raise NodeError("slots have moved meanwhile, so keys may be missing: back up again")
+        return {"note": NOTE}
 
     def _fetch(self, number: int) -> Dict[str, Any]:
         try:
@@ -140,7 +143,7 @@ class Backup:
         for node in source.nodes:
             started = _now()
             try:
-                fetched = self._fetch_from(node, name)
+                fetched = self._fetch_from(source, node, name)
             except NodeError as error:
                 if node is source.nodes[-1] or isinstance(error, (FileError, Stopped)):
                     raise
@@ -148,16 +151,23 @@ class Backup:
                 continue
             return {"file": name, "bytes": fetched.size_bytes, "sha256": fetched.sha256,
                     "slots": slot_ranges(source.slots),
-                    "keys_about": sum(self.cluster.keys[slot] for slot in source.slots),
+                    "keys_about": self._keys_about(source),
                     "asked": started, "node": str(node.address), "version": version_of(node)}
         raise AssertionError("a shard has a primary")
 
-    def _fetch_from(self, node: Node, name: str) -> Fetched:
+    def _fetch_from(self, source: Source, node: Node, name: str) -> Fetched:
         with open(os.path.join(self._partial, name), "wb") as file:
-            fetched = fetch(node.address, self.cluster.access, file, self._count)
+            fetched = self._receive(source, node, file)
             file.flush()
             os.fsync(file.fileno())
             return fetched
+
+    def _receive(self, _source: Source, node: Node, file: IO[bytes]) -> Fetched:
+        """Writes the node's data to the file."""
+        return fetch(node.address, self.cluster.access, file, self._count)
+
+    def _keys_about(self, source: Source) -> int:
+        return sum(self.cluster.keys[slot] for slot in source.slots)
 
     def _count(self, size_bytes: int) -> None:
         if self.stop.is_set():
@@ -194,7 +204,7 @@ class Shard(NamedTuple):
 
 
 def read_backup(folder: str) -> Tuple[str, List[Shard]]:
-    """When it was made, and its files. A single RDB file will do, too."""
+    """When it was made or which moment it shows, and its files. A single RDB file will do, too."""
     try:
         if os.path.isfile(folder):
             when = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(os.path.getmtime(folder)))
@@ -207,7 +217,7 @@ def read_backup(folder: str) -> Tuple[str, List[Shard]]:
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
                         parse_slots(row["slots"]))
                   for row in facts["shards"]]
-        return str(facts["started"]), shards
+        return f"the moment {facts['moment']}" if "moment" in facts else str(facts["started"]), shards
     except FileNotFoundError as error:
         raise NodeError(f"{folder} is no whole backup: there is no {error.filename}") from None
     except OSError as error:

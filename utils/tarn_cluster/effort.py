@@ -91,7 +91,8 @@ def progress_text(total: Amount, done: Amount, seconds: float) -> str:
         parts.append(f"{done.slots:,} of {count_text(total.slots, 'slot')}")
     if total.keys:
         parts.append(f"{count_text(done.keys, 'key')}, {done.keys / seconds:,.0f} a second")
-    parts.append(f"{size_text(done.bytes)}, {size_text(done.bytes / seconds)} a second")
+    if total.bytes or done.bytes or not parts:
+        parts.append(f"{size_text(done.bytes)}, {size_text(done.bytes / seconds)} a second")
     if 0 < done.echoes < total.echoes:
         parts.append(f"{time_text(seconds * (total.echoes / done.echoes - 1))} left")
     return ", ".join(parts)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 from typing import Optional, Sequence, Tuple
 
-from . import sizing, tls
+from . import sizing, tls, undo_options
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .link import Address
 from .node import parse_slots
 from .screen import new_console
+from .undo_verbs import UndoRun
 from .verbs import Run
 
 SIZES = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
@@ -69,7 +70,7 @@ def new_parser() -> Parser:
     parser = Parser(prog="tarn-cluster", description="Shows, grows, shrinks and heals a cluster of Tarn, "
                     "of redis-server 7 and later, or of Valkey.", epilog="The password is read from REDISCLI_AUTH, or asked for. "
                     "A NODE is named by its address, its port, or the first letters of its ID.")
-    parser.set_defaults(key_by_key=False)
+    parser.set_defaults(key_by_key=False, json=False, at=None)
     verbs = parser.add_subparsers(dest="verb", metavar="VERB", required=True)
 
     def verb(name: str, text: str, parents: Parser = changes) -> Parser:
@@ -116,6 +117,7 @@ def new_parser() -> Parser:
                            help="how far from its share a node may be (2)")
     backup = verb("backup", "fetches an RDB file of each shard into a new folder", common)
     backup.add_argument("folder", metavar="FOLDER")
+    undo_options.add_backup_options(backup)
 
     restore = verb("restore", "brings the keys of a backup into a cluster of any size")
     restore.add_argument("folder", metavar="FOLDER", help="of `backup`, or one RDB file")
@@ -123,6 +125,11 @@ def new_parser() -> Parser:
                          help="overwrites keys that the cluster has; otherwise they stay, and are listed")
     restore.add_argument("--server", metavar="PROGRAM",
                          help="the tarn-server or redis-server that loads the files on this machine")
+    undo_options.add_history_options(verb("history", "lists large changes, and how far back each shard reaches", common))
+    diff = verb("diff", "tells which keys are different from an earlier moment", common)
+    undo_options.add_choice_options(diff)
+    diff.add_argument("--json", action="store_true", help="for programs")
+    undo_options.add_choice_options(verb("undo", "takes all keys, or some, back to an earlier moment"))
     verb("heal", "finishes interrupted moves, gives free slots an owner, and shards a replica, and moves copies apart")
     sizing.add_options(verb("plan", "estimates the memory and disk that a data set needs; asks no server",
                             Parser(add_help=False)))
@@ -146,5 +153,6 @@ def main(words: Optional[Sequence[str]] = None) -> int:
 
     def work() -> int:
         access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None)
-        return int(getattr(Run(args, new_console(), access), args.verb)())
+        kind = UndoRun if args.verb in ("history", "diff", "undo") or args.at else Run
+        return int(getattr(kind(args, new_console(), access), args.verb)())
     return run("tarn-cluster", work)

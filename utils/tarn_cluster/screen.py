@@ -209,8 +209,11 @@ class Meter:
 class Job(Protocol):
     """Work that another thread may watch, and end."""
 
-    done: Amount
     stop: threading.Event
+
+    @property
+    def done(self) -> Amount:
+        """How far it is."""
 
     def run(self) -> None:
         """Returns when all is done, or soon after `stop`."""

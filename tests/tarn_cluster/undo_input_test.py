@@ -1,0 +1,141 @@
+"""What `tarn-cluster undo` makes of times, files of keys, notes and clocks. No server is needed."""
+
+import os
+import random
+import time
+import unittest
+from datetime import datetime
+from typing import Dict, List
+from unittest import mock
+
+from tarn_cluster.key_file import key_text, parse_keys
+from tarn_cluster.link import Address, NodeError
+from tarn_cluster.node import Node
+from tarn_cluster.times import moment_text, parse_time
+from tarn_cluster.undo_notes import GoalBefore, History, Minute, Note
+from tarn_cluster.undo_screen import history_lines
+from tarn_cluster.undo_shards import Clock, clock_warnings
+
+NOW_MS = 1798281725250          # 2026-12-26T10:42:05.250Z
+MINUTE_MS = 60000
+TIMES = {"now": "26T11:42:05.250", "11:42": "26T11:42:00", "11:42:05.25": "26T11:42:05.250", "9:05": "26T09:05:00",
+         "11:42:06": "25T11:42:06", "10:42Z": "26T11:42:00", "90s ago": "26T11:40:35.250", " 2H  ago": "26T09:42:05.250",
+         "10m ago": "26T11:32:05.250", "@1798281725": "26T11:42:05", "@1798281725.123456": "26T11:42:05.123",
+         "2026-12-24 08:00:01": "24T08:00:01", "2026-12-24T08:00:01.5Z": "24T09:00:01.500",
+         "2026-12-24 08:00 UTC": "24T09:00:00", "2026-12-24 08:00:01 -0230": "24T11:30:01"}
+KEYS = b'a\n\nuser:\xc3\xa4 1\n"\\x00\\xff\\n\\"\\\\"\na\n  \n 2) "b "\n""'
+
+
+def mutated(sample: bytes, dice: random.Random) -> bytes:
+    """The sample with a few bytes replaced, added or taken out."""
+    for _ in range(dice.randint(1, 3)):
+        at = dice.randint(0, len(sample))
+        sample = sample[:at] + bytes(dice.choices(b'0129:.-+ @"\\x\n\0\xff\xfe', k=dice.randint(0, 2))) \
+            + sample[at + dice.randint(0, 2):]
+    return sample
+
+
+def node(port: int) -> Node:
+    """A primary that reaches back a day."""
+    return Node(str(port), Address("h", port), 0, frozenset(), "", (), {}, {},
+                info={"tarn_undo_earliest_ms": str(NOW_MS - 1440 * MINUTE_MS)})
+
+
+def note(ago_ms: int, keys: int, command: str = "FLUSHALL", name: str = "") -> Note:
+    """Its position grows with its time."""
+    return Note(NOW_MS - ago_ms, NOW_MS - ago_ms, command, "", "c:1", name, "default", keys)
+
+
+class Input(unittest.TestCase):
+    """Each test is named after what it proves."""
+
+    def setUp(self) -> None:
+        os.environ["TZ"] = "CET-1CEST,M3.5.0,M10.5.0/3"
+        time.tzset()
+
+    def test_times_are_read_in_each_form_and_printed_times_are_read_back(self) -> None:
+        for text, local in TIMES.items():
+            self.assertEqual(moment_text(parse_time(text).resolve(NOW_MS)), f"2026-12-{local}+01:00")
+        for text in ("", "10", "25:00", "10m", "2026-02-30 10:00", "2026-12-26", "@1798281725250", "0001-01-01 00:00"):
+            with self.assertRaisesRegex(ValueError, "is no time", msg=text):
+                parse_time(text)
+        for text, reason in (("2026-10-25 02:30", "occurs twice"), ("2026-03-29 02:30", "does not exist")):
+            with self.assertRaisesRegex(ValueError, reason + ".*add the offset"):
+                parse_time(text)
+        with self.assertRaisesRegex(ValueError, "occurs twice"):
+            parse_time("02:30").resolve(int(datetime(2026, 10, 25, 4).timestamp() * 1000))
+        dice = random.Random(1)
+        for text in list(TIMES) * 100:
+            try:
+                time_ms = parse_time(mutated(text.encode(), dice).decode("latin-1")).resolve(NOW_MS)
+            except ValueError:
+                continue
+            self.assertEqual(parse_time(moment_text(time_ms)).resolve(0), time_ms)
+
+    def test_a_file_of_keys_is_read_however_it_was_saved_and_printed_keys_are_read_back(self) -> None:
+        keys = {b"a", "user:ä 1".encode(), b'\0\xff\n"\\', b"b ", b""}
+        files = [KEYS.decode().replace("\n", end).encode(encoding) for end in ("\n", "\r\n", "\r")
+                 for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")]
+        for content in files:
+            self.assertEqual(parse_keys(content), keys, content)
+        for content, reason in ((b"", "no key"), (b"\xef\xbb\xbf\r\n \n", "no key"), (b'a\n"b', "line 2 .*quote"),
+                                (b'"a" "b"', "not one key"), (b"a \n", 'white space.*"a "'), (b"abc\0def", "zero byte"),
+                                (b"\xff\xfea", "UTF-16.*damaged")):
+            with self.assertRaisesRegex(ValueError, reason, msg=content):
+                parse_keys(content)
+        dice = random.Random(1)
+        for content in files * 100:
+            try:
+                keys = parse_keys(mutated(content, dice))
+            except ValueError:
+                continue
+            texts = [key_text(key) for key in keys]
+            self.assertTrue(all(text.isprintable() for text in texts))
+            self.assertEqual(parse_keys("\n".join(texts).encode()), keys)
+
+    def before(self, command: str, logs: Dict[int, List[Note]]) -> GoalBefore:
+        """The goal over nodes with these notes, by port."""
+        def read(_jobs: object, asked: Node, since_ms: int) -> History:
+            return History([entry for entry in logs[asked.address.port] if entry.time_ms >= since_ms], 0, [])
+        jobs = mock.Mock(all=lambda work, items: [work(item) for item in items])
+        with mock.patch("tarn_cluster.undo_notes.read_history", read):
+            return GoalBefore(jobs, [node(port) for port in logs], command, NOW_MS)
+
+    def test_each_shard_goes_before_its_own_note_of_the_last_command_that_changed_keys(self) -> None:
+        long_ms = 100 * MINUTE_MS
+        logs = {1: [note(long_ms + 20, 5), note(long_ms + 1, 0)], 2: [note(long_ms, 7), note(50, 0)],
+                3: [note(long_ms + 30000, 9), note(9, 2000, "DEL")]}
+        goal = self.before("FLUSHALL", logs)
+        self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][0], logs[2][0], None])
+        self.assertEqual(goal.moment_at(node(3)).words, ("AT", NOW_MS - long_ms - 21))
+        self.assertRegex("\n".join(goal.remarks), "passed over.\n.*changed 9 keys already")
+        with self.assertRaisesRegex(NodeError, "no note of SWAPDB, only of DEL, FLUSHALL"):
+            self.before("SWAPDB", logs)
+
+    def test_an_undo_that_took_minutes_is_one_change(self) -> None:
+        name = f"tarn-cluster-{NOW_MS - 30 * MINUTE_MS}"
+        logs = {1: [note(31 * MINUTE_MS, 0, "UNDO", "tarn-cluster-1"), note(29 * MINUTE_MS, 0, "UNDO", name),
+                    note(5, 0, "UNDO", name)], 2: [note(20 * MINUTE_MS, 0, "UNDO", name)]}
+        goal = self.before("UNDO", logs)
+        self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][1], logs[2][0]])
+
+    def test_clocks_are_warned_of_only_if_they_certainly_differ(self) -> None:
+        def warnings(*leads_ms: int, trip_ms: int = 1) -> str:
+            return " ".join(clock_warnings([Clock(Address("h", i + 1), 0, lead - trip_ms, lead + trip_ms)
+                                            for i, lead in enumerate(leads_ms)]))
+        self.assertEqual(warnings(0, 50) + warnings(0, 3000, trip_ms=2500), "")
+        self.assertIn("h:2 is 0.5 s ahead of that of h:1", warnings(0, 500))
+        self.assertIn("60.0 s behind this machine's", warnings(-MINUTE_MS, -MINUTE_MS))
+
+    def test_a_terminal_gets_the_latest_and_the_largest_of_a_long_history(self) -> None:
+        history = History([note(1000 - i, 7777 if i == 3 else 2000) for i in range(100)], 0,
+                          [Minute(NOW_MS + i * MINUTE_MS, 1, 8888 if i == 9 else 0, 0, 0) for i in range(60)])
+        lines = history_lines(node(1), history, True)
+        self.assertLess(len(lines), 25)
+        for text in ("7,777", "8,888", moment_text(history.notes[-1].before_ms), "100 notes and 60 minutes"):
+            self.assertIn(text, "\n".join(lines))
+        self.assertGreater(len(history_lines(node(1), history, False)), 160)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,181 @@
+"""What the logs tell of large changes, and the moment that a run goes back to at each node."""
+
+from __future__ import annotations
+
+import re
+from typing import Dict, List, NamedTuple, Optional, Sequence, Tuple
+
+from .link import Address, NodeError, Word
+from .node import Node, count_text, printable
+from .times import moment_text
+from .undo_job import UndoJobs
+from .undo_shards import EARLIEST
+
+CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
+EARLIER_MS = 60000              # the plan mentions notes of the same command that are so much older
+FIRST_STRETCH_MS = 120000
+STRETCH_GROWTH = 4
+# All jobs of one undo have this client name, with the time at which the undo began.
+RUN_NAME = "tarn-cluster-{}"
+_RUN_NAME = re.compile(RUN_NAME.format(r"(\d{1,14})"))
+
+
+class Note(NamedTuple):
+    """A large change. Its texts are printable."""
+
+    time_ms: int
+    position: int
+    command: str
+    arguments: str
+    client: str
+    name: str
+    user: str
+    keys: int
+
+    @property
+    def before_ms(self) -> int:
+        """The last time without the change. The moment of `time_ms` has it already."""
+        return self.time_ms - 1
+
+    @property
+    def has_changed(self) -> bool:
+        """The command has changed keys. The note of an undo precedes its writes, and cannot count them."""
+        return self.keys > 0 or self.command == "UNDO"
+
+
+class Minute(NamedTuple):
+    """How many keys were changed in a minute."""
+
+    time_ms: int
+    written: int
+    removed: int
+    expired: int
+    evicted: int
+
+
+class History(NamedTuple):
+    """A node's answer to UNDO HISTORY, oldest first."""
+
+    notes: List[Note]
+    notes_dropped: int
+    minutes: List[Minute]
+
+
+def read_history(jobs: UndoJobs, node: Node, since_ms: int) -> History:
+    """The history of a node since a time."""
+    status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0)).status
+    notes = [Note._make(printable(value) if isinstance(value, bytes) else value for value in row[:len(Note._fields)])
+             for row in status["notes"]]
+    return History(notes, status["notes_dropped"], [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]])
+
+
+class Moment(NamedTuple):
+    """A time, or the place just before a note."""
+
+    time_ms: int
+    note: Optional[Note] = None
+
+    @property
+    def words(self) -> Tuple[Word, ...]:
+        """The moment in a command."""
+        if self.note:
+            return "AT", self.note.time_ms, "POSITION", self.note.position
+        return "AT", self.time_ms
+
+
+class Goal:
+    """One time for all nodes."""
+
+    def __init__(self, time_ms: int) -> None:
+        self.time_ms = time_ms
+        self.command = ""
+        self.remarks: List[str] = []    # for the plan
+
+    def moment_at(self, _node: Node) -> Moment:
+        """The moment that a node goes back to."""
+        return Moment(self.time_ms)
+
+
+class GoalBefore(Goal):
+    """Each node goes to just before its own note of a command. A node without one goes to `time_ms`, which is just
+    before the earliest of these notes."""
+
+    def __init__(self, jobs: UndoJobs, nodes: Sequence[Node], command: str, now_ms: int) -> None:
+        self._jobs = jobs
+        self._latest, found = _search(jobs, nodes, command, now_ms)
+        self._own = {address: own_note(notes, self._latest) for address, notes in found.items()}
+        super().__init__(min(note.before_ms for note in self._own.values() if note))
+        self.command = command
+        self._remark_on_others(found)
+
+    def moment_at(self, node: Node) -> Moment:
+        """A successor, or a former owner of slots, is asked for its note when it is first needed."""
+        if node.address not in self._own:
+            notes = read_history(self._jobs, node, _begin_ms(self._latest)).notes
+            self._own[node.address] = own_note([note for note in notes if note.command == self.command
+                                                and note.time_ms <= self._latest.time_ms + CLOSE_MS], self._latest)
+        note = self._own[node.address]
+        return Moment(note.before_ms, note) if note else Moment(self.time_ms)
+
+    def _remark_on_others(self, found: Dict[Address, List[Note]]) -> None:
+        earlier: List[Note] = []
+        has_later = False
+        for address, notes in found.items():
+            own = self._own[address]
+            is_before = [note.position < own.position if own else note.time_ms <= self.time_ms for note in notes]
+            earlier += [note for note, before in zip(notes, is_before)
+                        if before and note.keys and note.time_ms >= self.time_ms - EARLIER_MS]
+            has_later |= any(not before and note != own and not note.has_changed for note, before in zip(notes, is_before))
+        if has_later and self._latest.has_changed:
+            self.remarks.append(f"A later {self.command} changed no key, and is passed over.")
+        if earlier:
+            self.remarks.append(f"Warning: shortly before, {self.command} had changed "
+                                f"{count_text(sum(note.keys for note in earlier), 'key')} already. To go back before "
+                                f"that, too: --to {moment_text(min(note.before_ms for note in earlier))}")
+
+
+def latest_note(notes: Sequence[Note]) -> Optional[Note]:
+    """The latest note that changed keys, or else the latest. A FLUSHALL that was sent twice lost the data the first
+    time."""
+    return max(notes, key=lambda note: (note.has_changed, note.time_ms, note.position)) if notes else None
+
+
+def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
+    """Of one node's notes of a command, the note that belongs to the same change as the latest one of all nodes."""
+    if _is_of_run(latest):
+        return next((note for note in notes if note.name == latest.name), None)
+    return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= CLOSE_MS])
+
+
+def _is_of_run(note: Note) -> bool:
+    return note.command == "UNDO" and bool(_RUN_NAME.fullmatch(note.name))
+
+
+def _begin_ms(latest: Note) -> int:
+    """No note of the same change is older than this."""
+    return (int(latest.name.rpartition("-")[2]) if _is_of_run(latest) else latest.time_ms) - CLOSE_MS
+
+
+def _search(jobs: UndoJobs, nodes: Sequence[Node], command: str, now_ms: int) -> Tuple[Note, Dict[Address, List[Note]]]:
+    """The latest note of a command, and each node's notes of it. Logs may be large, so the search begins with their
+    last minutes."""
+    earliest_ms = min(node.number(EARLIEST) for node in nodes)
+    since_ms = now_ms - FIRST_STRETCH_MS
+    while True:
+        since_ms = since_ms if since_ms > max(earliest_ms, 0) else 0
+        histories = jobs.all(lambda node: read_history(jobs, node, since_ms), nodes)
+        found = {node.address: [note for note in history.notes if note.command == command]
+                 for node, history in zip(nodes, histories)}
+        latest = latest_note([note for notes in found.values() for note in notes])
+        if latest and (latest.has_changed or not since_ms):
+            needed_ms = _begin_ms(latest) - EARLIER_MS
+            if not since_ms or since_ms <= needed_ms:
+                return latest, found
+            since_ms = needed_ms
+        elif since_ms:
+            since_ms = now_ms - (now_ms - since_ms) * STRETCH_GROWTH
+        else:
+            others = sorted({note.command for history in histories for note in history.notes})
+            among = " among the newest notes" if any(history.notes_dropped for history in histories) else ""
+            raise NodeError(f"there is no note of {command}{among}" + (f", only of {', '.join(others)}" if others else "")
+                            + ". Only large changes leave a note: find the time with tarn-cluster history, and use --to")

@@ -1,0 +1,127 @@
+"""Which node has the past of each slot. That is its owner, unless the slot has moved since the moment."""
+
+from __future__ import annotations
+
+from typing import AbstractSet, Dict, List, NamedTuple, Sequence, Set, Tuple
+
+from .link import NodeError
+from .node import Node, slot_ranges
+from .times import moment_text
+from .undo_job import UndoJobs
+from .undo_notes import Goal, Moment
+from .undo_shards import EARLIEST, Shards, no_past_text, read_info, why_unfit
+
+SLOTS_TEXT_MAX = 200
+# Why slots are left.
+NO_SOURCE = "no node has their past"
+NO_OWNER = "they have no owner; see tarn-cluster check"
+MOVING = "they are being moved; tarn-cluster heal finishes a move that was interrupted"
+
+
+class TooEarly(NodeError):
+    """A node does not reach back to the moment."""
+
+    def __init__(self, node: Node, earliest_ms: int) -> None:
+        super().__init__(no_past_text(node) if earliest_ms < 0 else
+                         f"{node.address} reaches back only to {moment_text(earliest_ms)}")
+        self.earliest_ms = earliest_ms
+
+
+class Step(NamedTuple):
+    """Slots of one owner whose past one node has."""
+
+    owner: Node
+    source: Node
+    moment: Moment              # at the source
+    slots: Tuple[int, ...]
+
+
+class Sources:
+    """Asks the owners of some slots which slots they had at the moment. Other nodes are asked only for the rest: first
+    the primaries, and then the replicas, since a primary that gives away its last slot becomes a replica."""
+
+    def __init__(self, jobs: UndoJobs, shards: Shards, goal: Goal, slots: AbstractSet[int]) -> None:
+        self.slots_of: Dict[str, Set[int]] = {}     # by the ID of the source; no slot is in two
+        self.missing = set(slots)
+        self.failures: Dict[str, NodeError] = {}    # by the ID of the node
+        self._jobs, self._shards, self._goal, self._slots = jobs, shards, goal, slots
+        self._owners = shards.owners(slots)
+        asked = {node.id for node in self._owners}
+        others = [node for node in shards.cluster.nodes.values() if node.id not in asked]
+        for nodes in (self._owners, [node for node in others if not node.primary_id],
+                      [node for node in others if node.primary_id]):
+            if self.missing:
+                self._ask(nodes)
+
+    def check(self, advises_shard: bool) -> None:
+        """Raises an error if an owner has failed to find the moment. An owner that is too young does no harm if
+        others have the past of all its slots."""
+        early = []
+        for node in self._owners:
+            failure = self.failures.get(node.id)
+            if failure and not isinstance(failure, TooEarly):
+                raise failure
+            if isinstance(failure, TooEarly) and not self.missing.isdisjoint(node.slots):
+                early.append(failure)
+        if not early:
+            return
+        worst = max(early, key=lambda failure: (failure.earliest_ms < 0, failure.earliest_ms))
+        text = str(worst) if worst.earliest_ms < 0 else \
+            f"{moment_text(self._goal.time_ms)} is too early: {worst}, which is the earliest time that works"
+        able = [str(node.address) for node in self._owners if node.id not in self.failures]
+        if able and advises_shard:
+            text += f". --shard NODE takes one shard alone; these reach back far enough: {', '.join(able)}"
+        raise NodeError(text)
+
+    def steps(self) -> Tuple[List[Step], Dict[int, str]]:
+        """The work for each owner, and the slots that must be left, each with the reason."""
+        cluster = self._shards.cluster
+        left = {slot: NO_OWNER for slot, owner in enumerate(cluster.owners) if not owner and slot in self._slots}
+        left.update((slot, MOVING) for node in cluster.nodes.values()
+                    for slot in (*node.migrating, *node.importing) if slot in self._slots)
+        unasked = [failure for name, failure in self.failures.items() if not cluster.nodes[name].primary_id]
+        reason = NO_SOURCE + (f" ({unasked[0]})" if unasked else "")
+        left.update((slot, reason) for slot in self.missing)
+        steps = []
+        for owner in self._owners:
+            owned = set(owner.slots).difference(left)
+            for name, slots in self.slots_of.items():
+                if common := owned & slots:
+                    source = cluster.nodes[name]
+                    steps.append(Step(owner, source, self._goal.moment_at(source), tuple(sorted(common))))
+        return sorted(steps, key=lambda step: step.source is not step.owner), left
+
+    def _ask(self, nodes: Sequence[Node]) -> None:
+        claims = []
+        for node, result in zip(nodes, self._jobs.each(self._find, nodes)):
+            if isinstance(result, NodeError):
+                self.failures[node.id] = result
+            else:
+                claims.append((node, result))
+        # Clocks differ, so two nodes may claim a slot that was moving. Its owner comes first.
+        for node, slots in [*((node, had.intersection(node.slots)) for node, had in claims), *claims]:
+            if taken := slots & self.missing:
+                self.slots_of.setdefault(node.id, set()).update(taken)
+                self.missing -= taken
+
+    def _find(self, node: Node) -> Set[int]:
+        if why_unfit(node):
+            raise NodeError(why_unfit(node))
+        if node.number(EARLIEST) < 0:
+            raise TooEarly(node, -1)
+        moment = self._goal.moment_at(node)
+        try:
+            return self._jobs.finish(node.address, "FIND", *moment.words).slots("slots")
+        except NodeError:
+            earliest_ms = int(read_info(node.address, self._jobs.access).get(EARLIEST, -1))
+            if not 0 <= earliest_ms <= moment.time_ms:
+                raise TooEarly(node, earliest_ms) from None
+            raise
+
+
+def slots_text(slots: Sequence[int]) -> str:
+    """Slots in a sentence. A long list is cut."""
+    ranges = slot_ranges(slots)
+    if len(ranges) > SLOTS_TEXT_MAX:
+        ranges = ranges[:SLOTS_TEXT_MAX].rpartition(",")[0] + ",..."
+    return f"slot {ranges}" if len(slots) == 1 else f"{len(slots):,} slots ({ranges})"

@@ -1,0 +1,178 @@
+"""Compares the chosen keys with their past on all shards at once, and may write the old values back.
+
+The work goes in rounds. Slots whose job failed, or that moved meanwhile, are planned anew for the next round, with
+the nodes as they are then. That is safe because a second APPLY finds nothing to do where the first one has worked.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+import time
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from typing import Dict, FrozenSet, List, Mapping, NamedTuple, Optional, Sequence, Set, Tuple
+
+from .backup import Stopped
+from .effort import Amount
+from .link import Address, NodeError, RefusedError, Word
+from .node import slot_ranges
+from .undo_job import FinalError, UndoJob, UndoJobs
+from .undo_notes import Goal
+from .undo_plan import MOVING, Sources, Step
+from .undo_shards import Shards, why_unfit
+
+ROUNDS_MAX = 5
+ROUND_PAUSE_SECONDS = 1
+FAILOVER_SECONDS_MAX = 60
+SAMPLES_MAX = 10
+DIFFERENT = ("missing", "changed", "added")
+KINDS = (*DIFFERENT, "expired", "no_room")
+# Refusals that a failover causes.
+_PASSING = re.compile("READONLY|CLUSTERDOWN|primary|replica|UNDO (STATUS|READ|WRITE)")
+
+
+class Choice(NamedTuple):
+    """The keys that a run is about. A key must meet all conditions."""
+
+    slots: FrozenSet[int]
+    database: Optional[int] = None
+    pattern: Optional[bytes] = None
+    keys: Optional[Mapping[int, Sequence[bytes]]] = None    # by slot
+
+    def words(self, slots: Sequence[int]) -> List[Word]:
+        """The conditions in a command about these slots."""
+        words: List[Word] = []
+        if self.database is not None:
+            words += ["DB", self.database]
+        if self.pattern is not None:
+            words += ["MATCH", self.pattern]
+        if self.keys is not None:
+            keys = [key for slot in slots for key in self.keys[slot]]
+            words += ["KEYS", len(keys), *keys]
+        return words
+
+
+@dataclass
+class Tally:
+    """The keys of one shard that differ, by kind. A sample is a database and a key."""
+
+    counts: Dict[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS, 0))
+    samples: Dict[str, List[Tuple[int, bytes]]] = field(default_factory=lambda: {kind: [] for kind in KINDS})
+
+    def add(self, job: UndoJob, kinds: Sequence[str]) -> None:
+        """Adds what a job has counted of these kinds."""
+        for kind in kinds:
+            self.counts[kind] += job.status.get(kind, 0)
+        for name, database, key in job.status.get("samples", ()):
+            kind = name.decode()
+            if kind in kinds and len(self.samples[kind]) < SAMPLES_MAX:
+                self.samples[kind].append((database, key))
+
+
+class Pass:
+    """One DIFF or APPLY of all chosen slots. Another thread may read what is done, and set `stop`."""
+
+    def __init__(self, verb: str, jobs: UndoJobs, shards: Shards, goal: Goal, choice: Choice) -> None:
+        """Plans the first round. Raises an error if a shard cannot take part."""
+        sources = Sources(jobs, shards, goal, choice.slots)
+        sources.check(advises_shard=True)
+        self.steps, self.left = sources.steps()     # of the first round; slots with the reason why they are left
+        self.tallies: Dict[Address, Tally] = {}
+        self.has_begun = False                      # a job may have written
+        self.failure: Optional[NodeError] = None    # that no other attempt would mend
+        self.stop = jobs.stop
+        self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
+        self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
+        self._locks: Dict[str, threading.Lock] = {}     # by the ID of the node
+
+    @property
+    def done(self) -> Amount:
+        """How far the jobs are."""
+        return Amount(min(int(sum(job.part_done * count for job, count in self._begun)), len(self._choice.slots)))
+
+    def count(self, *kinds: str) -> int:
+        """The keys of these kinds in all shards."""
+        return sum(tally.counts[kind] for tally in self.tallies.values() for kind in kinds)
+
+    def run(self) -> None:
+        """Returns when each slot is done or left, or soon after `stop`."""
+        again = {slot for slot, reason in self.left.items() if reason == MOVING} | self._run_round(self.steps)
+        for _ in range(ROUNDS_MAX - 1):
+            if not again or not self._wait_for_owners(again):
+                break
+            sources = Sources(self._jobs, self._shards, self._goal, again)
+            if self.stop.is_set():
+                break
+            steps, left = sources.steps()
+            self.left.update(left)
+            again = set(left) | self._run_round(steps)
+
+    def _run_round(self, steps: Sequence[Step]) -> Set[int]:
+        """Answers the slots that are worth another round."""
+        self._locks = {name: threading.Lock() for name in self._shards.cluster.nodes}
+        again: Set[int] = set()
+        for step, result in zip(steps, self._jobs.each(self._run_step, steps)):
+            for slot in step.slots:
+                self.left.pop(slot, None)
+            if not isinstance(result, NodeError):
+                self.left.update(dict.fromkeys(result, MOVING))
+                again |= result
+            elif not isinstance(result, Stopped):
+                self.left.update(dict.fromkeys(step.slots, str(result)))
+                if isinstance(result, FinalError) or isinstance(result, RefusedError) and not _PASSING.search(str(result)):
+                    self.failure = result
+                else:
+                    self._jobs.say(f"{result}. Its slots get another attempt.")
+                    again.update(step.slots)
+        return again
+
+    def _wait_for_owners(self, slots: Set[int]) -> bool:
+        """Waits until each of these slots has a primary that answers. False: none has, or the run was stopped."""
+        deadline = time.monotonic() + FAILOVER_SECONDS_MAX
+        is_fit: List[bool] = []
+        while not self.stop.wait(ROUND_PAUSE_SECONDS):
+            try:
+                self._shards.read_again()
+                is_fit = [not why_unfit(node) and node.info.get("role") == "master" for node in self._shards.owners(slots)]
+            except NodeError:
+                is_fit = [False]
+            if all(is_fit) or time.monotonic() > deadline:
+                return any(is_fit)
+        return False
+
+    def _run_step(self, step: Step) -> Set[int]:
+        """Answers the slots that the owner has left."""
+        words = [] if self._shards.is_single else ["SLOTS", slot_ranges(step.slots)]
+        with ExitStack() as stack:
+            # All steps take the locks in the same order, so two that supply each other cannot block each other.
+            for name in sorted({step.owner.id, step.source.id}):
+                stack.enter_context(self._locks[name])
+            if step.source is step.owner:
+                job = self._begin(stack, step, [*step.moment.words, *words, *self._choice.words(step.slots)])
+            else:
+                export = stack.enter_context(self._jobs.begin(step.source.address, "EXPORT", *step.moment.words, *words))
+                # The owner's job would give up while it waits for a large export.
+                export.wait("sending")
+                job = self._begin(stack, step, ["AT", step.moment.time_ms, *words, *self._choice.words(step.slots),
+                                                "SUPPLIED"])
+                while piece := export.read():
+                    job.write(piece)
+                job.write(b"")
+            job.wait()
+        return job.slots("left")
+
+    def _begin(self, stack: ExitStack, step: Step, words: Sequence[Word]) -> UndoJob:
+        """Begins the owner's job. Its numbers are added once it has ended in any way."""
+        begun: List[UndoJob] = []
+
+        def add_numbers() -> None:
+            for job in begun:
+                # The next attempt finds again what a failed job has only counted.
+                kinds = KINDS if job.status["state"] == "done" else DIFFERENT if self._verb == "APPLY" else ()
+                self.tallies.setdefault(step.owner.address, Tally()).add(job, kinds)
+        stack.callback(add_numbers)
+        begun.append(stack.enter_context(self._jobs.begin(step.owner.address, self._verb, *words)))
+        self.has_begun = True
+        self._begun.append((begun[0], len(step.slots)))
+        return begun[0]
