@@ -191,6 +191,46 @@ static void save_format(const struct option *row, const void *place, struct buff
     }
 }
 
+/* Seconds of a duration's unit; 0: the letter is none. */
+static int64_t unit_seconds(char letter) {
+    static const char letters[] = "sSmMhHdD";
+    static const int64_t seconds[] = {1, 60, 3600, 86400};
+    const char *found = memchr(letters, letter, sizeof(letters) - 1);
+    return found == NULL ? 0 : seconds[(found - letters) / 2];
+}
+
+/* "90", "90s", "30m", "1h" or "2d", into seconds. */
+static bool duration_parse(const struct option *row, void *place, const struct span *arguments,
+                           size_t count, struct buffer *error) {
+    struct span text = count == 1 ? arguments[0] : span_of(NULL, 0);
+    int64_t unit = text.length == 0 ? 0 : unit_seconds(text.bytes[text.length - 1]);
+    text.length -= unit != 0;
+    unit = unit != 0 ? unit : 1;
+    int64_t number = 0;
+    if (!number_parse(text, &number) || number < 0 || number > row->max / unit) {
+        buffer_format(error,
+                      "argument must be a duration such as 0, 90s, 30m, 1h or 2d, of at most "
+                      "%" PRId64 " seconds",
+                      row->max);
+        return false;
+    }
+    number *= unit;
+    memcpy(place, &number, sizeof(number));
+    return true;
+}
+
+static void duration_format(const struct option *row, const void *place, struct buffer *text) {
+    (void)row;
+    buffer_format(text, "%" PRId64, *(const int64_t *)place);
+}
+
+static const struct option_custom duration = {
+    .size_bytes = sizeof(int64_t),
+    .shape = "seconds, or a number with the unit s, m, h or d",
+    .parse = duration_parse,
+    .format = duration_format,
+};
+
 static const struct option_custom save_points = {
     .size_bytes = sizeof(struct save_points),
     .shape = "pairs of seconds and changes",
@@ -683,12 +723,34 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "50%",
-        .help = "What the log, log.old and the divergence files may take on disk, in bytes or as "
-                "a part of the file system that dir is on. At half of it a snapshot is taken, so "
+        .help = "What the log, undo, log.old and the divergence files may take on disk, in bytes "
+                "or as a part of the file system that dir is on. At half of it the undo window "
+                "gives way, and then a snapshot is taken, so "
                 "that the log can go; at three quarters what is kept for replicas that are away, "
                 "log.old and the oldest divergence files go; at seven eighths writes are refused "
                 "until there is room, but for commands that delete. 0 is no maximum; no maximum is "
                 "less than 1mb.",
+    },
+    {
+        .name = "undo-window",
+        .type = OPTION_CUSTOM,
+        .custom = &duration,
+        .offset = offsetof(struct server_options, undo_window_s),
+        .max = INT32_MAX,
+        .default_text = "1h",
+        .help = "Old snapshots and old log stay on disk until they are no longer needed to rebuild "
+                "any moment of so long ago. It needs appendonly yes. 0 keeps nothing for that.",
+    },
+    {
+        .name = "undo-window-size",
+        .type = OPTION_MEMORY_OR_PERCENT,
+        .offset = offsetof(struct server_options, undo_window_size),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "10%",
+        .help = "What the snapshots and the log that only undo-window needs may take on disk, in "
+                "bytes or as a part of the file system that dir is on. Beyond it the window gets "
+                "shorter. With 0, only log-size-max and the free room limit them.",
     },
     {.name = NULL, .help = "What a primary does for its replicas"},
     {

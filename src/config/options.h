@@ -101,6 +101,8 @@ struct server_options {
     int64_t auto_aof_rewrite_min_size; /* bytes */
     int64_t log_size_max;              /* bytes, or minus a percentage; 0 is none */
     int64_t log_segment_size;          /* bytes */
+    int64_t undo_window_s;
+    int64_t undo_window_size; /* as log_size_max */
 
     /* Replication */
     struct option_list replicaof; /* host and port; none: a primary */

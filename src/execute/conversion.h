@@ -36,6 +36,7 @@ struct conversion_plan {
     /* Asked now and then: false ends an RDB file that takes room which others need. NULL: never. */
     bool (*has_room)(void *context);
     void *context;
+    int *write_error; /* gets the negative errno if the RDB file cannot be written; or NULL */
 };
 
 /* Of an RDB file, the manifest of an append only file, or one that stands alone: what its first

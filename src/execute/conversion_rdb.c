@@ -208,6 +208,9 @@ static enum import_status write_rdb(const struct conversion_plan *plan,
             error = rdb_file_finish(&file, plan->target_name);
         }
     }
+    if (plan->write_error != NULL) {
+        *plan->write_error = error;
+    }
     if (error != 0) {
         buffer_format(report, "RDB file \"%s\": cannot write: %s", plan->target_name,
                       strerror(-error));

@@ -170,6 +170,13 @@ static int folder_remove(void *context, const char *name) {
     return status_of(unlinkat(folder->fd, name, 0));
 }
 
+static int folder_link(void *context, const char *name, const struct disk *target,
+                       const char *target_name) {
+    const struct folder *folder = context;
+    const struct folder *other = target->context;
+    return status_of(linkat(folder->fd, name, other->fd, target_name, AT_SYMLINK_FOLLOW));
+}
+
 static int folder_sync(void *context) {
     const struct folder *folder = context;
     return -file_sync_open_directory(folder->fd);
@@ -277,6 +284,7 @@ static void open_folder(struct disk *disk, int fd) {
         .open_inside = folder_open_inside,
         .remove_inside = folder_remove_inside,
         .end = folder_end,
+        .link = folder_link,
     };
 }
 

@@ -64,6 +64,10 @@ struct disk {
     int (*open_inside)(void *context, const char *name, bool makes, struct disk *inside);
     int (*remove_inside)(void *context, const char *name);
     void (*end)(void *context);
+    /* Likewise: gives a file a second name, a hard link, in a folder that was opened inside this
+     * one. -EEXIST: the name is taken. The target's sync_names() makes it durable. */
+    int (*link)(void *context, const char *name, const struct disk *target,
+                const char *target_name);
 };
 
 /* The real one: the folder `path`. If it is not there, it is made, and its name is synced. 0 or a

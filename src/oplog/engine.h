@@ -106,6 +106,9 @@ struct oplog {
     atomic_int error;
     int write_error;
     int sync_error;
+    bool expects_room;   /* oplog_expect_room() */
+    bool awaits_room;    /* so write_error is not told yet */
+    uint32_t room_tries; /* failed writes in a row */
     uint64_t sync_wanted;
     int64_t sync_began_us;
     int64_t retry_at_us;

@@ -25,7 +25,12 @@ bool oplog_error_is_news(struct oplog *oplog, int status) {
 }
 
 bool oplog_error_update(struct oplog *oplog) {
-    int error = oplog->write_error != 0 ? oplog->write_error : oplog->sync_error;
+    if (oplog->write_error == 0) {
+        oplog->awaits_room = false;
+        oplog->room_tries = 0;
+    }
+    int error =
+        oplog->write_error != 0 && !oplog->awaits_room ? oplog->write_error : oplog->sync_error;
     int before = atomic_exchange(&oplog->error, error);
     if (error == 0 && oplog->has_told_error) {
         oplog->has_told_error = false;
@@ -370,6 +375,7 @@ struct oplog *oplog_open(const struct oplog_plan *plan, int *error) {
         .history = plan->history,
         .parent = plan->parent,
         .begin = plan->is_continued ? plan->history_begin : plan->begin,
+        .is_unrelated = plan->is_unrelated,
     };
     oplog->writing = oplog->origin;
     state_init(oplog);
@@ -487,6 +493,19 @@ uint64_t oplog_safe_position(const struct oplog *oplog) {
 
 int oplog_error(const struct oplog *oplog) {
     return atomic_load_explicit(&oplog->error, memory_order_relaxed);
+}
+
+void oplog_expect_room(struct oplog *oplog, bool is_expected) {
+    pthread_mutex_lock(&oplog->mutex);
+    oplog->expects_room = is_expected;
+    pthread_mutex_unlock(&oplog->mutex);
+}
+
+bool oplog_lacks_room(struct oplog *oplog) {
+    pthread_mutex_lock(&oplog->mutex);
+    bool lacks_room = file_lacks_room(oplog->write_error);
+    pthread_mutex_unlock(&oplog->mutex);
+    return lacks_room;
 }
 
 bool oplog_is_full(const struct oplog *oplog) {

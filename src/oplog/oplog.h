@@ -42,6 +42,7 @@
 
 #define OPLOG_SEGMENT_BYTES ((uint64_t)64 * 1024 * 1024)
 #define OPLOG_RETRY_MS 200
+#define OPLOG_ROOM_TRIES 10 /* see oplog_expect_room() */
 #define OPLOG_SYNC_PERIOD_MS 1000
 #define OPLOG_SYNC_BYTES ((uint64_t)4 * 1024 * 1024)
 /* Frames in memory: written ones that no sync has covered; beyond it nothing more is written. */
@@ -64,6 +65,7 @@ struct oplog_plan {
      * folder's log ends at `begin` in it, or there is none: then it begins there. */
     bool is_continued;
     uint64_t history_begin;
+    bool is_unrelated; /* history_origin.is_unrelated */
     unsigned char node_id[OPLOG_NODE_ID_BYTES];
     enum oplog_sync sync;
     uint64_t segment_bytes; /* 0: OPLOG_SEGMENT_BYTES */
@@ -138,6 +140,11 @@ uint64_t oplog_synced_position(const struct oplog *oplog);
 
 /* 0, or the errno because of which writes are refused now. Any thread, cheap. */
 int oplog_error(const struct oplog *oplog);
+/* Says whether the owner can make room on the disk. If so, a write that lacks room is tried
+ * OPLOG_ROOM_TRIES times before oplog_error() tells of it. Replies wait meanwhile. Any thread. */
+void oplog_expect_room(struct oplog *oplog, bool is_expected);
+/* The last write lacked room, whether oplog_error() tells of it or not. Any thread. */
+bool oplog_lacks_room(struct oplog *oplog);
 /* Whoever wants to append must wait; progress() tells when it is over. Any thread, cheap. */
 bool oplog_is_full(const struct oplog *oplog);
 

@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "io/clock.h"
+#include "io/files.h"
 #include "io/own_file.h"
 #include "io/signals.h"
 
@@ -46,10 +47,13 @@ int writer_write_frames(const struct oplog *oplog, struct disk_file *file, uint6
     return status;
 }
 
+/* Notes the error of a write, and when to try again. */
 static void written_failed(struct oplog *oplog, int status) {
     oplog->failures++;
     oplog->last_error = -status;
     oplog->write_error = -status;
+    oplog->awaits_room =
+        oplog->expects_room && file_lacks_room(-status) && oplog->room_tries++ < OPLOG_ROOM_TRIES;
     oplog->retry_at_us = clock_monotonic_us() + (int64_t)OPLOG_RETRY_MS * 1000;
     if (oplog_error_is_news(oplog, status)) {
         log_warning("Error writing to the log: %s. Writes are refused until it can be written.",

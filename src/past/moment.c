@@ -1,3 +1,5 @@
+#define _GNU_SOURCE 1 /* memmem() */
+
 #include "past/moment.h"
 
 #include "commands/note.h"

@@ -11,7 +11,7 @@ struct past_files {
     const char *snapshot;    /* the name of the last snapshot in it. The file may be missing */
     const struct disk *log;
     uint64_t log_end;   /* what has been written, or OPLOG_READ_ALL if no server writes */
-    int64_t started_ms; /* when the server that writes the log started, or 0 */
+    int64_t started_ms; /* when the running server opened the log, or began it anew; or 0 */
 };
 
 /* Long work calls `goes_on` after about PAST_PACE_BYTES of input, and gives up if it answers false.

@@ -47,6 +47,9 @@ static const char *const temporary_ends[SAVING_TEMPORARIES] = {
     [SAVING_TEMPORARY_RDB] = "-save.rdb",
     [SAVING_TEMPORARY_REPLICAS] = "-replicas.rdb",
     [SAVING_TEMPORARY_PRIMARY] = "-primary.rdb",
+    [SAVING_TEMPORARY_UNDO] = "-undo",
+    [SAVING_TEMPORARY_UNDO_PART] = "-undo.part",
+    [SAVING_TEMPORARY_UNDO_EXPORT] = "-undo-export",
 };
 
 void saving_temporary_name(const struct server *server, enum saving_temporary kind, char *name) {
@@ -66,6 +69,10 @@ static enum saving_temporary temporary_kind(const char *name) {
     if (end[0] == '-' && strspn(end + 1, digits) > 0) {
         end += 1 + strspn(end + 1, digits);
     }
+    const char *undo = temporary_ends[SAVING_TEMPORARY_UNDO];
+    if (strncmp(end, undo, strlen(undo)) == 0) {
+        return SAVING_TEMPORARY_UNDO;
+    }
     while (kind < SAVING_TEMPORARIES && strcmp(end, temporary_ends[kind]) != 0) {
         kind++;
     }
@@ -79,6 +86,9 @@ static void remove_unfinished(void *context, const char *name) {
         return;
     }
     bool is_rdb = strstr(temporary_ends[kind], ".rdb") != NULL;
+    if (kind == SAVING_TEMPORARY_UNDO) { /* An export has either format. */
+        is_rdb = own_file_check(folder, name, RDB_MAGIC) > 0;
+    }
     if (own_file_remove(folder, name, is_rdb ? RDB_MAGIC : OWN_FILE_MAGIC) == 0) {
         log_notice("Removed %s, which a server did not finish", name);
     }
@@ -101,6 +111,7 @@ struct snapshot_write {
     struct saving *saving;
     struct buffer *report;
     int error;
+    bool is_done; /* with the mutex */
 };
 
 static void *write_main(void *context) {
@@ -109,7 +120,26 @@ static void *write_main(void *context) {
     memory_allocate_apart();
     (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
     write->error = saving_write_snapshot(write->saving, write->report);
+    pthread_mutex_lock(&write->saving->mutex);
+    write->is_done = true;
+    pthread_cond_broadcast(&write->saving->changed);
+    pthread_mutex_unlock(&write->saving->mutex);
     return NULL;
+}
+
+/* A snapshot may take long. The undo window has to give way meanwhile, too. */
+static void wait_for_write(struct saving *saving, const struct snapshot_write *write) {
+    pthread_mutex_lock(&saving->mutex);
+    while (!write->is_done) {
+        if (saving->undo.is_due && saving->undo.has_log) {
+            pthread_mutex_unlock(&saving->mutex);
+            saving_log_trim(saving);
+            pthread_mutex_lock(&saving->mutex);
+        } else {
+            pthread_cond_wait(&saving->changed, &saving->mutex);
+        }
+    }
+    pthread_mutex_unlock(&saving->mutex);
 }
 
 /* On a thread of its own, which is nice: where processors are few, requests come first. The threads
@@ -120,6 +150,7 @@ static int write_snapshot(struct saving *saving, struct buffer *report) {
     if (pthread_create(&thread, NULL, write_main, &write) != 0) {
         return saving_write_snapshot(saving, report);
     }
+    wait_for_write(saving, &write);
     pthread_join(thread, NULL);
     return write.error;
 }
@@ -143,9 +174,18 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
     return true;
 }
 
+/* A snapshot that lacks room is taken once more when the undo window has given way. */
 static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
                           struct buffer *report) {
+    bool may_get_room =
+        saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
     int error = write_snapshot(saving, report);
+    if (may_get_room && file_lacks_room(-error)) {
+        saving_undo_give_way(saving);
+        saving_log_trim(saving);
+        buffer_clear(report);
+        error = write_snapshot(saving, report);
+    }
     outcome->lacked_room = file_lacks_room(-error);
     if (error != 0) {
         buffer_format(report, "%s%s", report->length == 0 ? "" : ": ", strerror(-error));
@@ -240,13 +280,27 @@ static bool run(struct saving *saving, const struct saving_action *action,
     return true;
 }
 
+/* Whether the action may close the kept log, or open one. */
+static bool moves_log(const struct saving_action *action) {
+    return action->kind == SAVING_CHANGE_LOG || action->kind == SAVING_KEEP_LOG ||
+           action->kind == SAVING_END_LOG;
+}
+
 static void carry_out(struct saving *saving, const struct saving_action *action,
                       struct saving_outcome *outcome) {
     struct buffer report = BUFFER_EMPTY;
     if (action->kind == SAVING_LOOK && action->job != SAVING_COPY) {
         log_notice("Background saving started");
     }
+    bool had_log = saving->log_kind == SAVING_LOG_KEPT;
+    if (moves_log(action)) {
+        saving_undo_pause(saving);
+    }
     outcome->is_done = run(saving, action, outcome, &report);
+    if ((moves_log(action) || action->kind == SAVING_TAKE_SNAPSHOT) &&
+        (had_log || saving->log_kind == SAVING_LOG_KEPT)) {
+        saving_undo_follow(saving);
+    }
     outcome->is_for_start = saving->new_is_for_start;
     if (action->kind != SAVING_CHANGE_LOG) {
         outcome->end = saving->new_end;
@@ -485,6 +539,7 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
         .disk_divergence_bytes = saving->disk.divergence_bytes,
         .disk_reserve_bytes = saving->disk.reserve_bytes,
         .disk_max = saving->disk.max,
+        .undo = saving->undo.figures,
         .has_log = node->log != NULL && node->log_gates,
     };
     pthread_mutex_unlock(&saving->mutex);
@@ -526,6 +581,8 @@ struct saving *saving_new(const struct saving_plan *plan) {
     failed |= pthread_cond_init(&saving->changed, NULL);
     ASSERT(failed == 0);
     saving_disk_begin(saving);
+    saving->undo.began_ms = plan->server->started_ms;
+    saving_undo_follow(saving);
     if (saving->log_kind == SAVING_LOG_KEPT) {
         saving_absent_recall(saving);
     }
@@ -540,6 +597,7 @@ void saving_end(struct saving *saving) {
     pthread_cond_broadcast(&saving->changed);
     pthread_mutex_unlock(&saving->mutex);
     pthread_join(saving->thread, NULL);
+    saving_undo_pause(saving);
     saving_rdb_give_up(saving);
 }
 
@@ -550,6 +608,7 @@ int saving_free(struct saving *saving) {
     pthread_cond_destroy(&saving->changed);
     store_options_clear(&saving->rdb.terms.options);
     buffer_free(&saving->sizes);
+    bases_free(&saving->undo.bases);
     memory_free(saving->rdb.dir);
     memory_free(saving->dir);
     memory_free(saving->start_dir);

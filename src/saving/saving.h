@@ -23,6 +23,7 @@
 #include "config/data_folder.h"
 #include "config/parts.h"
 #include "oplog/oplog.h"
+#include "past/past_files.h"
 #include "saving/saving_step.h"
 
 #define SAVING_RESERVE "reserve" /* in SAVING_LOG: see saving_reserve.c */
@@ -124,6 +125,32 @@ uint64_t saving_segment_bytes(const struct server_options *options);
 /* appendfsync, as the log knows it. */
 enum oplog_sync saving_sync(const struct server_options *options);
 
+/* The files from which earlier moments are rebuilt. The struct must not move while it is open. */
+struct saving_past {
+    struct past_files files;
+    struct disk home;
+    struct disk log;
+    char snapshot[DISK_NAME_BYTES_MAX];
+    bool holds_files;
+};
+/* Opens `dir` and the folder of a kept log as disks of their own, which stay good whatever the
+ * saving thread does, and fills in `files`. No base and no log is removed until they are released,
+ * unless room is short. Waits for a removal that is under way, so a worker should not call it.
+ * False: there is no kept log, or a folder cannot be opened; a sentence is appended to the
+ * report. */
+bool saving_past_open(struct saving *saving, struct saving_past *past, struct buffer *report);
+/* The files may be removed again. The disks stay open. */
+void saving_past_release(struct saving *saving, struct saving_past *past);
+void saving_past_close(struct saving *saving, struct saving_past *past);
+
+struct saving_undo_figures {
+    int64_t window_s;
+    int64_t earliest_ms; /* wall clock: the earliest moment that can be rebuilt; -1: none */
+    uint64_t bytes;      /* on disk for the window alone */
+    uint64_t bytes_max;  /* undo-window-size, or SAVING_DISK_NO_MAX */
+    uint64_t snapshots;  /* earlier ones that are kept */
+};
+
 struct saving_status {
     struct saving_tally snapshots;
     struct saving_tally rewrites;
@@ -141,6 +168,7 @@ struct saving_status {
     uint64_t disk_divergence_bytes;
     uint64_t disk_reserve_bytes;
     uint64_t disk_max; /* or SAVING_DISK_NO_MAX */
+    struct saving_undo_figures undo;
     bool has_log;
     struct oplog_figures log; /* if has_log */
 };
@@ -170,6 +198,9 @@ enum saving_temporary {
     SAVING_TEMPORARY_RDB,      /* the RDB file beside a snapshot */
     SAVING_TEMPORARY_REPLICAS, /* an RDB file for replicas */
     SAVING_TEMPORARY_PRIMARY,  /* of a primary */
+    SAVING_TEMPORARY_UNDO,     /* of UNDO; this name and the next two may have any suffix */
+    SAVING_TEMPORARY_UNDO_PART,
+    SAVING_TEMPORARY_UNDO_EXPORT,
     SAVING_TEMPORARIES,
 };
 void saving_temporary_name(const struct server *server, enum saving_temporary kind, char *name);

@@ -1,8 +1,8 @@
 /* What the log, and what is kept beside it, take on disk, and how that is kept below log-size-max.
  *
  *   counted     segments and room set aside for them, a log that a snapshot needs, the old log, the
- *               divergence files
- *   a half      a snapshot is taken, if it lets an eighth go
+ *               divergence files, the snapshots that the undo window keeps
+ *   a half      the undo window gives way; then a snapshot is taken, if it lets an eighth go
  *   3 quarters  what is kept for others gives way: the log for replicas that are away, then the old
  *               log, then the oldest divergence files
  *   7 eighths   writes are refused, a replica reads no more of its primary's log
@@ -40,13 +40,17 @@ static uint64_t part(uint64_t max, uint64_t parts) {
     return max / DISK_PARTS * parts;
 }
 
-/* What the option says. */
-static uint64_t max_of(const struct server_options *options, uint64_t file_system_bytes) {
-    int64_t size = options->log_size_max;
-    if (size == 0 || (size < 0 && file_system_bytes == 0)) {
+uint64_t saving_disk_limit(const struct saving_disk *disk, int64_t size) {
+    if (size == 0 || (size < 0 && disk->file_system_bytes == 0)) {
         return SAVING_DISK_NO_MAX;
     }
-    uint64_t max = size > 0 ? (uint64_t)size : file_system_bytes / 100 * (uint64_t)-size;
+    return size > 0 ? (uint64_t)size : disk->file_system_bytes / 100 * (uint64_t)-size;
+}
+
+/* log-size-max in bytes. */
+static uint64_t max_of(const struct server_options *options, uint64_t file_system_bytes) {
+    const struct saving_disk disk = {.file_system_bytes = file_system_bytes};
+    uint64_t max = saving_disk_limit(&disk, options->log_size_max);
     return max > DISK_MAX_LEAST ? max : DISK_MAX_LEAST;
 }
 
@@ -64,8 +68,22 @@ static bool is_on_disk(const struct saving *saving) {
     return saving->log != NULL && saving->log_kind != SAVING_LOG_MEMORY;
 }
 
+uint64_t saving_disk_beside_log(const struct saving_disk *disk) {
+    return disk->old_bytes + disk->divergence_bytes + disk->kept_bytes;
+}
+
+uint64_t saving_disk_half(const struct saving_disk *disk) {
+    return part(disk->max, PARTS_SNAPSHOT);
+}
+
 static uint64_t sum_of(const struct saving_disk *disk, uint64_t log_bytes) {
-    return log_bytes + disk->old_bytes + disk->divergence_bytes;
+    return log_bytes + saving_disk_beside_log(disk);
+}
+
+/* With the mutex. The undo window gives way first, so it is no reason for any other measure. */
+static uint64_t sum_without_window(const struct saving *saving, uint64_t log_bytes) {
+    uint64_t sum = sum_of(&saving->disk, log_bytes);
+    return sum > saving->undo.figures.bytes ? sum - saving->undo.figures.bytes : 0;
 }
 
 /* ---- by worker 0 ---- */
@@ -170,6 +188,7 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
     disk->divergence_max = (uint64_t)options->divergence_size_max;
     log_bytes_read(disk, log);
     bounds_set(saving, log);
+    saving_undo_cron(saving, log, now_ms);
     if (was_at_max && !node_log_is_at_max(node)) {
         saving->links.wake(saving->links.context);
     }
@@ -181,7 +200,7 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
 
 bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_ms) {
     const struct saving_disk *disk = &saving->disk;
-    uint64_t used = sum_of(disk, disk->log_bytes);
+    uint64_t used = sum_without_window(saving, disk->log_bytes);
     /* However little it lets go, it is all that can be done. */
     bool is_last_resort = disk->is_full || used >= part(disk->max, PARTS_REFUSED);
     if (is_last_resort && grown > 0 && !saving_rests(saving, now_ms)) {
@@ -195,7 +214,7 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
 static uint64_t used_now(struct saving *saving) {
     uint64_t log_bytes = is_on_disk(saving) ? oplog_disk_bytes(saving->log) : 0;
     pthread_mutex_lock(&saving->mutex);
-    uint64_t used = sum_of(&saving->disk, log_bytes);
+    uint64_t used = sum_without_window(saving, log_bytes);
     pthread_mutex_unlock(&saving->mutex);
     return used;
 }

@@ -19,6 +19,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "commands/effect_codec.h"
+#include "io/clock.h"
 #include "io/memory_disk.h"
 #include "oplog/divergence.h"
 #include "saving/log_cut.h"
@@ -385,6 +386,9 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
                          &cut);
         change->needs_base = cut.needs_base;
         *base_end = cut.base_end;
+        if (plan->mode != PLAN_CUT || cut.needs_base) { /* The data is copied anew. */
+            saving->undo.began_ms = clock_wall_ms();
+        }
     }
     if (status != 0) {
         buffer_format(&change->report, "cannot cut the log: %s", strerror(-status));

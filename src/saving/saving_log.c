@@ -255,11 +255,13 @@ void saving_log_trim(struct saving *saving) {
         oplog_renew(saving->log);
     }
     uint64_t position = replication_trim(saving->server->replication, &retention, is_memory);
-    memory_free(segments);
-    oplog_trim(saving->log, position);
-    if (!is_memory) {
+    if (is_memory) {
+        oplog_trim(saving->log, position);
+    } else {
+        saving_undo_trim(saving, &retention, position);
         saving_absent_record(saving);
     }
+    memory_free(segments);
 }
 
 /* ---- the log that is kept ---- */

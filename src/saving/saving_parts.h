@@ -1,13 +1,15 @@
 /* The parts of saving: what saving.c (jobs, rules, figures), saving_log.c (the log, on and off),
  * saving_disk.c (what all of it takes on disk), saving_reserve.c (a full disk), saving_absent.c
- * (for whom the log is kept), saving_follow.c (a replica's log), saving_snapshot.c (one snapshot)
- * and saving_rdb.c (its RDB file) have in common. For these only.
+ * (for whom the log is kept), saving_follow.c (a replica's log), saving_snapshot.c (one snapshot),
+ * saving_rdb.c (its RDB file) and saving_undo.c (the undo window) have in common. For these only.
  *
  * Functions run on the saving thread, unless they say otherwise.
  */
 #ifndef TARN_SAVING_SAVING_PARTS_H
 #define TARN_SAVING_SAVING_PARTS_H
 
+#include "oplog/retention.h"
+#include "past/bases.h"
 #include "saving/saving.h"
 #include "worker/slots/cutting.h"
 
@@ -23,6 +25,7 @@ struct saving_disk {
     uint64_t log_unwritten;  /* of these, room set aside */
     uint64_t old_bytes;      /* the saving thread's, as the next ones */
     uint64_t divergence_bytes;
+    uint64_t kept_bytes;        /* of the snapshots in BASES_FOLDER */
     uint64_t file_system_bytes; /* what `dir` is on, as a whole */
     uint64_t fitted_max;        /* for which segments have their size */
     uint64_t reserve_bytes;     /* set aside on the log's disk; 0: none */
@@ -47,6 +50,28 @@ struct saving_rdb {
     uint64_t free_bytes_min;            /* that the file leaves on the disk, for the log */
     char snapshot[DISK_NAME_BYTES_MAX]; /* that it is made of */
     uint64_t changes_at_begin;
+};
+
+/* saving_undo.c */
+struct saving_undo {
+    /* With the mutex. */
+    struct saving_undo_figures figures;
+    bool has_log;     /* a kept one is open: home, log, log_folder and start_name do not change */
+    int64_t began_ms; /* past_files.started_ms */
+    uint32_t readers; /* of the past, that hold the files */
+    bool is_due;      /* to be fitted, even while a snapshot is taken */
+    bool is_fitting;
+    bool must_go;     /* all of it: a file lacks room */
+    int64_t asked_ms; /* when the cron asked for a fitting */
+
+    /* The thread's. */
+    struct bases bases;
+    int64_t read_ms; /* when these were listed */
+    int64_t told_short_ms;
+    bool has_told_short;
+    bool has_told_read;
+    bool has_told_clean;
+    bool has_told_keep; /* of the thread that writes a snapshot */
 };
 
 struct saving {
@@ -96,6 +121,7 @@ struct saving {
     bool new_is_for_start; /* under the name that a start looks for: else it is a copy */
     uint64_t new_raw_bytes;
     struct saving_rdb rdb;
+    struct saving_undo undo;
 };
 
 static inline const struct server_options *saving_options(const struct saving *saving) {
@@ -147,6 +173,12 @@ void saving_disk_begin(struct saving *saving);
 void saving_disk_cron(struct saving *saving, int64_t now_ms);
 /* With the mutex: what counts for log-size-max. */
 uint64_t saving_disk_used(const struct saving *saving);
+/* With the mutex: of that, what is not in the log's folder. */
+uint64_t saving_disk_beside_log(const struct saving_disk *disk);
+/* With the mutex: from so many used bytes on the undo window gives way. */
+uint64_t saving_disk_half(const struct saving_disk *disk);
+/* With the mutex: the bytes of an option that may be a percentage, or SAVING_DISK_NO_MAX. */
+uint64_t saving_disk_limit(const struct saving_disk *disk, int64_t size);
 /* True: the disk has no room for the log. Of its errors, only this one is told here: is_told. */
 bool saving_log_lacks_room(const struct node *node);
 /* With the mutex: whether writes are refused for want of room has changed. */
@@ -165,11 +197,35 @@ void saving_disk_fit(struct saving *saving);
 
 /* Gives a part of the reserve up if the log lacks room; makes it whole if there is enough. */
 void saving_reserve_fit(struct saving *saving);
+/* How large it is when it is whole. */
+uint64_t saving_reserve_whole(struct saving *saving);
 /* Without it, as the log's folder is put away. */
 void saving_reserve_drop(struct saving *saving);
 /* Before a snapshot: if the last one lacked room, and there is little data now, it gets the
  * reserve, until saving_reserve_fit(). */
 void saving_reserve_lend(struct saving *saving);
+
+/* ---- saving_undo.c ---- */
+
+/* Before the kept log may be closed: no new reader gets the files. */
+void saving_undo_pause(struct saving *saving);
+/* After the kept log was opened, changed or closed, and after a snapshot: lists the bases anew,
+ * removes kept snapshots that are none, and lets readers come if the log is open. */
+void saving_undo_follow(struct saving *saving);
+/* Keeps the last snapshot, which a new one is about to replace. By the thread that writes that. */
+void saving_undo_keep(struct saving *saving);
+/* Removes the snapshots and the log that neither the window nor others need. `needed`: others need
+ * the log from there on. A kept log is open. */
+void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed);
+/* On a worker or under a stop, with the mutex: takes the options. */
+void saving_undo_configure(struct saving *saving);
+/* By worker 0, with the mutex: does that, and asks for a trim when one is due. */
+void saving_undo_cron(struct saving *saving, struct oplog *log, int64_t now_ms);
+/* Whether the window takes room that a file in this folder could have. Any thread. */
+bool saving_undo_takes_room(struct saving *saving, const char *dir);
+/* Asks for a trim that removes all of the window; and whether that is still to come. Any thread. */
+void saving_undo_give_way(struct saving *saving);
+bool saving_undo_is_giving_way(struct saving *saving);
 
 /* ---- saving_follow.c ---- */
 

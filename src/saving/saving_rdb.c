@@ -21,6 +21,7 @@
 #include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <time.h>
 
 void saving_rdb_terms_read(const struct server *server, struct saving_rdb_terms *terms) {
     terms->options = server->options->store; /* Plain numbers. */
@@ -35,7 +36,8 @@ static bool has_room(void *context) {
     return file_system_free(rdb->dir) >= rdb->free_bytes_min;
 }
 
-static bool convert(struct saving *saving, struct buffer *report) {
+/* Makes the file, and gives it its name. *error: a negative errno if a write has failed. */
+static bool convert(struct saving *saving, int *error, struct buffer *report) {
     const struct saving_rdb *rdb = &saving->rdb;
     char temporary[DISK_NAME_BYTES_MAX];
     saving_temporary_name(saving->server, SAVING_TEMPORARY_RDB, temporary);
@@ -54,19 +56,37 @@ static bool convert(struct saving *saving, struct buffer *report) {
         .gives_up = &rdb->gives_up,
         .has_room = has_room,
         .context = &saving->rdb,
+        .write_error = error,
     };
     uint64_t position;
     uint64_t keys;
     if (conversion_to_rdb(&plan, &position, &keys, report) != IMPORT_DONE) {
         return false;
     }
-    int error = rdb_known_replace(&rdb->folder, temporary, rdb->name);
-    if (error != 0) {
+    *error = rdb_known_replace(&rdb->folder, temporary, rdb->name);
+    if (*error != 0) {
         buffer_format(report, "cannot put it in its place: %s",
-                      error == -EEXIST ? "what is there is no RDB file" : strerror(-error));
+                      *error == -EEXIST ? "what is there is no RDB file" : strerror(-*error));
         rdb->folder.remove(rdb->folder.context, temporary);
     }
-    return error == 0;
+    return *error == 0;
+}
+
+/* A file that lacks room is made once more when the undo window has given way. */
+static bool convert_with_room(struct saving *saving, struct buffer *report) {
+    const struct timespec pause = {.tv_nsec = 1000000};
+    bool may_get_room = saving_undo_takes_room(saving, saving->rdb.dir);
+    int error = 0;
+    bool is_done = convert(saving, &error, report);
+    if (is_done || !may_get_room || !file_lacks_room(-error)) {
+        return is_done;
+    }
+    saving_undo_give_way(saving);
+    while (saving_undo_is_giving_way(saving) && !atomic_load(&saving->rdb.gives_up)) {
+        nanosleep(&pause, NULL);
+    }
+    buffer_clear(report);
+    return convert(saving, &error, report);
 }
 
 static void *thread_main(void *context) {
@@ -76,7 +96,7 @@ static void *thread_main(void *context) {
     memory_allocate_apart();
     signals_block_all();
     (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
-    bool is_done = convert(saving, &report);
+    bool is_done = convert_with_room(saving, &report);
     /* Whoever gave it up knows, and has another one made or ends. */
     if (!atomic_load(&saving->rdb.gives_up)) {
         if (!is_done) {

@@ -109,8 +109,7 @@ static uint64_t disk_free(const struct saving *saving) {
     return file_system_free(path);
 }
 
-/* How large it is when it is whole. */
-static uint64_t bytes_whole(struct saving *saving) {
+uint64_t saving_reserve_whole(struct saving *saving) {
     uint64_t bytes = saving_disk_segment_bytes(saving) / RESERVE_SEGMENT_PARTS;
     uint64_t most = saving->disk.file_system_bytes / RESERVE_DISK_PARTS;
     bytes = bytes > RESERVE_BYTES_LEAST ? bytes : RESERVE_BYTES_LEAST;
@@ -153,7 +152,7 @@ void saving_reserve_fit(struct saving *saving) {
         publish(saving, 0, 0);
         return;
     }
-    uint64_t whole = bytes_whole(saving);
+    uint64_t whole = saving_reserve_whole(saving);
     uint64_t bytes;
     struct disk_file *file = file_open(saving->log_folder, &bytes);
     if (file != NULL) {

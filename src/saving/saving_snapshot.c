@@ -27,6 +27,7 @@ static void count_keys(struct saving *saving) {
     }
 }
 
+/* Under a stop: notes where the log stands, takes the options, and begins the cut. */
 static void begin_image(void *context) {
     struct saving *saving = context;
     struct node *node = &saving->server->node;
@@ -50,6 +51,9 @@ static void begin_image(void *context) {
     if (saving->job == SAVING_SNAPSHOT) {
         saving_rdb_prepare(saving);
     }
+    pthread_mutex_lock(&saving->mutex);
+    saving_undo_configure(saving);
+    pthread_mutex_unlock(&saving->mutex);
     saving->is_compressed = saving_options(saving)->rdbcompression;
     saving->changes_at_begin = saving_changes(node);
     count_keys(saving);
@@ -185,10 +189,12 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     }
     struct snapshot_finish finish = {.name = saving->name, .end = end, .end_ms = clock_wall_ms()};
     saving->new_end = end;
-    error = snapshot_writer_finish(writer, &finish);
     saving->new_is_for_start = strcmp(saving->name, saving->start_name) == 0 &&
                                strcmp(saving->dir, saving->start_dir) == 0;
-    return error;
+    if (saving->new_is_for_start) {
+        saving_undo_keep(saving);
+    }
+    return snapshot_writer_finish(writer, &finish);
 }
 
 /* Nobody wants the chunks. */

@@ -418,6 +418,38 @@ void snapshot_reader_close(struct snapshot_reader *reader) {
     memory_free(reader);
 }
 
+static int peek_file(const struct disk *disk, struct disk_file *file,
+                     struct snapshot_header *header, struct snapshot_end *end) {
+    char first[SNAPSHOT_HEADER_BYTES] = {0};
+    char last[SNAPSHOT_END_BYTES] = {0};
+    int64_t size = disk->size(file);
+    if (size < SNAPSHOT_HEADER_BYTES + SNAPSHOT_END_BYTES) {
+        return size < 0 ? (int)size : 0;
+    }
+    int64_t count = disk->read(file, first, sizeof(first), 0);
+    if (count >= 0) {
+        count = disk->read(file, last, sizeof(last), (uint64_t)size - sizeof(last));
+    }
+    if (count < 0) {
+        return (int)count;
+    }
+    uint64_t checksum;
+    return snapshot_header_read(first, header, &checksum) &&
+           snapshot_end_read(last, end, checksum) && end->size_bytes == (uint64_t)size;
+}
+
+int snapshot_reader_peek(const struct disk *disk, const char *name, struct snapshot_header *header,
+                         struct snapshot_end *end) {
+    int error = 0;
+    struct disk_file *file = disk->open(disk->context, name, false, &error);
+    if (file == NULL) {
+        return error == -ENOENT || error == -EISDIR ? 0 : error;
+    }
+    int found = peek_file(disk, file, header, end);
+    disk->close(file);
+    return found;
+}
+
 const struct snapshot_slot *snapshot_reader_slot(const struct snapshot_reader *reader,
                                                  uint16_t slot) {
     uint32_t first = 0;

@@ -40,6 +40,11 @@ enum snapshot_read_status snapshot_reader_open(const struct disk *disk, const ch
                                                struct buffer *report);
 void snapshot_reader_close(struct snapshot_reader *reader);
 
+/* Reads and checks only the header and the end. 1: done. 0: there is no such file, or it is no
+ * whole snapshot. Or a negative errno. */
+int snapshot_reader_peek(const struct disk *disk, const char *name, struct snapshot_header *header,
+                         struct snapshot_end *end);
+
 /* The slot's row, or NULL when the file does not have it. */
 const struct snapshot_slot *snapshot_reader_slot(const struct snapshot_reader *reader,
                                                  uint16_t slot);

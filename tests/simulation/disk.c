@@ -375,6 +375,21 @@ static int folder_rename(void *context, const char *from, const char *to) {
     return status;
 }
 
+static int folder_link(void *context, const char *text, const struct disk *target,
+                       const char *target_text) {
+    const struct handle *handle = context;
+    const struct handle *other = target->context;
+    int status = call_begin(handle->disk);
+    const struct name *name = name_find(&handle->folder->live, text);
+    if (status == 0 && (name == NULL || name_find(&other->folder->live, target_text) != NULL)) {
+        return name == NULL ? -ENOENT : -EEXIST;
+    }
+    if (status == 0) {
+        names_change(other->folder, "", target_text, name->inode);
+    }
+    return status;
+}
+
 static int name_remove(const struct handle *handle, const char *text, bool is_folder) {
     int status = call_begin(handle->disk);
     const struct name *name = name_find(&handle->folder->live, text);
@@ -480,6 +495,7 @@ static struct disk interface_of(struct handle *handle) {
         .open_inside = folder_open_inside,
         .remove_inside = folder_remove_inside,
         .end = folder_end,
+        .link = folder_link,
     };
 }
 

@@ -39,6 +39,19 @@ static void append_log(struct buffer *info, const struct server *server,
     info_unsigned(info, "tarn_log_writes_held", status->has_log ? writes_held : 0);
 }
 
+/* How far back moments can be rebuilt, and what that takes on disk. */
+static void append_undo(struct buffer *info, const struct server *server,
+                        const struct saving_undo_figures *undo) {
+    const int64_t reach_ms = undo->earliest_ms < 0 ? 0 : clock_wall_ms() - undo->earliest_ms;
+    info_signed(info, "tarn_undo_window_seconds", server->options->server.undo_window_s);
+    info_signed(info, "tarn_undo_earliest_ms", undo->earliest_ms);
+    info_signed(info, "tarn_undo_reach_seconds", reach_ms > 0 ? reach_ms / 1000 : 0);
+    info_unsigned(info, "tarn_undo_disk_bytes", undo->bytes);
+    info_unsigned(info, "tarn_undo_disk_max",
+                  undo->bytes_max == SAVING_DISK_NO_MAX ? 0 : undo->bytes_max);
+    info_unsigned(info, "tarn_undo_snapshots", undo->snapshots);
+}
+
 static void append_loading(struct buffer *info, const struct server *server) {
     struct persistence_progress progress;
     persistence_progress(server, &progress);
@@ -65,6 +78,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
         .snapshots = {.last_duration_s = -1, .current_duration_s = -1},
         .rewrites = {.last_duration_s = -1, .current_duration_s = -1},
         .last_saved_s = server->started_ms / 1000,
+        .undo = {.earliest_ms = -1},
     };
     struct saving *saving = atomic_load(&server->saving);
     if (saving != NULL) {
@@ -115,6 +129,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "tarn_disk_reserve_bytes", status.disk_reserve_bytes);
     info_unsigned(info, "tarn_disk_max_bytes",
                   status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
+    append_undo(info, server, &status.undo);
     info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);
     info_unsigned(info, "tarn_cut_writes_held", status.writes_held);
     if (is_loading) {
