@@ -114,12 +114,18 @@ static struct frame_header header_of(const struct oplog_batch *batch, int64_t ti
     };
 }
 
+/* With the mutex, so that nothing is added behind the reading of the clock. */
+static int64_t time_of(int64_t time_ms) {
+    return time_ms == OPLOG_NOW ? clock_wall_ms() : time_ms;
+}
+
 uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t time_ms) {
     struct frame_header header = header_of(batch, time_ms);
     ASSERT(header.length > 0);
     pthread_mutex_lock(&oplog->mutex);
+    header.time_ms = time_of(time_ms);
     if (UNLIKELY(oplog_batch_bytes(&oplog->open) != 0)) {
-        struct frame_header earlier = header_of(&oplog->open, time_ms);
+        struct frame_header earlier = header_of(&oplog->open, header.time_ms);
         append_pending(oplog, &oplog->open, &earlier);
     }
     return append_unlock(oplog, batch, &header);
@@ -141,7 +147,7 @@ void oplog_seal(struct oplog *oplog, int64_t time_ms) {
         pthread_mutex_unlock(&oplog->mutex);
         return;
     }
-    struct frame_header header = header_of(&oplog->open, time_ms);
+    struct frame_header header = header_of(&oplog->open, time_of(time_ms));
     append_unlock(oplog, &oplog->open, &header);
 }
 

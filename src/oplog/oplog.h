@@ -84,6 +84,11 @@ struct oplog *oplog_open(const struct oplog_plan *plan, int *error);
  * errno because of which something was lost. Nobody may use the log any more. Blocks. */
 int oplog_close(struct oplog *oplog);
 
+/* As a frame's time: the wall clock at the instant at which the frame gets its position. So the
+ * time is later than all requests in the frame, and earlier than their replies. The times of such
+ * frames fall only if the clock does. */
+#define OPLOG_NOW INT64_MIN
+
 /* Appends the batch, which is not empty, as one frame; takes its content, and leaves it empty with
  * room. Answers the position behind it. Any thread. */
 uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t time_ms);
