@@ -4,6 +4,7 @@
 #ifndef TARN_COMMANDS_EVENT_H
 #define TARN_COMMANDS_EVENT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Classes, by the letters of notify-keyspace-events. The values are Redis' own, since scripts know
@@ -109,6 +110,11 @@ enum event {
     EVENT_ROWS(EVENT_NUMBER)
 #undef EVENT_NUMBER
 };
+
+/* No command has asked for the change: something has expired, or was evicted. */
+static inline bool event_is_unasked(enum event event) {
+    return event == EVENT_EXPIRED_ID || event == EVENT_EVICTED_ID || event == EVENT_HEXPIRED_ID;
+}
 
 const char *event_name(enum event event);
 enum event_class event_class_of(enum event event);

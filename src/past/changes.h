@@ -18,7 +18,8 @@ struct changes_note {
     struct note_change change;
 };
 
-/* A key counts once for each command that changes it. */
+/* A key counts once for each command, script or transaction that changes it. A key that loses its
+ * last element counts as written. Keys that a move of slots brings or takes count, too. */
 struct changes_minute {
     int64_t begin_ms;
     uint64_t written;
