@@ -17,6 +17,7 @@
 #include "store/slot_memory.h"
 #include "worker/gate.h"
 #include "worker/hot/read_leases.h"
+#include "worker/notes.h"
 #include "worker/pubsub/pubsub.h"
 #include "worker/slots/moved_slots.h"
 #include "worker/slots/slot_load.h"
@@ -257,12 +258,24 @@ static void follow_moves(struct cluster_seat *seat, bool may_write) {
     }
 }
 
+/* Whether the node has its data, and follows no other node. */
+static bool leads_itself(const struct cluster_seat *seat) {
+    return !node_is_led(&seat->server->node) && atomic_load(&seat->server->saving) != NULL;
+}
+
+void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
+    struct node *node = &seat->server->node;
+    notes_follow_map(node, before,
+                     leads_itself(seat) && seat->face.is_primary &&
+                         !atomic_load(&node->is_loading));
+}
+
 /* A slot that nobody owns for a moment is on its way to another node, of which one entry of the log
  * takes it and the next one gives it. */
 void cluster_keep_leftovers(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
     uint16_t myself = seat->face.myself;
-    bool is_open = node_is_led(&seat->server->node) || atomic_load(&seat->server->saving) == NULL;
+    bool is_open = !leads_itself(seat);
     follow_moves(seat, !is_open && seat->face.is_primary);
     if (map_primary_of(map, myself) != myself) {
         slot_set_clear(&seat->owned);
@@ -308,15 +321,7 @@ void cluster_drop_copy(struct cluster_seat *seat) {
         return;
     }
     struct worker *worker = node->workers[0];
-    struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
-    for (uint32_t i = 0; i < node->keyspace->database_count; i++) {
-        if (keyspace_keys(node->keyspace, i) > 0) {
-            gate_begin_group(worker);
-            call_emit_to_database(
-                &call, &(struct effect){.kind = EFFECT_DATABASE_FLUSH, .number = (int64_t)i});
-        }
-    }
-    worker->executor.changes += call.changes;
+    notes_flush_all(worker, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
     gate_append(worker);
     seat->has_copy = false;
     seat->drops_copy = false;
@@ -358,6 +363,11 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     const struct slot_set whole = seat->face.whole;
     const bool was_primary = seat->face.is_primary;
     cluster_set_map(&seat->face, map, myself);
+    if (is_first) {
+        seat->face.noted = seat->face.whole;
+    } else {
+        cluster_note_slots(seat, &whole);
+    }
     caches_follow(seat, &whole, was_primary);
     forget_loads(seat);
     cluster_keep_leftovers(seat);

@@ -194,6 +194,9 @@ uint64_t cluster_slot_keys(const struct server *server, uint16_t slot);
 /* Keys of slots that were this node's and are another shard's now go to a file: migrate.h. While
  * the data is loaded or the role is open, that is left for later. Under a stop. */
 void cluster_keep_leftovers(struct cluster_seat *seat);
+/* Writes a slots note if the map or the role has made one due (worker/notes.h). `before` has the
+ * whole slots of the former map. Under a stop. */
+void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
 /* What a replica holds is its primary's, so RESET drops it, as in redis-server: once the node, or
  * its map, has changed so that it is a primary alone. Under a stop. */
 void cluster_drop_copy(struct cluster_seat *seat);

@@ -181,6 +181,7 @@ static void visit_run(void *context) {
     struct role_outcome outcome = {.is_done = carry_out(role, &visit)};
     set_quorum(role, visit.quorum);
     if (outcome.is_done) {
+        cluster_note_slots(role->seat, &role->seat->face.whole);
         cluster_keep_leftovers(role->seat);
         cluster_drop_copy(role->seat);
     }

@@ -24,12 +24,22 @@ struct call_waiting;
 struct command;
 struct restoring;
 
+/* What a command does to whole databases. The later ones are graver. */
+enum databases_change {
+    DATABASES_KEPT,
+    DATABASES_SWAPPED,
+    DATABASES_FLUSHED,
+    DATABASES_ALL_FLUSHED,
+};
+
 /* Who is told of what calls do; the functions may be NULL. */
 struct call_observer {
     void *context;
     /* After an effect took place: the log. */
     void (*effect)(void *context, const struct call *call, const struct place *place,
                    const struct effect *effect);
+    /* After SWAPDB, FLUSHDB or FLUSHALL, also if there was no effect. */
+    void (*databases)(void *context, enum databases_change change, uint64_t keys);
     /* An event of one of the classes in event_classes: pub/sub. */
     void (*event)(void *context, const struct call *call, enum event event, struct span key);
     /* An effect on a field of a hash, before its event, if call_tells_fields(). */

@@ -3,6 +3,7 @@
 #include "base/assertion.h"
 #include "base/numbers.h"
 #include "base/option.h"
+#include "commands/note.h"
 #include "protocol/resp_command.h"
 #include "store/entry.h"
 #include "store/payload/dump_footer.h"
@@ -197,7 +198,7 @@ void log_export_commands(struct log_export *export, const struct effect_record *
                          struct buffer *commands) {
     const struct effect *effect = &record->effect;
     const struct effect_kind_row *row = effect_kind_find((unsigned)effect->kind);
-    bool is_message = effect->kind == EFFECT_MESSAGE;
+    bool is_message = effect->kind == EFFECT_MESSAGE && !note_is(effect);
     if (!effect_changes_data(effect->kind) && !(is_message && export->has_messages)) {
         return;
     }
@@ -247,6 +248,13 @@ void log_export_line(const struct effect_record *record, struct buffer *text) {
     const struct effect *effect = &record->effect;
     const struct effect_kind_row *row = effect_kind_find((unsigned)effect->kind);
     ASSERT(row != NULL);
+    struct note note;
+    if (note_read(effect, &note)) {
+        buffer_append_string(text, "note");
+        note_append_fields(text, &note);
+        buffer_append_byte(text, '\n');
+        return;
+    }
     buffer_append_string(text, row->name);
     if ((row->parts & EFFECT_PART_SLOT) != 0) {
         buffer_format(text, " slot=%u", record->slot);

@@ -81,6 +81,8 @@ bool snapshot_load_frame(struct snapshot_load *load, uint64_t position, struct s
         .image_position = image_position,
         .context = load->reader,
         .images_end = load->reader == NULL ? 0 : load->reader->end.end,
+        .applied = load->applied,
+        .applied_context = load->applied_context,
     };
     bool is_done = replay_frame(&replay, position, content, report);
     load->effects += replay.effects;

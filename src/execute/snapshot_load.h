@@ -11,6 +11,8 @@
 #include "snapshot/snapshot_reader.h"
 #include "store/store.h"
 
+struct effect_record;
+
 struct snapshot_load {
     const struct snapshot_reader *reader; /* NULL: no snapshot, only the log */
     struct store *store;
@@ -19,6 +21,9 @@ struct snapshot_load {
     uint64_t keys;         /* taken from images so far */
     uint64_t effects;      /* of the tail and the log */
     bool is_unreadable;    /* the last failure was one of the disk or the memory */
+    /* Told of each effect that was applied, as in struct replay; or NULL. */
+    void (*applied)(void *context, const struct effect_record *record);
+    void *applied_context;
 };
 
 /* Loads what chunk `index` holds of the store's slots. False: a sentence is appended to the

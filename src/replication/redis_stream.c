@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/random.h"
 #include "commands/log_export.h"
+#include "commands/note.h"
 #include "oplog/reader.h"
 #include "protocol/resp_command.h"
 #include "store/features.h"
@@ -115,6 +116,15 @@ static bool stands_alone(const struct effect_record *record) {
     return row->features >= FEATURES_STREAMS_8_8 && row->write_commands != NULL;
 }
 
+/* Reads the next effect that is no note. A flush with its note is no transaction. */
+static enum effect_read_status read_effect(struct span *content, struct effect_record *record) {
+    enum effect_read_status status;
+    do {
+        status = effect_read(content, record);
+    } while (status == EFFECT_READ_DONE && note_is(&record->effect));
+    return status;
+}
+
 /* Appends the commands for the effects of one frame. Joined effects become a transaction. */
 bool redis_stream_commands(struct span content, struct buffer *commands, struct buffer *report) {
     struct log_export export = {.database = 0, .has_messages = true};
@@ -122,9 +132,9 @@ bool redis_stream_commands(struct span content, struct buffer *commands, struct 
     struct effect_record record;
     struct effect_record next;
     bool is_open = false;
-    enum effect_read_status status = effect_read(&content, &record);
+    enum effect_read_status status = read_effect(&content, &record);
     while (status == EFFECT_READ_DONE) {
-        status = effect_read(&content, &next);
+        status = read_effect(&content, &next);
         bool goes_on = status == EFFECT_READ_DONE && next.is_joined && !stands_alone(&record) &&
                        !stands_alone(&next);
         if (!is_open && (goes_on || takes_several(&record))) {

@@ -28,6 +28,7 @@
 #include "saving/replication.h"
 #include "worker/cluster.h"
 #include "worker/gate.h"
+#include "worker/notes.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -196,6 +197,7 @@ static void attach(struct saving *saving, struct oplog *log) {
 static void attach_log(void *context) {
     struct saving *saving = context;
     attach(saving, saving->log);
+    notes_trust_map(&saving->server->node);
 }
 
 struct detaching {

@@ -40,6 +40,10 @@ struct cluster {
     atomic_uint_least64_t lease_number;
     atomic_uint_least64_t refuses_from_ms;
     struct slot_notices notices;
+    /* For slots notes: notes.h. */
+    struct slot_set noted;                /* what the next note is to say */
+    struct slot_set importing;            /* by hand, at the last look */
+    atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
 };
 
 /* Whether the command needs the lease where the node is a primary. */

@@ -7,6 +7,7 @@
 #include "worker/cluster.h"
 #include "worker/gate.h"
 #include "worker/hot/hot_keys.h"
+#include "worker/notes.h"
 #include "worker/pubsub/monitor.h"
 #include "worker/pubsub/notices.h"
 #include "worker/session/transactions.h"
@@ -105,6 +106,9 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
         if ((connection->flags & CONNECTION_IN_GROUP) == 0) {
             connection->waits.run_us += (uint64_t)duration_us * timer->weight;
         }
+    }
+    if (UNLIKELY(notes_may_be_due(worker))) {
+        notes_end_command(worker, connection, command, redacted_of(worker, command));
     }
     if (UNLIKELY(hot_keys_count_down(worker))) {
         hot_keys_note(worker, &(struct hot_run){.connection = connection,

@@ -5,6 +5,7 @@
 #include "worker/blocking.h"
 #include "worker/deadlines.h"
 #include "worker/hot/read_leases.h"
+#include "worker/notes.h"
 #include "worker/slots/replica_expiry.h"
 
 /* A read may change something too: it lets go of what has expired. */
@@ -35,6 +36,7 @@ static void record(void *context, const struct call *call, const struct place *p
         entry.database = place->database;
         entry.slot = place->slot;
         note_slot(worker, place->slot);
+        notes_count_key(worker, place, effect);
     } else {
         worker->has_changed_all = true;
     }
@@ -60,6 +62,7 @@ void gate_configure(struct worker *worker) {
     struct call_observer *observer = &worker->executor.environment.observer;
     observer->context = worker;
     observer->effect = worker->node->log == NULL ? NULL : record;
+    observer->databases = worker->node->log == NULL ? NULL : notes_count_databases;
     if (node_is_led(worker->node)) {
         observer->effect = record_of_replica;
     } else {
@@ -124,9 +127,9 @@ void gate_append(struct worker *worker) {
     }
     int64_t began_us = clock_coarse_us();
     if (has_effects) {
-        settle(worker, oplog_append(node->log, &worker->batch, worker->now_ms));
+        settle(worker, oplog_append(node->log, &worker->batch, OPLOG_NOW));
     } else {
-        oplog_seal(node->log, worker->now_ms);
+        oplog_seal(node->log, OPLOG_NOW);
     }
     int64_t took_us = clock_coarse_us() - began_us;
     if (UNLIKELY(took_us > WAITS_STALL_US) && node->log_gates) {

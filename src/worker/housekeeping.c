@@ -6,6 +6,7 @@
 #include "worker/connection/client_eviction.h"
 #include "worker/connection/listeners.h"
 #include "worker/hot/hot_keys.h"
+#include "worker/notes.h"
 #include "worker/pubsub/notices.h"
 #include "worker/serving.h"
 #include "worker/slots/cutting.h"
@@ -150,6 +151,7 @@ void housekeeping_tick(struct worker *worker) {
         }
         if (worker->node->cluster != NULL) {
             slot_notices_look(worker->node);
+            notes_look(worker);
         }
         if (worker->node->cron != NULL) {
             worker->node->cron(worker->node);

@@ -860,6 +860,7 @@ void worker_free(struct worker *worker) {
     worker->store->watches.alarm = NULL;
     executor_free(&worker->executor);
     oplog_batch_free(&worker->batch);
+    key_tally_free(&worker->group_keys);
     loading_forget(worker);
     loop_free(worker->loop);
     replica_expiry_forget(worker);

@@ -17,6 +17,7 @@
 
 #include "base/histogram.h"
 #include "base/memory.h"
+#include "commands/key_tally.h"
 #include "execute/executor.h"
 #include "io/loop.h"
 #include "io/mailbox.h"
@@ -166,6 +167,11 @@ struct worker {
     struct list served;         /* waiters of other homes, served in this tick: serving.h */
     bool serving_needs_stop;    /* no request runs here until that has served ready keys */
     bool is_alone;              /* all others stand still for it: worker_is_alone() */
+
+    /* Of the group of effects that is being made: notes.h. */
+    struct key_tally group_keys;
+    enum databases_change databases_change;
+    uint64_t databases_keys;
 
     /* Commands that take so long are told to the slow log, the latency monitor, monitors. */
     int64_t note_from_us;

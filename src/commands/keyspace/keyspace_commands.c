@@ -121,27 +121,37 @@ static bool is_used(const struct keyspace *keyspace, uint32_t database) {
     return false;
 }
 
-/* Empties a database. As in Redis, clients drop their caches even if it was empty. */
-static void flush(struct call *call, uint32_t database) {
+/* Empties a database. As in Redis, clients drop their caches even if it was empty. Returns the
+ * number of removed keys. */
+static uint64_t flush(struct call *call, uint32_t database) {
     call_invalidate_all(call);
-    if (is_used(call->environment->keyspace, database)) {
-        call_emit_to_database(call,
-                              &(struct effect){.kind = EFFECT_DATABASE_FLUSH, .number = database});
+    const struct effect effect = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
+    return is_used(call->environment->keyspace, database) ? call_emit_to_database(call, &effect)
+                                                          : 0;
+}
+
+/* Tells the observer of a command on whole databases, which held so many keys. */
+static void tell_change(const struct call *call, enum databases_change change, uint64_t keys) {
+    const struct call_observer *observer = &call->environment->observer;
+    if (observer->databases != NULL) {
+        observer->databases(observer->context, change, keys);
     }
 }
 
 static void flushdb(struct call *call) {
     if (parse_flush_options(call)) {
-        flush(call, call->database);
+        tell_change(call, DATABASES_FLUSHED, flush(call, call->database));
         reply_ok(call->reply);
     }
 }
 
 static void flushall(struct call *call) {
     if (parse_flush_options(call)) {
+        uint64_t keys = 0;
         for (uint32_t i = 0; i < call->environment->keyspace->database_count; i++) {
-            flush(call, i);
+            keys += flush(call, i);
         }
+        tell_change(call, DATABASES_ALL_FLUSHED, keys);
         reply_ok(call->reply);
     }
 }
@@ -170,10 +180,14 @@ static void swapdb(struct call *call) {
             return;
         }
     }
+    uint64_t keys = 0;
     if (numbers[0] != numbers[1]) {
+        keys = keyspace_keys(call->environment->keyspace, (uint32_t)numbers[0]) +
+               keyspace_keys(call->environment->keyspace, (uint32_t)numbers[1]);
         call_emit_to_database(call, &(struct effect){.kind = EFFECT_DATABASE_SWAP,
                                                      .number = numbers[0] << 32 | numbers[1]});
     }
+    tell_change(call, DATABASES_SWAPPED, keys);
     reply_ok(call->reply);
 }
 

@@ -10,6 +10,7 @@
 #include "scripts/imported_scripts.h"
 #include "snapshot/rdb_reader.h"
 #include "worker/gate.h"
+#include "worker/notes.h"
 #include "worker/pubsub/pubsub.h"
 #include "worker/slots/applying.h"
 
@@ -17,6 +18,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/uio.h>
+
+/* The client that change notes name. */
+#define NOTED_CLIENT "primary"
 
 struct redis_primary {
     struct replicator *replicator;
@@ -229,13 +233,8 @@ static bool target_file_end(void *context, struct buffer *report) {
 static void flush(struct redis_primary *redis) {
     struct call call = {.environment = &hand(redis)->executor.environment,
                         .reply = &redis->importer.reply};
-    for (uint32_t i = 0; i < redis->node->keyspace->database_count; i++) {
-        if (keyspace_keys(redis->node->keyspace, i) != 0) {
-            gate_begin_group(hand(redis));
-            call_emit_to_database(
-                &call, &(struct effect){.kind = EFFECT_DATABASE_FLUSH, .number = (int64_t)i});
-        }
-    }
+    notes_flush_all(hand(redis), &(struct note_change){.command = span_of_string("full sync"),
+                                                       .client = span_of_string(NOTED_CLIENT)});
     if (keyspace_store(redis->node->keyspace, 0)->libraries.count != 0) {
         call_emit_to_database(&call, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
     }
@@ -337,6 +336,23 @@ static bool knows_group(struct redis_primary *redis, size_t begin, size_t end) {
     return knows;
 }
 
+/* Leaves a change note behind a group that needs one. Several commands were a transaction or a
+ * script, which the stream does not tell apart. */
+static void note_group(struct redis_primary *redis, size_t begin, size_t end) {
+    if (!notes_may_be_due(hand(redis))) {
+        return;
+    }
+    struct buffer room = BUFFER_EMPTY;
+    struct note_change origin = {.command = span_of_string("EXEC"),
+                                 .client = span_of_string(NOTED_CLIENT)};
+    if (end - begin == 1) {
+        const struct redis_command *command = &redis->commands[begin];
+        notes_describe_command(command->args, command->args_count, &origin, &room);
+    }
+    notes_end_group(hand(redis), &origin);
+    buffer_free(&room);
+}
+
 /* False: a command was refused when it ran. If a part of its transaction has taken effect, the
  * stream cannot go on there: the next link copies the data anew. */
 static bool apply_group(struct redis_primary *redis, size_t begin, size_t end) {
@@ -363,7 +379,12 @@ static void apply_commands(void *context) {
     import_begin(redis);
     while (redis->done < redis->count) {
         size_t end = group_end(redis, redis->done);
-        if (!knows_group(redis, redis->done, end) || !apply_group(redis, redis->done, end)) {
+        if (!knows_group(redis, redis->done, end)) {
+            break;
+        }
+        const bool is_applied = apply_group(redis, redis->done, end);
+        note_group(redis, redis->done, end);
+        if (!is_applied) {
             break;
         }
         redis->done = end;

@@ -13,7 +13,7 @@ void busy_begin(struct worker *worker, const char *error, bool has_written) {
     if (!has_written && !worker->group_is_open) {
         gate_append(worker);
     } else if (worker->node->log != NULL) {
-        oplog_seal(worker->node->log, worker->now_ms); /* It has nothing of the script. */
+        oplog_seal(worker->node->log, OPLOG_NOW); /* It has nothing of the script. */
     }
     if (oplog_batch_bytes(&worker->batch) != 0) {
         while (!list_is_empty(&worker->writable)) {
@@ -33,6 +33,7 @@ void busy_step(struct worker *worker) {
     struct connection *running = worker->running;
     uint64_t redacted_args = worker->redacted_args;
     bool group_is_open = worker->group_is_open;
+    size_t key_runs = worker->group_keys.runs;
     bool is_late = worker->is_late;
     worker->is_late = false; /* The script's time stands. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -40,6 +41,7 @@ void busy_step(struct worker *worker) {
     }
     worker->is_late = is_late;
     worker->group_is_open = group_is_open;
+    worker->group_keys.runs = key_runs;
     worker->redacted_args = redacted_args;
     worker->running = running;
 }

@@ -4,6 +4,7 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "commands/effect_codec.h"
+#include "commands/note.h"
 #include "structures/table.h"
 #include "worker/pubsub/field_events.h"
 #include "worker/pubsub/notices.h"
@@ -402,6 +403,9 @@ void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct s
         .slot = EFFECT_NODE_SLOT,
         .is_joined = worker->group_is_open,
     };
+    if (note_is(&record.effect)) {
+        return; /* A client must not forge a note. */
+    }
     effect_write(&worker->batch.bytes, &record);
     worker->group_is_open = true;
 }

@@ -7,6 +7,7 @@
 #include "oplog/segment.h"
 #include "replication/slot_difference.h"
 #include "store/image/image.h"
+#include "worker/notes.h"
 #include "worker/pubsub/notices.h"
 #include "worker/pubsub/pubsub.h"
 #include "worker/slots/digesting.h"
@@ -84,6 +85,10 @@ static void effect_applied(void *context, const struct effect_record *record) {
                                     .has_keys = record->effect.has_keys,
                                     .seed = (uint64_t)record->effect.number,
                                 });
+        return;
+    }
+    if (note_is(&record->effect)) {
+        notes_learn(node, &record->effect);
         return;
     }
     if (record->effect.kind == EFFECT_MESSAGE) {

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "execute/snapshot_load.h"
 #include "io/clock.h"
+#include "worker/notes.h"
 
 /* Frames of the log that one step applies: so many bytes, and the frame that passes them. */
 #define LOADING_STEP_BYTES ((size_t)256 * 1024)
@@ -26,6 +27,12 @@ void loading_announce(struct node *node) {
     }
 }
 
+static void effect_loaded(void *node, const struct effect_record *record) {
+    if (UNLIKELY(record->effect.kind == EFFECT_MESSAGE)) {
+        notes_learn(node, &record->effect);
+    }
+}
+
 struct loading *loading_begin(const struct loading_plan *plan) {
     struct loading *loading = memory_alloc_zeroed(sizeof(*loading));
     struct node *node = plan->node;
@@ -42,6 +49,8 @@ struct loading *loading_begin(const struct loading_plan *plan) {
         loader->load = (struct snapshot_load){.reader = plan->snapshot,
                                               .store = node->workers[i]->store,
                                               .replaces = plan->replaces,
+                                              .applied = i == 0 ? effect_loaded : NULL,
+                                              .applied_context = node,
                                               .content = BUFFER_EMPTY};
         node->workers[i]->loader = loader;
     }

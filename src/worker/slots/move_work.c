@@ -4,6 +4,7 @@
 #include "commands/image_effects.h"
 #include "worker/cluster.h"
 #include "worker/gate.h"
+#include "worker/notes.h"
 #include "worker/slots/cutting.h"
 #include "worker/slots/move_digest.h"
 #include "worker/slots/move_payload.h"
@@ -304,10 +305,14 @@ static struct part *part_of(struct lane *lane) {
     return part;
 }
 
-/* The last lane frees the part, which is then the oldest one. */
+/* The last lane frees the part, which is then the oldest one. A check leaves a slots note behind
+ * the lane's data, so whoever has the data knows that the slots were not the shard's yet. */
 static void leave_part(struct lane *lane, struct part *part) {
     struct move_work *work = lane->work;
     gate_append(lane->task.worker);
+    if (part->counted_bytes == 0) {
+        notes_write_slots(work->plan.node);
+    }
     lane->is_inside = false;
     pthread_mutex_lock(&work->mutex);
     lane->part = part->next;

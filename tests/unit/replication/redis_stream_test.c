@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 
+#include "commands/note.h"
 #include "tests/unit/replication/redis_log.h"
 
 #define BEGIN 700
@@ -124,6 +125,26 @@ START_TEST(messages_are_published_in_any_database) {
                      "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n");
     redis_cursor_close(&cursor);
     fixture_end(&fixture);
+}
+END_TEST
+
+START_TEST(notes_are_not_sent_and_make_no_transaction) {
+    struct buffer room = BUFFER_EMPTY;
+    struct buffer content = BUFFER_EMPTY;
+    struct buffer commands = BUFFER_EMPTY;
+    struct effect_record note = {.effect = note_effect(&(struct note){.kind = NOTE_CHANGE}, &room),
+                                 .slot = EFFECT_NODE_SLOT};
+    effect_write(&content, &note);
+    effect_write(&content, &(struct effect_record){.effect = {.kind = EFFECT_DATABASE_FLUSH},
+                                                   .slot = EFFECT_NODE_SLOT});
+    note.is_joined = true;
+    effect_write(&content, &note);
+    ck_assert(redis_stream_commands(buffer_span(&content), &commands, &room));
+    buffer_append_byte(&commands, '\0');
+    ck_assert_str_eq(commands.bytes, "*1\r\n$7\r\nFLUSHDB\r\n");
+    buffer_free(&room);
+    buffer_free(&content);
+    buffer_free(&commands);
 }
 END_TEST
 
@@ -321,6 +342,7 @@ int main(void) {
         effects_are_commands_and_those_of_one_group_are_a_transaction,
         a_command_of_redis_8_8_is_in_no_transaction,
         messages_are_published_in_any_database,
+        notes_are_not_sent_and_make_no_transaction,
         stream_is_in_database_0_between_frames,
         ping_stands_at_one_place_for_all_readers,
         from_each_offset_the_same_bytes_follow,
