@@ -153,12 +153,14 @@ static void write_libraries(struct export *export) {
     }
 }
 
-/* Writes how many keys each slot and each database has. Answers how many there are. */
+/* Writes how many keys each chosen slot and each database has. Answers how many there are. */
 static uint64_t write_counts(struct export *export) {
     uint64_t keys = 0;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
-        snapshot_writer_slot(export->writer, (uint16_t)slot, 0, export->slot_keys[slot]);
-        keys += export->slot_keys[slot];
+        if (slot_set_has(&export->plan->choice->slots, (uint16_t)slot)) {
+            snapshot_writer_slot(export->writer, (uint16_t)slot, 0, export->slot_keys[slot]);
+            keys += export->slot_keys[slot];
+        }
     }
     buffer_clear(&export->room);
     for (uint32_t i = 0; i < past_databases(export->past); i++) {

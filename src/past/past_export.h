@@ -1,6 +1,6 @@
 /* Past export: writes the data of a moment as a snapshot or as an RDB file. The file is written
  * under a temporary name, and gets its own when it is whole. A snapshot begins a history of its
- * own.
+ * own, and its index lists exactly the chosen slots.
  *
  * Thread: one; blocks.
  */

@@ -2,12 +2,12 @@
 
 #include "base/memory.h"
 #include "tools/log_base.h"
+#include "tools/log_home.h"
 
-#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 
-#define SUFFIX ".snapshot"
+#define SUFFIX LOG_HOME_SNAPSHOT_SUFFIX
 
 struct search {
     const struct segments *segments;
@@ -39,28 +39,13 @@ static void look(void *context, const char *name) {
     buffer_free(&ignored);
 }
 
-/* The folder that has the log's by that name: a log may be a link to another disk. The caller frees
- * it. */
-static char *folder_above(const char *log_folder) {
-    struct buffer above = BUFFER_EMPTY;
-    char *copy = memory_copy_string(log_folder);
-    const char *name = basename(copy);
-    bool is_named = strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
-    memory_free(copy);
-    copy = memory_copy_string(log_folder);
-    buffer_format(&above, "%s%s", is_named ? dirname(copy) : log_folder, is_named ? "" : "/..");
-    buffer_append_byte(&above, '\0');
-    memory_free(copy);
-    return above.bytes;
-}
-
 bool newer_snapshot_find(const struct segments *segments, const char *log_folder, uint64_t position,
                          struct newer_snapshot *newer) {
     struct disk disk;
     struct search search = {
         .segments = segments, .disk = &disk, .position = position, .newer = newer};
     newer->has_base = false;
-    char *above = folder_above(log_folder);
+    char *above = log_home_path(log_folder);
     if (disk_open(&disk, above) == 0) {
         disk.list(disk.context, look, &search);
         disk_close(&disk);

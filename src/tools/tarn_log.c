@@ -2,14 +2,17 @@
  * It needs no server; only `cut` changes something, and only when no server has the log open. */
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/option.h"
 #include "commands/log_export.h"
+#include "io/clock.h"
 #include "io/files.h"
 #include "oplog/reader.h"
-#include "oplog/recovery.h"
 #include "oplog/segments.h"
 #include "tools/diverged.h"
+#include "tools/home_cut.h"
 #include "tools/log_base.h"
-#include "tools/newer_snapshot.h"
+#include "tools/log_past.h"
+#include "tools/time_wish.h"
 #include "tools/tool_input.h"
 
 #include <errno.h>
@@ -18,46 +21,71 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-static const char usage[] = "usage: tarn-log list FOLDER\n"
-                            "       tarn-log verify FOLDER\n"
-                            "       tarn-log dump FOLDER [FROM [TO]]\n"
-                            "       tarn-log cut FOLDER POSITION [--force]\n"
-                            "       tarn-log export-aof FOLDER FILE [SNAPSHOT]\n"
-                            "       tarn-log --help | --version\n";
+static const char usage[] =
+    "usage: tarn-log list FOLDER\n"
+    "       tarn-log verify FOLDER\n"
+    "       tarn-log dump FOLDER [FROM [TO]]\n"
+    "       tarn-log history FOLDER [--since TIME]\n"
+    "       tarn-log export FOLDER FILE [--at TIME]\n"
+    "       tarn-log cut FOLDER POSITION | --to TIME [--no-copy] [--force]\n"
+    "       tarn-log export-aof FOLDER FILE [SNAPSHOT]\n"
+    "       tarn-log --help | --version\n";
 
 static const char help[] =
     "\n"
     "  FOLDER is \"log\" in the `dir` of a server, or that `dir`.\n"
+    "  TIME is 10:42:05, '2026-01-31 10:42:05', @1769856125 or '10m ago'. It is local time\n"
+    "  unless it ends in Z or an offset such as +01:00. Seconds may have a fraction.\n"
     "\n"
     "  list        the segments: first position, room in the file, history, and that it forks "
     "from\n"
     "  verify      reads all of the log, as a restart would: 0 if it is whole\n"
     "  dump        frames and effects as text, from position FROM on and before TO\n"
-    "  cut         deletes the log from POSITION to its end; a frame must end there\n"
-    "              --force: though a snapshot beside the log has what is to go, or a start could\n"
-    "              not load what is left\n"
+    "  history     how far back the files reach, keys changed per minute, and large changes\n"
+    "  export      writes the data of TIME, or of now, to a new FILE that ends in .rdb or\n"
+    "              .snapshot. A server may run meanwhile\n"
+    "  cut         takes a stopped server back to TIME, or to a POSITION where a frame ends. An\n"
+    "              earlier snapshot replaces one that is too new. The data as it was stays in a\n"
+    "              new folder before-cut-... in `dir`\n"
+    "              --no-copy: makes no such folder\n"
+    "              --force: cuts only the log and keeps no copy, though a snapshot beside it has\n"
+    "              what is to go, or a start could not load what is left\n"
     "  export-aof  an append only file that redis-server loads (appendonly.aof in its folder).\n"
     "              A log that does not begin at 0 goes on from a snapshot, which must be named\n";
 
 static const char exit_codes[] =
     "\n"
     "Exit codes: 0 done, 64 wrong arguments, 65 the log or snapshot is damaged, torn or not all,\n"
-    "or a snapshot has what was to be cut, or none goes with what would be left, 66 there is no\n"
-    "such folder or file, or no log in it, 69 a server has the log open or the primary cannot\n"
-    "serve, 73 the file cannot be made, 74 it could not be read or written.\n";
+    "or a snapshot has what was to be cut, or none goes with what would be left, or TIME is too\n"
+    "early, 66 there is no such folder or file, or no log in it, 69 a server has the log open or\n"
+    "the primary cannot serve, 73 the file cannot be made, 74 it could not be read or written.\n";
 
-enum action { ACTION_LIST, ACTION_VERIFY, ACTION_DUMP, ACTION_CUT, ACTION_EXPORT, ACTIONS };
+enum action {
+    ACTION_LIST,
+    ACTION_VERIFY,
+    ACTION_DUMP,
+    ACTION_CUT,
+    ACTION_EXPORT,
+    ACTION_HISTORY,
+    ACTION_EXPORT_MOMENT,
+    ACTIONS,
+};
 
 struct action_row {
     const char *word;
     int arguments_min; /* behind the folder */
     int arguments_max;
+    const char *time_option; /* that is followed by a TIME, or NULL */
 };
 
 static const struct action_row action_rows[ACTIONS] = {
-    [ACTION_LIST] = {"list", 0, 0},         [ACTION_VERIFY] = {"verify", 0, 0},
-    [ACTION_DUMP] = {"dump", 0, 2},         [ACTION_CUT] = {"cut", 1, 2},
-    [ACTION_EXPORT] = {"export-aof", 1, 2},
+    [ACTION_LIST] = {"list", 0, 0, NULL},
+    [ACTION_VERIFY] = {"verify", 0, 0, NULL},
+    [ACTION_DUMP] = {"dump", 0, 2, NULL},
+    [ACTION_CUT] = {"cut", 0, 1, "--to"},
+    [ACTION_EXPORT] = {"export-aof", 1, 2, NULL},
+    [ACTION_HISTORY] = {"history", 0, 0, "--since"},
+    [ACTION_EXPORT_MOMENT] = {"export", 1, 1, "--at"},
 };
 
 struct arguments {
@@ -67,8 +95,11 @@ struct arguments {
     const char *snapshot; /* NULL: the log is all of the data */
     uint64_t from;        /* or the position of a cut */
     uint64_t to;
+    const char *time; /* as the user gave it, or NULL */
+    int64_t time_ms;
     bool has_from;
     bool forces;
+    bool keeps_copy;
 };
 
 /* What a walk over the frames does with each, and what it has seen. */
@@ -205,39 +236,58 @@ static int dump(struct walk *walk, const struct segments *segments) {
                        walk->arguments->to);
 }
 
-static int cut(struct walk *walk, const struct segments *segments) {
-    uint64_t position = walk->arguments->from;
-    int status = walk->disk->lock(walk->disk->context);
+/* No server can start on the log from here on. */
+static int claim(const struct disk *disk) {
+    int status = disk->lock(disk->context);
     if (status != 0) {
         fprintf(stderr, "tarn-log: cannot claim the log: %s\n",
                 status == -EBUSY ? "a server has the log open" : strerror(-status));
         return status == -EBUSY ? EX_UNAVAILABLE : EX_IOERR;
     }
-    uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
+    return EX_OK;
+}
+
+/* Whether the log has nothing behind the position: no frame, and no damage. */
+static bool is_log_end(const struct disk *disk, uint64_t position) {
+    struct buffer ignored = BUFFER_EMPTY;
+    const struct oplog_reader_plan plan = {
+        .disk = disk, .from = position, .to = OPLOG_READ_ALL, .report = &ignored};
+    struct oplog_reader *reader = NULL;
+    struct oplog_frame frame;
+    oplog_reader_open(&plan, &reader);
+    bool is_end = reader != NULL && oplog_reader_next(reader, &frame) == OPLOG_READ_END;
+    oplog_reader_close(reader);
+    buffer_free(&ignored);
+    return is_end;
+}
+
+/* Finds the position, checks the log up to there, and cuts it. */
+static int cut(struct walk *walk, const struct log_home *home) {
+    const struct arguments *arguments = walk->arguments;
+    uint64_t position = arguments->from;
+    if (arguments->time != NULL) {
+        struct moment moment;
+        int code = log_home_find_moment(home, arguments->time_ms, &moment);
+        if (code != EX_OK) {
+            return code;
+        }
+        position = moment.position;
+        moment_close(&moment);
+    }
+    uint64_t first = home->segments->count == 0 ? 0 : home->segments->found[0].name.first;
     int code = walk_frames(walk, first, position);
     if (code != EX_OK) {
         return code;
     }
-    if (position < first || walk->end != position) {
+    if (home->segments->count == 0 || position < first || walk->end != position) {
         fprintf(stderr, "tarn-log: no frame ends at position %llu\n", (unsigned long long)position);
         return EX_DATAERR;
     }
-    struct newer_snapshot newer;
-    if (!walk->arguments->forces && newer_snapshot_find(segments, walk->folder, position, &newer)) {
-        newer_snapshot_explain(&newer, segments, position);
-        return EX_DATAERR;
-    }
-    if (!walk->arguments->forces && first > 0 && !newer.has_base) {
-        newer_snapshot_explain_base(segments, position);
-        return EX_DATAERR;
-    }
-    status = oplog_cut(walk->disk, position);
-    if (status != 0) {
-        fprintf(stderr, "tarn-log: cannot cut: %s\n", strerror(-status));
-        return EX_IOERR;
-    }
-    printf("cut: the log ends at position %llu\n", (unsigned long long)position);
-    return EX_OK;
+    return home_cut_run(home, &(struct home_cut){.log_folder = walk->folder,
+                                                 .position = position,
+                                                 .is_log_end = is_log_end(walk->disk, position),
+                                                 .forces = arguments->forces,
+                                                 .keeps_copy = arguments->keeps_copy});
 }
 
 /* What the log goes on from, if a snapshot says it. *from: where the log is to be read from. */
@@ -282,6 +332,26 @@ static int export_aof(struct walk *walk, const struct segments *segments) {
     return code;
 }
 
+/* The actions that need the snapshots beside the log, too. */
+static int act_in_home(struct walk *walk, const struct segments *segments) {
+    const struct arguments *arguments = walk->arguments;
+    struct log_home home;
+    int code = log_home_open(&home, walk->folder, walk->disk, segments);
+    if (code != EX_OK) {
+        return code;
+    }
+    if (arguments->action == ACTION_CUT) {
+        code = cut(walk, &home);
+    } else if (arguments->action == ACTION_HISTORY) {
+        code = log_past_history(&home, arguments->time_ms);
+    } else {
+        code = log_past_export(
+            &home, arguments->time != NULL ? arguments->time_ms : clock_wall_ms(), arguments->file);
+    }
+    log_home_close(&home);
+    return code;
+}
+
 static int act(struct walk *walk, const struct segments *segments) {
     switch (walk->arguments->action) {
     case ACTION_LIST:
@@ -291,7 +361,9 @@ static int act(struct walk *walk, const struct segments *segments) {
     case ACTION_DUMP:
         return dump(walk, segments);
     case ACTION_CUT:
-        return cut(walk, segments);
+    case ACTION_HISTORY:
+    case ACTION_EXPORT_MOMENT:
+        return act_in_home(walk, segments);
     case ACTION_EXPORT:
         return export_aof(walk, segments);
     case ACTIONS:
@@ -324,11 +396,12 @@ static int run(const struct arguments *arguments) {
         .text = BUFFER_EMPTY,
         .report = BUFFER_EMPTY,
     };
-    code = EX_IOERR;
-    status = segments_read(&segments, &disk);
+    code = arguments->action == ACTION_CUT ? claim(&disk) : EX_OK;
+    status = code != EX_OK ? 0 : segments_read(&segments, &disk);
     if (status != 0) {
         fprintf(stderr, "tarn-log: cannot list segments: %s\n", strerror(-status));
-    } else {
+        code = EX_IOERR;
+    } else if (code == EX_OK) {
         code = act(&walk, &segments);
     }
     segments_free(&segments);
@@ -347,8 +420,35 @@ static bool parse_position(const char *text, uint64_t *position) {
     return number_parse_unsigned(span_of_string(text), position);
 }
 
+/* Takes the action's options out of the words, wherever they stand. Answers how many words are
+ * left, or -1 if a TIME is missing or given twice. */
+static int take_options(int count, char **words, struct arguments *arguments) {
+    const char *time_option = action_rows[arguments->action].time_option;
+    const size_t length = time_option == NULL ? 0 : strlen(time_option);
+    const bool is_cut = arguments->action == ACTION_CUT;
+    int left = 0;
+    for (int i = 0; i < count; i++) {
+        const char *word = words[i];
+        if (length > 0 && strncmp(word, time_option, length) == 0 &&
+            (word[length] == '=' || word[length] == '\0')) {
+            if (arguments->time != NULL || (word[length] == '\0' && ++i == count)) {
+                return -1;
+            }
+            arguments->time = word[length] == '=' ? word + length + 1 : words[i];
+        } else if (is_cut && strcmp(word, "--force") == 0) {
+            arguments->forces = true;
+        } else if (is_cut && strcmp(word, "--no-copy") == 0) {
+            arguments->keeps_copy = false;
+        } else {
+            words[left++] = words[i];
+        }
+    }
+    return left;
+}
+
+/* False: the arguments are not those of any action. */
 static bool parse(int argc, char **argv, struct arguments *arguments) {
-    *arguments = (struct arguments){.action = ACTIONS, .to = OPLOG_READ_ALL};
+    *arguments = (struct arguments){.action = ACTIONS, .to = OPLOG_READ_ALL, .keeps_copy = true};
     for (int i = 0; argc >= 3 && i < ACTIONS; i++) {
         if (strcmp(argv[1], action_rows[i].word) == 0) {
             arguments->action = (enum action)i;
@@ -358,26 +458,38 @@ static bool parse(int argc, char **argv, struct arguments *arguments) {
         return false;
     }
     const struct action_row *row = &action_rows[arguments->action];
-    int more = argc - 3;
+    int more = take_options(argc - 2, argv + 2, arguments) - 1;
     arguments->folder = argv[2];
     if (more < row->arguments_min || more > row->arguments_max) {
         return false;
     }
-    if (arguments->action == ACTION_EXPORT) {
+    if (arguments->action == ACTION_EXPORT || arguments->action == ACTION_EXPORT_MOMENT) {
         arguments->file = argv[3];
         arguments->snapshot = more > 1 ? argv[4] : NULL;
         return true;
     }
-    if (arguments->action == ACTION_CUT && more == 2) {
-        if (strcmp(argv[4], "--force") != 0) {
-            return false;
-        }
-        arguments->forces = true;
-        more = 1;
-    }
     arguments->has_from = more > 0;
+    if (arguments->action == ACTION_CUT && arguments->has_from == (arguments->time != NULL)) {
+        return false;
+    }
     return (more < 1 || parse_position(argv[3], &arguments->from)) &&
            (more < 2 || parse_position(argv[4], &arguments->to));
+}
+
+/* False: standard error says what is wrong with the TIME. */
+static bool read_time(struct arguments *arguments) {
+    if (arguments->time == NULL) {
+        return true;
+    }
+    struct span text = span_of_string(arguments->time);
+    const char *problem = time_wish_read(text, clock_wall_ms(), &arguments->time_ms);
+    if (problem != NULL) {
+        struct buffer report = BUFFER_EMPTY;
+        option_quote(text, &report);
+        buffer_format(&report, " %s", problem);
+        log_home_complain(&report, EX_USAGE);
+    }
+    return problem == NULL;
 }
 
 int main(int argc, char **argv) {
@@ -398,5 +510,5 @@ int main(int argc, char **argv) {
         fprintf(stderr, "%s%s", usage, diverged_usage);
         return EX_USAGE;
     }
-    return run(&arguments);
+    return read_time(&arguments) ? run(&arguments) : EX_USAGE;
 }

@@ -305,10 +305,12 @@ START_TEST(log_is_not_cut_while_a_snapshot_has_what_would_go) {
             "$bin/tarn-log dump s | grep -B1 database_flush | sed -n "
             "'s/^frame position=\\([0-9]*\\).*/\\1/p' | head -n 1 >position"),
         0);
-    ck_assert_int_eq(run(fixture, "$bin/tarn-log cut s $(cat position)"), EX_DATAERR);
+    /* The snapshot is not replaced for a copy of the log. */
+    ck_assert_int_eq(run(fixture, "cp -r s/log s/copy && $bin/tarn-log cut s/copy $(cat position)"),
+                     EX_DATAERR);
     assert_says(fixture, "not cut: \"dump.snapshot\", beside the log, has the changes up to ");
     assert_says(fixture, "move dump.snapshot, dump.rdb and dump.rdb.id to another folder");
-    ck_assert_int_eq(run(fixture, "cd s/log && $bin/tarn-log cut . $(cat ../../position)"),
+    ck_assert_int_eq(run(fixture, "cd s/copy && $bin/tarn-log cut . $(cat ../../position)"),
                      EX_DATAERR);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log cut s $(cat position) --what"), EX_USAGE);
     ck_assert_int_eq(run(fixture, "cp -r s t && $bin/tarn-log cut t $(cat position) --force"),

@@ -9,7 +9,7 @@
 #include <sys/uio.h>
 
 #define SEGMENT_BYTES 4096
-#define SECOND(number) (WRITTEN_BEGIN_MS + (int64_t)(number) * 1000)
+#define SECOND(number) (WRITTEN_BEGIN_MS + (int64_t)(number)*1000)
 
 /* Writes a frame of that time. Answers the position behind it. */
 static uint64_t write_at(struct written_node *node, int64_t time_ms) {
@@ -110,7 +110,8 @@ START_TEST(only_the_segments_around_the_moment_are_read) {
     segment_name_write(name, (struct segment_name){.first = 0, .epoch = 1});
     int error;
     struct disk_file *file = node->log.open(node->log.context, name, false, &error);
-    ck_assert_int_eq(node->log.write(file, &(struct iovec){name, 8}, 1, ends[1] + 500), 0);
+    ck_assert_int_eq(node->log.write(file, &(struct iovec){name, strlen(name)}, 1, ends[1] + 500),
+                     0);
     node->log.close(file);
     ck_assert_uint_eq(find(node, at(SECOND(30))).position, ends[30]);
     expect_none(node, at(SECOND(3)), MOMENT_FAILED, "checksum");

@@ -1,5 +1,7 @@
 /* The parts of a past, and its export, against the data that the node had at that moment.
  * TARN_PAST_SEEDS=1000 runs more histories. */
+#define _GNU_SOURCE 1 /* memmem() */
+
 #include "past/past_export.h"
 
 #include "base/memory.h"
@@ -63,8 +65,10 @@ static struct fixture *fixture_new(uint64_t seed) {
                                        .scratch = &fixture->node->home,
                                        .scratch_name = "scratch",
                                        .report = &fixture->node->report};
-    fixture->names = store_new(&(struct store_plan){
-        .options = fixture->plan.options, .secret = SECRET, .slot_count = SLOTS, .database_count = 1});
+    fixture->names = store_new(&(struct store_plan){.options = fixture->plan.options,
+                                                    .secret = SECRET,
+                                                    .slot_count = SLOTS,
+                                                    .database_count = 1});
     return fixture;
 }
 
@@ -259,7 +263,8 @@ static void sum_exported(void *context, const struct snapshot_key *key) {
 static void check_export(struct fixture *fixture) {
     struct buffer *report = &fixture->node->report;
     uint64_t exported;
-    ck_assert_msg(export_as(fixture, "export", &exported), "%s", written_node_report(fixture->node));
+    ck_assert_msg(export_as(fixture, "export", &exported), "%s",
+                  written_node_report(fixture->node));
     struct snapshot_reader *reader;
     uint64_t sum = 0;
     ck_assert_int_eq(snapshot_reader_open(&fixture->node->home, "export", &reader, report),
@@ -278,6 +283,7 @@ static void check_export(struct fixture *fixture) {
     }
     ck_assert_uint_eq(sum, 0);
     ck_assert_uint_eq(exported, 0);
+    ck_assert_uint_eq(reader->slots_count, slot_set_count(&fixture->choice.slots));
     /* As on another node, which is supplied with it. */
     struct past_plan supplied = fixture->plan;
     supplied.moment = &(struct moment){.reader = reader};
@@ -447,6 +453,31 @@ START_TEST(a_small_job_is_one_part_and_writes_no_file) {
 }
 END_TEST
 
+START_TEST(an_export_of_no_slot_still_has_the_libraries) {
+    struct fixture *fixture = fixture_new(1);
+    written_node_say(fixture->node, "set key value");
+    written_node_add(fixture->node, &(struct effect){.kind = EFFECT_LIBRARY_PUT,
+                                                     .field = SPAN_LITERAL("name"),
+                                                     .value = SPAN_LITERAL("the source"),
+                                                     .expiry_ms = ENTRY_NO_EXPIRY});
+    remember(fixture, false);
+    find_moment(fixture);
+    slot_set_clear(&fixture->choice.slots);
+    ck_assert_uint_eq(check_parts(fixture).parts, 0);
+    check_export(fixture);
+    uint64_t keys;
+    ck_assert(export_as(fixture, "export.rdb", &keys));
+    const struct disk *home = &fixture->node->home;
+    char bytes[1024];
+    int error;
+    struct disk_file *file = home->open(home->context, "export.rdb", false, &error);
+    int64_t length = home->read(file, bytes, sizeof(bytes), 0);
+    home->close(file);
+    ck_assert_ptr_nonnull(memmem(bytes, (size_t)length, "the source", strlen("the source")));
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_chosen_name_gets_the_value_that_renames_brought) {
     struct fixture *fixture = fixture_new(1);
     written_node_say(fixture->node, "set {tag}first old");
@@ -498,7 +529,7 @@ static void expect_failure(struct fixture *fixture, const char *text) {
 
 START_TEST(a_failing_disk_is_reported) {
     struct fixture *fixture = fixture_of_one_slot();
-    simulated_disk_fail(fixture->node->simulated, 4, 1, -EIO);
+    simulated_disk_fail(fixture->node->simulated, 4, 1, EIO);
     expect_failure(fixture, "cannot use the temporary file \"scratch\": Input/output error");
     simulated_disk_flip_bit_at(fixture->node->simulated, WRITTEN_SNAPSHOT, 8000);
     expect_failure(fixture, "checksum of a chunk");
@@ -549,6 +580,7 @@ int main(void) {
         a_slot_that_is_too_large_comes_in_parts_that_fit,
         one_large_key_causes_no_split,
         a_small_job_is_one_part_and_writes_no_file,
+        an_export_of_no_slot_still_has_the_libraries,
         a_chosen_name_gets_the_value_that_renames_brought,
         a_failing_disk_is_reported,
         a_key_in_a_database_that_the_node_has_no_more_is_reported,

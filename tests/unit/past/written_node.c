@@ -37,7 +37,8 @@ struct written_node *written_node_new(uint64_t seed, uint64_t segment_bytes) {
     node->dataset = dataset_new(&(struct dataset_plan){
         .workers = WRITTEN_WORKERS, .databases = WRITTEN_DATABASES, .seed = seed});
     for (uint32_t i = 0; i < WRITTEN_WORKERS; i++) {
-        struct call_observer *observer = &node->dataset->node.workers[i]->executor.environment.observer;
+        struct call_observer *observer =
+            &node->dataset->node.workers[i]->executor.environment.observer;
         observer->context = node;
         observer->effect = record;
     }
@@ -146,14 +147,15 @@ static void take_slot(void *context, uint16_t slot, uint64_t position, uint64_t 
 
 void written_node_begin_snapshot(struct written_node *node) {
     node->snapshot_begin = written_node_end_frame(node);
-    const struct snapshot_writer_plan plan = {.disk = node->home,
-                                              .name = "temporary",
-                                              .header = {.history = oplog_origin(node->oplog).history,
-                                                         .begin = node->snapshot_begin,
-                                                         .begin_ms = node->now_ms,
-                                                         .databases = WRITTEN_DATABASES},
-                                              .is_compressed = true,
-                                              .report = &node->report};
+    const struct snapshot_writer_plan plan = {
+        .disk = node->home,
+        .name = "temporary",
+        .header = {.history = oplog_origin(node->oplog).history,
+                   .begin = node->snapshot_begin,
+                   .begin_ms = node->now_ms,
+                   .databases = WRITTEN_DATABASES},
+        .is_compressed = true,
+        .report = &node->report};
     int error;
     node->writer = snapshot_writer_new(&plan, &error);
     ASSERT(node->writer != NULL);
@@ -161,8 +163,8 @@ void written_node_begin_snapshot(struct written_node *node) {
         struct store *store = node->dataset->node.workers[i]->store;
         node->cuts[i] = cut_new(&(struct cut_plan){
             .store = store,
-            .target = {
-                .context = node, .position = log_end, .chunk = take_chunk, .slot_done = take_slot},
+            .target =
+                {.context = node, .position = log_end, .chunk = take_chunk, .slot_done = take_slot},
             .slot_first = store->slot_first,
             .slot_count = store->slot_count,
             .step_bytes = STEP_BYTES,
@@ -212,9 +214,9 @@ void written_node_end_snapshot(struct written_node *node) {
     keep_last(node);
     int error = snapshot_write_tail(node->writer, &tail);
     ASSERT(error == 0);
-    error = snapshot_writer_finish(
-        node->writer,
-        &(struct snapshot_finish){.name = WRITTEN_SNAPSHOT, .end = tail.end, .end_ms = node->now_ms});
+    error = snapshot_writer_finish(node->writer, &(struct snapshot_finish){.name = WRITTEN_SNAPSHOT,
+                                                                           .end = tail.end,
+                                                                           .end_ms = node->now_ms});
     ASSERT(error == 0);
     node->writer = NULL;
 }
