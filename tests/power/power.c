@@ -197,6 +197,12 @@ static void object_rename(struct power *power, const char *from, const char *to)
     naming_add(power, folder, old, new, name->object);
 }
 
+static void object_link(struct power *power, const char *from, const char *to) {
+    const char *name = NULL;
+    struct object *folder = find_folder(power, to, &name);
+    naming_add(power, folder, "", name, find_object(power, from, false));
+}
+
 static void object_remove(struct power *power, const char *path) {
     const char *name = NULL;
     struct object *folder = find_folder(power, path, &name);
@@ -333,6 +339,9 @@ static void take_record(struct power *power, const struct power_record *record, 
         break;
     case POWER_RENAME:
         object_rename(power, bytes, bytes + strlen(bytes) + 1);
+        break;
+    case POWER_LINK:
+        object_link(power, bytes, bytes + strlen(bytes) + 1);
         break;
     case POWER_REMOVE:
         object_remove(power, bytes);

@@ -16,6 +16,7 @@ enum power_kind {
     POWER_RESIZE,      /* fd, value: the new size */
     POWER_GROW,        /* fd, value: the size is at least that now */
     POWER_RENAME,      /* two paths, each with a zero behind it */
+    POWER_LINK,        /* likewise */
     POWER_REMOVE,      /* the path */
     POWER_MAKE_FOLDER, /* the path */
     POWER_SYNC_BEGIN,  /* fd, value: a number for the end; a timespec: the file's last write */

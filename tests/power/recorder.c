@@ -173,12 +173,15 @@ int close(int fd) {
     return (int)syscall(SYS_close, fd);
 }
 
-int renameat(int above, const char *from, int above_to, const char *to) {
+/* Carries out and records POWER_RENAME, or POWER_LINK with its flags. */
+static int name_recorded(enum power_kind kind, int above, const char *from, int above_to,
+                         const char *to, int flags) {
     char paths[2][PATH_BYTES];
     pthread_mutex_lock(&recorder.names);
     const char *old = find_path(above, from, paths[0]);
     const char *new = find_path(above_to, to, paths[1]);
-    int result = (int)syscall(SYS_renameat, above, from, above_to, to);
+    int result = (int)syscall(kind == POWER_LINK ? SYS_linkat : SYS_renameat, above, from, above_to,
+                              to, flags);
     int error = errno;
     if (result == 0 && (old != NULL) != (new != NULL)) {
         abort(); /* Files that come from elsewhere are not known. */
@@ -189,11 +192,19 @@ int renameat(int above, const char *from, int above_to, const char *to) {
             {.iov_base = (void *)(uintptr_t) new, .iov_len = strlen(new) + 1},
         };
         size_t length = parts[0].iov_len + parts[1].iov_len;
-        record((struct power_record){.kind = POWER_RENAME, .length = length}, parts, 2);
+        record((struct power_record){.kind = kind, .length = length}, parts, 2);
     }
     pthread_mutex_unlock(&recorder.names);
     errno = error;
     return result;
+}
+
+int renameat(int above, const char *from, int above_to, const char *to) {
+    return name_recorded(POWER_RENAME, above, from, above_to, to, 0);
+}
+
+int linkat(int above, const char *from, int above_to, const char *to, int flags) {
+    return name_recorded(POWER_LINK, above, from, above_to, to, flags);
 }
 
 int rename(const char *from, const char *to) {
@@ -248,13 +259,6 @@ static int refuse(int above, const char *name) {
     }
     errno = ENOSYS;
     return -1;
-}
-
-int linkat(int above, const char *from, int above_to, const char *to, int flags) {
-    (void)above;
-    (void)from;
-    (void)flags;
-    return refuse(above_to, to);
 }
 
 int link(const char *from, const char *to) {
