@@ -16,6 +16,7 @@ LAYERS = \
 	libserver.a \
 	libcluster.a \
 	libreplicator.a \
+	libundo.a \
 	libmigrate.a \
 	libscripts.a \
 	libsaving.a \
@@ -65,6 +66,7 @@ include src/scripts/sources.am
 include src/saving/sources.am
 include src/migrate/sources.am
 include src/replicator/sources.am
+include src/undo/sources.am
 include src/cluster/sources.am
 include src/server/sources.am
 

@@ -163,14 +163,25 @@ struct denial permit_command(const struct user *user, const struct command_attem
     return furthest;
 }
 
-bool permit_unnamed_keys(const struct user *user, const struct command_attempt *attempt) {
+/* Whether one selector allows the command, and has these rights on the pattern "*". */
+static bool has_every_key(const struct user *user, const struct command_attempt *attempt,
+                          unsigned rights, bool needs_all_databases) {
     bool is_allowed = user->is_unrestricted;
     for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
         const struct selector *selector = &user->selectors[i];
-        is_allowed = patterns_have(&selector->keys, span_of_string("*"), PATTERN_READ) &&
+        is_allowed = patterns_have(&selector->keys, span_of_string("*"), rights) &&
+                     (selector->has_all_databases || !needs_all_databases) &&
                      check_selector(selector, attempt).reason == DENIED_NOTHING;
     }
     return is_allowed;
+}
+
+bool permit_unnamed_keys(const struct user *user, const struct command_attempt *attempt) {
+    return has_every_key(user, attempt, PATTERN_READ, false);
+}
+
+bool permit_all_keys(const struct user *user, const struct command_attempt *attempt) {
+    return has_every_key(user, attempt, PATTERN_READ_WRITE, true);
 }
 
 bool permit_reading(const struct user *user, struct span key) {

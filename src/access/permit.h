@@ -36,6 +36,9 @@ struct denial permit_command(const struct user *user, const struct command_attem
 /* Whether a selector that allows the command may also read every key. SORT needs this for BY and
  * GET, since the names of those keys come from the data. */
 bool permit_unnamed_keys(const struct user *user, const struct command_attempt *attempt);
+/* Whether a selector that allows the command may also read and write every key of every database.
+ * UNDO needs this. */
+bool permit_all_keys(const struct user *user, const struct command_attempt *attempt);
 /* Whether any selector lets the user read KEY, with whatever command. */
 bool permit_reading(const struct user *user, struct span key);
 /* The same for a key of this database. A pattern that matches a shortened name need not match the

@@ -27,6 +27,7 @@ struct replica;
 struct replication;
 struct replicator;
 struct saving;
+struct undo;
 struct web;
 struct write_pause;
 
@@ -61,6 +62,7 @@ struct server {
     struct write_pause *write_pause;
     struct replicator *replicator;
     struct migrate *migrate;
+    struct undo *undo;
     struct web *web;
     struct cluster_seat *seat;    /* NULL: the node is in no cluster */
     uint64_t loaded_keys;         /* from the snapshot's images, or a file of Redis */

@@ -5,6 +5,7 @@
 #include "saving/saving.h"
 #include "scripts/scripts.h"
 #include "server/commands/server_commands.h"
+#include "undo/undo.h"
 #include "worker/hot/hot_commands.h"
 #include "worker/pubsub/monitor.h"
 #include "worker/pubsub/pubsub.h"
@@ -22,6 +23,7 @@ const struct command *const server_command_families[] = {
     replconf_commands,     psync_commands,      wait_commands,        cluster_commands,
     function_commands,     failover_commands,   migrate_commands,     eval_commands,
     script_commands,       fcall_commands,      acl_commands,         hot_key_commands,
+    undo_commands,
 };
 
 const size_t server_command_families_count =

@@ -26,6 +26,7 @@
 #include "server/server_users.h"
 #include "server/shutdown.h"
 #include "server/web/web.h"
+#include "undo/undo.h"
 #include "worker/connection/listeners.h"
 #include "worker/connection/quorum_gate.h"
 #include "worker/hot/hot_tracking.h"
@@ -160,6 +161,7 @@ struct server *server_new(struct config *config, struct options *options,
     server->write_pause->node = &server->node;
     node_init(server);
     server->migrate = migrate_new(&server->node);
+    server->undo = undo_new();
     pthread_mutex_init(&server->users_mutex, NULL);
     server->web = web_new(server);
     option_changes_register(server);
@@ -172,6 +174,7 @@ void server_free(struct server *server) {
     web_free(server->web);
     pthread_mutex_destroy(&server->users_mutex);
     latency_free(server->latency);
+    undo_free(server->undo);
     migrate_free(server->migrate);
     failover_destroy(server->failover);
     replica_destroy(server->replica);
@@ -485,6 +488,7 @@ static void close_all(struct server *server) {
 /* All threads that run calls, and those that ask them to. */
 static void end_threads(struct server *server) {
     web_end(server->web);
+    undo_end(server->undo);
     migrate_end(server->migrate);
     cluster_end(server);
     persistence_end_saving(server);

@@ -102,11 +102,19 @@ void watch_drop(struct watch_table *watches, struct heap *heap, uint32_t databas
     watch_release(watches, heap, table_cell_element(*cell));
 }
 
-uint64_t watch_version(const struct watch_table *watches, uint32_t database, struct span key) {
+static const struct watch *watch_of(const struct watch_table *watches, uint32_t database,
+                                    struct span key) {
     const struct table_cell *cell = find(watches, database, key);
     ASSERT(cell != NULL);
-    const struct watch *watch = table_cell_element(*cell);
-    return watch->version;
+    return table_cell_element(*cell);
+}
+
+uint64_t watch_version(const struct watch_table *watches, uint32_t database, struct span key) {
+    return watch_of(watches, database, key)->version;
+}
+
+uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key) {
+    return watch_of(watches, database, key)->touches;
 }
 
 static void make_ready(struct watch_table *watches, struct watch *watch) {
@@ -120,7 +128,9 @@ static void make_ready(struct watch_table *watches, struct watch *watch) {
     }
 }
 
+/* Counts a write to the watched key, and tells its watchers and its queue as `touch` says. */
 static void touch_one(struct watch_table *watches, struct watch *watch, unsigned touch) {
+    watch->touches++;
     if ((touch & WATCH_CHANGES) != 0) {
         watch->version = ++watches->last_version;
     }

@@ -27,6 +27,7 @@ struct watch {
     struct list ready; /* in the table's list of ready keys, or unlinked */
     uint64_t order;    /* among the keys that became ready, of all stores that share a counter */
     uint64_t version;
+    uint64_t touches;  /* by effects, also by those that WATCH ignores */
     uint32_t watchers; /* connections that watch it, places in its queue */
     uint32_t removals; /* places in its queue for which its removal makes it ready */
     uint32_t database;
@@ -62,6 +63,9 @@ uint64_t watch_add(struct watch_table *watches, struct heap *heap, uint32_t data
 void watch_drop(struct watch_table *watches, struct heap *heap, uint32_t database, struct span key);
 /* The version now; the key must be watched. */
 uint64_t watch_version(const struct watch_table *watches, uint32_t database, struct span key);
+/* A number that grows with every write to the key, also with one that WATCH ignores, such as XACK.
+ * The key must be watched. */
+uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key);
 
 /* What an effect does to a key. */
 enum watch_touch {

@@ -235,6 +235,16 @@ static bool must_wait(struct worker *worker, const struct connection *connection
     return has_no_room(worker->cutting, concern.bytes);
 }
 
+bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key) {
+    uint16_t cut_slot;
+    if (worker->cut == NULL || !cut_is_inside(worker->cut, &cut_slot) || cut_slot != slot) {
+        return false;
+    }
+    say_kept(worker, cut_held_bytes(worker->cut));
+    return has_no_room(worker->cutting,
+                       cut_change_bytes(worker->cut, slot, store_hash(worker->store, key)));
+}
+
 static void count_held(struct cutting *cutting, struct request *request) {
     if (!request->is_held) {
         request->is_held = true;

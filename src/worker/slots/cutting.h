@@ -112,6 +112,9 @@ static inline bool cutting_has_work(const struct worker *worker) {
  * these stores, which are usable. Then the worker is woken when there may be room. */
 bool cutting_holds(struct worker *worker, const struct connection *connection,
                    struct request *request, uint64_t stores);
+/* The same for a write to one key of the worker's own store that no client makes. Nobody is
+ * woken. */
+bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key);
 /* True if the request had to wait, and the worker has not been woken for it yet. */
 static inline bool cutting_holds_back(struct worker *worker, const struct request *request) {
     return request->is_held && atomic_load(&worker->awaits_chunk);

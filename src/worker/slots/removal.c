@@ -186,6 +186,10 @@ static bool is_short_of_memory_now(struct worker *worker, int64_t bytes) {
     return is_short_of_memory(worker, bytes);
 }
 
+bool removal_has_room_for(struct worker *worker, size_t size_bytes) {
+    return !is_short_of_memory_now(worker, -(int64_t)size_bytes);
+}
+
 /* Around the limit, while one worker evicts for another. */
 static int64_t slack_of(const struct store_options *options) {
     int64_t part = options->maxmemory / REMOVAL_SLACK_PART;

@@ -55,6 +55,9 @@ enum removal_room {
  * sets. */
 enum removal_room removal_make_room(struct worker *worker);
 
+/* Whether so many more bytes fit below maxmemory, which is set. Evicts nothing. */
+bool removal_has_room_for(struct worker *worker, size_t size_bytes);
+
 /* Before a command: one compare while there is no limit. */
 static inline enum removal_room worker_make_room(struct worker *worker) {
     return LIKELY(worker->node->store_options->maxmemory == 0) ? REMOVAL_ROOM
