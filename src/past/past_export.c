@@ -190,7 +190,8 @@ static bool write_snapshot(struct export *export, const char *name, uint64_t *ke
         .report = export->plan->report,
     };
     random_seed_bytes(plan.header.node_id, sizeof(plan.header.node_id));
-    export->writer = snapshot_writer_new(&plan, &export->error);
+    int error = 0;
+    export->writer = snapshot_writer_new(&plan, &error);
     if (export->writer == NULL) {
         return false;
     }
