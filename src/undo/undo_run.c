@@ -12,7 +12,6 @@
 #include "undo/undo_transfer.h"
 
 #include <sched.h>
-#include <stdio.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <time.h>
@@ -251,7 +250,7 @@ static void send_file(struct run *run, uint64_t keys) {
 static bool export_parts(struct run *run, struct past *past, const struct past_plan *plan,
                          uint64_t *keys) {
     char temporary_name[DISK_NAME_BYTES_MAX];
-    snprintf(temporary_name, sizeof(temporary_name), "%.100s.new", run->file_name);
+    saving_temporary_name(run->job->server, SAVING_TEMPORARY_UNDO_EXPORT, temporary_name);
     const struct past_export wanted = {.target = &run->folder,
                                        .name = run->file_name,
                                        .temporary_name = temporary_name,
