@@ -84,6 +84,8 @@ class Sources:
         left.update((slot, reason) for slot in self.missing)
         steps = []
         for owner in self._owners:
+            if owner.id in self.failures:
+                left.update(dict.fromkeys(self.missing.intersection(owner.slots), str(self.failures[owner.id])))
             owned = set(owner.slots).difference(left)
             for name, slots in self.slots_of.items():
                 if common := owned & slots:

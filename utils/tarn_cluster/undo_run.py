@@ -28,8 +28,8 @@ FAILOVER_SECONDS_MAX = 60
 SAMPLES_MAX = 10
 DIFFERENT = ("missing", "changed", "added")
 KINDS = (*DIFFERENT, "expired", "no_room")
-# Refusals that a failover causes.
-_PASSING = re.compile("READONLY|CLUSTERDOWN|primary|replica|UNDO (STATUS|READ|WRITE)")
+# Refusals that a failover or a restart causes.
+_PASSING = re.compile("READONLY|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNDO (STATUS|READ|WRITE)")
 
 
 class Choice(NamedTuple):
@@ -85,6 +85,7 @@ class Pass:
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
         self._locks: Dict[str, threading.Lock] = {}     # by the ID of the node
+        self._told: Set[str] = set()                    # failures
 
     @property
     def done(self) -> Amount:
@@ -120,11 +121,13 @@ class Pass:
                 again |= result
             elif not isinstance(result, Stopped):
                 self.left.update(dict.fromkeys(step.slots, str(result)))
-                if isinstance(result, FinalError) or isinstance(result, RefusedError) and not _PASSING.search(str(result)):
+                if _is_final(result):
                     self.failure = result
-                else:
+                    continue
+                if str(result) not in self._told:
+                    self._told.add(str(result))
                     self._jobs.say(f"{result}. Its slots get another attempt.")
-                    again.update(step.slots)
+                again.update(step.slots)
         return again
 
     def _wait_for_owners(self, slots: Set[int]) -> bool:
@@ -176,3 +179,8 @@ class Pass:
         self.has_begun = True
         self._begun.append((begun[0], len(step.slots)))
         return begun[0]
+
+
+def _is_final(failure: NodeError) -> bool:
+    """Whether another attempt would meet the same failure."""
+    return isinstance(failure, FinalError) or isinstance(failure, RefusedError) and not _PASSING.search(str(failure))

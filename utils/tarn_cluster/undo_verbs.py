@@ -114,9 +114,10 @@ class UndoRun:
         if not first.count(*DIFFERENT, "no_room"):
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
             return NOT_FINISHED if first.left else 0
-        self.say(f"This brings back {count_text(first.count('missing'), 'missing key')}.")
+        if first.count("missing"):
+            self.say(f"This brings back {count_text(first.count('missing'), 'missing key')}.")
         if first.count("changed", "added"):
-            self.say(f"Warning: it overwrites {count_text(first.count('changed'), 'changed key')} and removes "
+            self.say(f"Warning: this overwrites {count_text(first.count('changed'), 'changed key')} and removes "
                      f"{count_text(first.count('added'), 'added key')}. What was written to them since is lost.")
         self.say("What clients write to the chosen keys until the undo ends may be taken back, too.")
         if self.args.keys == "-" and self.console.is_terminal:

@@ -1,0 +1,330 @@
+"""history, diff, undo and backup --at of utils/tarn-cluster, with real servers. The tool runs in the test's process,
+and each test takes its servers through several cases: both save time."""
+
+import io
+import json
+import os
+import re
+import shlex
+import signal
+import tempfile
+import unittest
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, Callable, Dict, Iterator, List, Union
+from unittest import mock
+
+from compat.cluster import wait_until
+from compat.server import REDIS_SERVER, Server
+from tarn_cluster.link import Access, Address, Link, Word
+from tarn_cluster.main import main
+from tarn_cluster.node import own_row, parse_info, read_nodes
+from tarn_cluster.restore import slot_of
+from tarn_cluster.undo_job import UndoJob, UndoJobs
+
+TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+TARN_SERVER = os.environ.get("TARN_SERVER", os.path.join(TOP, "build", "test", "tarn-server"))
+DATA = {b"key:%d" % i: b"%d" % i for i in range(200)}
+IN_CLUSTER = ("--cluster-enabled", "yes", "--cluster-node-timeout", "15000")
+ANSWER_SECONDS_MAX = 120
+
+
+class Node(Link):
+    """A server that keeps its log, and a connection to it."""
+
+    def __init__(self, program: str, *options: str) -> None:
+        self.server = Server(program, ("--appendonly", "yes", *options), workers=1 if program == TARN_SERVER else None)
+        super().__init__(Address("127.0.0.1", self.server.port), Access(), ANSWER_SECONDS_MAX)
+
+    def __str__(self) -> str:
+        return str(self.address)
+
+    def info(self, name: str) -> str:
+        """A field of INFO."""
+        return parse_info(self.text("INFO")).get(name, "")
+
+    def now_ms(self) -> int:
+        """The server's time."""
+        seconds, microseconds = self.ask("TIME")
+        return int(seconds) * 1000 + int(microseconds) // 1000
+
+    def data(self) -> Dict[bytes, bytes]:
+        """All keys of the selected database, with their values."""
+        keys = self.ask("KEYS", "*")
+        return dict(zip(keys, self.ask_each([("GET", key) for key in keys])))
+
+
+class Undo(unittest.TestCase):
+    """Each test is named after what it proves."""
+
+    def setUp(self) -> None:
+        self.nodes: List[Node] = []     # the tool is pointed to the first
+        folder = tempfile.TemporaryDirectory()  # pylint: disable=consider-using-with
+        self.addCleanup(folder.cleanup)
+        self.folder = folder.name
+        os.environ["TARN_SERVER"] = TARN_SERVER
+        for patch in (mock.patch("tarn_cluster.undo_run.ROUND_PAUSE_SECONDS", 0.2),
+                      mock.patch("tarn_cluster.undo_run.FAILOVER_SECONDS_MAX", ANSWER_SECONDS_MAX)):
+            patch.start()
+            self.addCleanup(patch.stop)
+
+    def start(self, *options: str, program: str = TARN_SERVER) -> Node:
+        node = Node(program, *options)
+        self.addCleanup(node.server.kill)
+        self.addCleanup(node.close)
+        self.nodes.append(node)
+        return node
+
+    def create(self, count: int, replicas: int = 0) -> None:
+        """Makes a cluster that has DATA."""
+        self.tool("create", *[self.start(*IN_CLUSTER) for _ in range(count)], "--replicas", replicas, "--yes")
+        self.settle()
+        self.write(DATA)
+
+    def settle(self) -> None:
+        def is_settled() -> bool:
+            views = {frozenset((row.id, row.primary_id, row.slots) for row in read_nodes(node)) for node in self.nodes}
+            return len(views) == 1 and all("cluster_state:ok" in node.text("CLUSTER", "INFO")
+                                           and node.info("master_link_status") != "down" for node in self.nodes)
+        wait_until("the nodes agree, and serve", is_settled)
+
+    def primaries(self) -> List[Node]:
+        return [node for node in self.nodes if node.info("role") == "master"]
+
+    def write(self, data: Dict[bytes, bytes]) -> None:
+        for node in self.primaries():
+            slots = set(own_row(node).slots)
+            node.ask_in_turn([("SET", key, value) for key, value in data.items() if slot_of(key) in slots])
+
+    def flush(self) -> None:
+        for node in self.primaries():
+            node.ask("FLUSHALL")
+
+    def data(self) -> Dict[bytes, bytes]:
+        return {key: value for node in self.primaries() for key, value in node.data().items()}
+
+    def moment(self) -> str:
+        """A time after all writes so far, and before all later ones."""
+        time_ms = self.nodes[0].now_ms()
+        wait_until("the time has passed", lambda: self.nodes[0].now_ms() > time_ms)
+        return f"@{time_ms // 1000}.{time_ms % 1000:03}"
+
+    def tool(self, verb: str, *words: Any, status: int = 0, typed: bytes = b"") -> str:
+        """What the tool prints; it must end with this exit code."""
+        said = io.StringIO()
+        code: Union[int, str, None]
+        with redirect_stdout(said), redirect_stderr(said), mock.patch("sys.stdin", io.TextIOWrapper(io.BytesIO(typed))):
+            try:
+                code = main([verb, "--node", str(self.nodes[0]), *map(str, words)])
+            except SystemExit as end:
+                code = end.code
+        self.assertEqual(code, status, said.getvalue())
+        return said.getvalue()
+
+    def follow(self, said: str, advice: str) -> str:
+        """Runs the command that the tool has printed after these words."""
+        return self.tool(*shlex.split(re.findall(advice + ": tarn-cluster (.*)", said)[-1]), "--yes")
+
+    @contextmanager
+    def at_apply(self, node: Node, event: Callable[[UndoJobs], None]) -> Iterator[None]:
+        """The event happens once, after the plan and just before the node gets its APPLY."""
+        begin, events = UndoJobs.begin, [event]
+
+        def begin_later(jobs: UndoJobs, address: Address, *words: Word) -> Any:
+            if events and (address, words[0]) == (node.address, "APPLY"):
+                events.pop()(jobs)
+            return begin(jobs, address, *words)
+        with mock.patch.object(UndoJobs, "begin", begin_later):
+            yield
+        self.assertEqual(events, [])
+
+    def test_a_cluster_with_replicas_goes_back_before_flushall_and_forth_again(self) -> None:
+        self.create(4, replicas=1)
+        first, second = self.primaries()
+        first.ask("CLIENT", "SETNAME", "[bold]job")
+        self.flush()
+        self.flush()
+        since = {b"key:1": b"new", b"\x1b[2J": b"new"}
+        self.write(since)
+
+        shards = json.loads(self.tool("history", "--json"))["shards"]
+        self.assertEqual(sum(note["keys"] for shard in shards for note in shard["notes"]), len(DATA))
+        self.assertEqual(sum(minute["written"] for shard in shards for minute in shard["minutes"]), len(DATA) + 2)
+        self.assertRegex(self.tool("history"), rf"(?s){first} reaches back to .*\(\[bold\]job\) +default +FLUSHALL")
+        found = json.loads(self.tool("diff", "--before", "flushall", "--json"))
+        self.assertEqual([found[kind] for kind in ("missing", "changed", "added")], [len(DATA) - 1, 1, 1])
+
+        said = self.tool("undo", "--before", "FLUSHALL", status=1, typed=b"n\n")
+        for text in ("passed over", "changed: key:1", 'added: "\\x1b[2J"', "overwrites 1 changed key and removes 1 added"):
+            self.assertIn(text, said)
+        self.tool("undo", "--before", "FLUSHALL", "--yes", "--dry-run")
+        self.assertEqual(self.data(), since)
+        said = self.tool("undo", "--before", "FLUSHALL", typed=b"y\n")
+        self.assertIn("199 keys brought back, 1 overwritten and 1 removed", said)
+        self.assertEqual(self.data(), DATA)
+        wait_until("the replicas have it", lambda: sum(node.ask("DBSIZE") for node in self.nodes) == 2 * len(DATA))
+        self.assertIn("nothing to undo", self.tool("undo", "--before", "FLUSHALL"))
+
+        self.follow(said, "To take this undo back")
+        self.assertEqual(self.data(), since)
+        self.tool("undo", "--before", "undo", "--yes")
+        self.assertEqual(self.data(), DATA)
+
+        # One shard alone is flushed, and the other one keeps what is written later.
+        kept = second.data()
+        first.ask("FLUSHDB")
+        later = dict.fromkeys(kept, b"later")
+        self.write(later)
+        self.assertIn("shards without this FLUSHDB go back, too. --shard", self.tool("diff", "--before", "FLUSHDB"))
+        self.tool("undo", "--before", "FLUSHDB", "--shard", first, "--yes")
+        self.assertEqual(self.data(), {**DATA, **later})
+
+    def test_an_undo_goes_on_after_a_failover_and_can_be_interrupted(self) -> None:
+        self.create(3, replicas=2)
+        old, new = self.primaries()[0], next(node for node in self.nodes if node.info("role") != "master")
+        self.flush()
+
+        def fail_over(_jobs: UndoJobs) -> None:
+            new.ask("CLUSTER", "FAILOVER")
+            wait_until("the replica has taken over", lambda: self.primaries() == [new])
+        with self.at_apply(old, fail_over):
+            self.assertIn("another attempt", self.tool("undo", "--before", "FLUSHALL", "--yes"))
+        self.assertEqual(new.data(), DATA)
+
+        def interrupt(jobs: UndoJobs) -> None:
+            os.kill(os.getpid(), signal.SIGINT)
+            jobs.stop.wait(ANSWER_SECONDS_MAX)
+        self.settle()
+        self.flush()
+        with self.at_apply(new, interrupt):
+            said = self.tool("undo", "--before", "FLUSHALL", "--yes", status=1)
+        self.assertEqual(self.data(), {})
+        self.follow(said, "The undo is half done. To finish it")
+        self.assertEqual(self.data(), DATA)
+
+    def test_a_single_server_takes_back_only_the_chosen_keys(self) -> None:
+        node = self.start()
+        odd = b"\xff\n"
+        for database in (3, 0):
+            node.ask_in_turn([("SELECT", database), ("MSET", "a:1", 1, "a:2", 2, "b", 3, odd, 4)])
+        then = self.moment()
+        node.ask_in_turn([("FLUSHALL",), ("MSET", "a:3", 5, "c", 6)])
+        self.assertIn("b (db 3)", self.tool("diff", "--at", then, "--match", "b"))
+        said = self.tool("undo", "--to", then, "--match", "a:*", "--db", 0, "--yes")
+        self.assertEqual(node.data(), {b"a:1": b"1", b"a:2": b"2", b"c": b"6"})
+        self.assertNotIn("db3", node.text("INFO", "keyspace"))
+        node.ask("SET", "c", 7)
+        self.follow(said, "To take this undo back")
+        self.assertEqual(node.data(), {b"a:3": b"5", b"c": b"7"})
+
+        copy = self.start("--replicaof", "127.0.0.1", str(node.address.port))
+        said = self.tool("undo", "--at", then, "--keys", "-", "--yes", "--node", copy,
+                         typed='b\r\n\r\n"\\xff\\n"\r\nb\r\nnever'.encode("utf-16"))
+        self.assertIn(f"its primary, {node}", said)
+        self.assertEqual(node.data(), {b"a:3": b"5", b"c": b"7", b"b": b"3", odd: b"4"})
+        node.ask("SELECT", 3)
+        self.assertEqual(node.data(), {b"b": b"3", odd: b"4"})
+        self.assertIn("It shows the moment", self.tool("backup", os.path.join(self.folder, "b"), "--at", "now"))
+
+        node.ask("CONFIG", "SET", "maxmemory", 1)
+        self.assertIn("for lack of memory", self.tool("undo", "--to", then, "--yes", status=1))
+
+    def test_what_cannot_be_done_is_refused_before_anything_changes(self) -> None:
+        node = self.start()
+        node.ask("SET", "a", 1)
+        then = self.moment()
+        node.ask("SET", "a", 2)
+        for words, status, reason in (
+                (["--to", "2100-01-01 00:00"], 69, "is in the future"), (["--to", "10m"], 64, "is no time"),
+                (["--before", "FLUSHALL"], 69, "no note of FLUSHALL"), (["--to", then, "--db", 99], 69, "refuses UNDO"),
+                (["--to", then, "--keys", os.devnull], 69, "no key in it"), (["--to", then, "--match", ""], 64, "is empty"),
+                (["--to", then, "--keys", os.path.join(self.folder, "none")], 69, "cannot read"),
+                (["--to", then, "--match", "a", "--match", "b"], 64, "only once"),
+                (["--to", then, "--shard", "7"], 69, "is no node"),
+                (["--to", then, "--node", self.start("--appendonly", "no")], 69, "needs appendonly yes")):
+            self.assertIn(reason, self.tool("undo", *words, "--yes", status=status))
+        said = self.tool("undo", "--to", "24h ago", "--yes", status=69)
+        self.tool("diff", "--at", re.findall(r"only to (\S+), which is the earliest time that works", said)[0])
+        other = self.start(program=REDIS_SERVER)
+        for words in (["history"], ["diff", "--at", then], ["undo", "--to", then], ["backup", self.folder, "--at", "now"]):
+            self.assertRegex(self.tool(*words, "--node", other, status=69), r"\A[^\n]*only Tarn can go back\n\Z")
+        job = node.ask("UNDO", "DIFF", "AT", node.now_ms(), "SUPPLIED")
+        with mock.patch("tarn_cluster.undo_job.BUSY_SECONDS_MAX", 0):
+            self.assertIn(f"UNDO CANCEL {job} ends it", self.tool("undo", "--to", then, "--yes", status=69))
+        self.assertEqual(node.data(), {b"a": b"2"})
+
+    def test_former_owners_supply_the_past_of_moved_slots(self) -> None:
+        self.create(2)
+        first, second = self.primaries()
+        moved = sorted({slot_of(key) for key in first.data()})[:4]
+        then = self.moment()
+        wrong = dict.fromkeys(DATA, b"wrong")
+        self.write(wrong)
+        young = self.start(*IN_CLUSTER)
+        first.ask("CLUSTER", "MEET", *young.address)
+        self.settle()
+
+        def move(slot: int, target: Node, *words: str) -> None:
+            self.tool("reshard", "--from", first, "--to", target, "--slot", slot, "--yes", *words)
+            self.settle()
+        move(moved[0], second)
+        move(moved[1], second, "--key-by-key")
+        move(moved[2], young)
+
+        # Ctrl-C while two jobs wait for the tool: both end, so the nodes take new ones.
+        def interrupt(job: UndoJob, _piece: bytes) -> None:
+            os.kill(os.getpid(), signal.SIGINT)
+            job.wait()
+        with mock.patch.object(UndoJob, "write", interrupt):
+            self.tool("diff", "--at", then, "--shard", second, status=130)
+        for node in (first, second):
+            node.ask("UNDO", "HISTORY")
+        said = self.tool("undo", "--to", then, typed=b"y\n")
+        self.assertIn(f"{second}  gets the past of 2 slots ({moved[0]},{moved[1]}) from {first}", said)
+        self.assertIn(f"{young}  gets the past of slot {moved[2]} from {first}", said)
+        self.assertEqual(self.data(), DATA)
+        self.tool("undo", "--before", "UNDO", "--yes")
+        self.assertEqual(self.data(), wrong)
+        named = [next(key for key in DATA if slot_of(key) == slot) for slot in moved[::3]]
+        self.tool("undo", "--to", then, "--keys", "-", "--yes", typed=b"\n".join(named))
+        self.assertEqual(self.data(), {**wrong, **{key: DATA[key] for key in named}})
+
+        backup = os.path.join(self.folder, "backup")
+        self.tool("backup", backup, "--at", then)
+
+        # Without its log, the first node has no past for itself or for others.
+        first.ask("CONFIG", "SET", "appendonly", "no")
+        wait_until("it has no past", lambda: first.info("tarn_undo_earliest_ms") == "-1")
+        self.assertRegex(self.tool("undo", "--to", then, "--yes", status=69), f"{first} has no past.*--shard.*{second}")
+        self.assertRegex(self.tool("backup", backup + "2", "--at", then, status=69), f"{first} has no past")
+        self.assertEqual(os.listdir(self.folder), ["backup"])
+        self.write(wrong)
+        said = self.tool("undo", "--to", then, "--shard", second, "--yes", status=1)
+        self.assertIn(f"Not undone: 2 slots ({moved[0]},{moved[1]}): no node has their past", said)
+        self.assertEqual(second.data(), {key: b"wrong" if slot_of(key) in moved else DATA[key] for key in second.data()})
+
+        self.flush()
+        self.assertIn("2 files of the moment 2", self.tool("restore", backup, "--yes"))
+        self.assertEqual(self.data(), DATA)
+
+    def test_a_slot_that_moves_during_an_undo_gets_another_round(self) -> None:
+        self.create(2)
+        first, second = self.primaries()
+        slot = slot_of(min(first.data()))
+        self.flush()
+
+        def move(_jobs: UndoJobs) -> None:
+            second.ask("CLUSTER", "MIGRATION", "IMPORT", slot, slot)
+            wait_until("the slot has moved", lambda: slot in own_row(second).slots and slot not in own_row(first).slots)
+        with self.at_apply(first, move):
+            self.tool("undo", "--before", "FLUSHALL", "--yes")
+        self.assertEqual(self.data(), DATA)
+
+        # A slot that was half moved at the moment was whole at no node.
+        first.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", own_row(second).id)
+        second.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", own_row(first).id)
+        said = self.tool("backup", os.path.join(self.folder, "backup"), "--at", "now", status=69)
+        self.assertIn(f"no backup: no node has slot {slot} as of", said)
+
+
+if __name__ == "__main__":
+    unittest.main()
