@@ -184,6 +184,9 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
         saving_undo_give_way(saving);
         saving_log_trim(saving);
         buffer_clear(report);
+        if (saving->job == SAVING_SNAPSHOT) {
+            saving_rdb_give_up(saving); /* The next try prepares its own. */
+        }
         error = write_snapshot(saving, report);
     }
     outcome->lacked_room = file_lacks_room(-error);
@@ -286,6 +289,7 @@ static bool moves_log(const struct saving_action *action) {
            action->kind == SAVING_END_LOG;
 }
 
+/* Runs an action, lets the undo window follow it, and logs a failure. */
 static void carry_out(struct saving *saving, const struct saving_action *action,
                       struct saving_outcome *outcome) {
     struct buffer report = BUFFER_EMPTY;
