@@ -372,13 +372,16 @@ START_TEST(a_log_switched_off_and_on_again_goes_on_from_what_is_there) {
 }
 END_TEST
 
+/* A snapshot lets the log before it go at once. */
+#define NO_WINDOW "--undo-window 0"
+
 START_TEST(a_log_that_is_not_wanted_any_more_is_loaded_and_put_away) {
     struct server server = server_start(server_worker_options[_i], "--save", NULL);
     fill_server(&server, 0, KEYS);
     ask(&server, "+OK", "SAVE");
     fill_server(&server, KEYS, 2 * KEYS);
     server_kill(&server);
-    server_restart(&server, server_worker_options[_i], "--appendonly no --save", NULL);
+    server_restart(&server, server_worker_options[_i], "--appendonly no --save", NO_WINDOW, NULL);
     expect_keys_of(&server, 0, 2 * KEYS);
     while (server_has(&server, "log")) {
         server_sleep_ms(10);
@@ -657,7 +660,8 @@ START_TEST(what_another_server_has_open_is_not_removed) {
 END_TEST
 
 START_TEST(a_snapshot_takes_old_segments_with_it_and_is_missed_when_it_is_gone) {
-    struct server server = server_start(server_worker_options[_i], "--log-segment-size 4096", NULL);
+    struct server server =
+        server_start(server_worker_options[_i], "--log-segment-size 4096", NO_WINDOW, NULL);
     redisContext *client = server_connect(&server);
     for (int i = 0; i < KEYS; i += 10) {
         fill(client, i, i + 10);
@@ -676,7 +680,7 @@ START_TEST(a_snapshot_takes_old_segments_with_it_and_is_missed_when_it_is_gone) 
 END_TEST
 
 START_TEST(log_that_snapshots_hold_does_not_grow_with_each_start) {
-    struct server server = server_start(server_worker_options[_i], NULL);
+    struct server server = server_start(server_worker_options[_i], NO_WINDOW, NULL);
     for (int i = 0; i < 4; i++) {
         fill_server(&server, 0, KEYS);
         ask(&server, "+OK", "SAVE");
@@ -685,7 +689,7 @@ START_TEST(log_that_snapshots_hold_does_not_grow_with_each_start) {
         } else {
             server_end(&server);
         }
-        server_restart(&server, server_worker_options[_i], NULL);
+        server_restart(&server, server_worker_options[_i], NO_WINDOW, NULL);
     }
     for (int i = 0; segments_count(&server) > 1; i++) {
         ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
@@ -698,7 +702,7 @@ END_TEST
 
 /* Each start of a cluster's node is a promotion, too. */
 START_TEST(log_of_a_node_that_is_alone_in_its_cluster_does_not_grow_either) {
-    static const char *const clustered = "--cluster-enabled yes";
+    static const char *const clustered = "--cluster-enabled yes " NO_WINDOW;
     struct server server = server_start(server_worker_options[_i], clustered, NULL);
     ask(&server, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
     for (int i = 0; i < 4; i++) {

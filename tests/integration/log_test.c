@@ -373,7 +373,8 @@ START_TEST(redis_loads_what_a_snapshot_and_the_log_behind_it_hold_together) {
     ck_assert_int_eq(
         run(fixture,
             "mkdir s && { $bin/tarn-server --port 0 --unixsocket $PWD/s/t.sock --dir $PWD/s "
-            "--log-segment-size 4096 > s/out 2>&1 & } && pid=$! && cli='redis-cli -s "
+            "--log-segment-size 4096 --undo-window 0 > s/out 2>&1 & } && pid=$! && cli='redis-cli "
+            "-s "
             "s/t.sock'; " WAIT_FOR_PONG "$cli SET a before; $cli HSET h f v; $cli SET pad $(printf "
             "'%%09999d' 0); $cli SET more 1; "
             "$cli SAVE; $cli SET b behind; $cli HSET h g w; $cli DEL pad; kill -9 $pid; wait"),

@@ -262,9 +262,11 @@ START_TEST(replica_that_lags_knows_all_slots_that_have_changed) {
 }
 END_TEST
 
+/* Only replicas keep old log on disk. */
+#define TRIMMED "--log-segment-size 1mb --undo-window 0"
+
 START_TEST(log_is_kept_for_a_replica_that_is_away) {
-    struct server server =
-        server_start(DEBUGGABLE, "--appendonly yes", "--log-segment-size 1mb", NULL);
+    struct server server = server_start(DEBUGGABLE, "--appendonly yes", TRIMMED, NULL);
     redisContext *client = server_connect(&server);
     struct replica *replica = replica_new(1);
     replica_connect(replica, &server);
@@ -290,7 +292,7 @@ END_TEST
 
 /* Once it has come back, the log goes. */
 START_TEST(log_is_kept_for_a_replica_that_is_away_while_the_primary_begins_anew) {
-    static const char *const options[] = {DEBUGGABLE, "--appendonly yes", "--log-segment-size 1mb"};
+    static const char *const options[] = {DEBUGGABLE, "--appendonly yes", TRIMMED};
     struct server server = server_start(options[0], options[1], options[2], NULL);
     redisContext *client = server_connect(&server);
     struct replica *replica = replica_new(1);
@@ -321,8 +323,7 @@ START_TEST(log_is_kept_for_a_replica_that_is_away_while_the_primary_begins_anew)
 END_TEST
 
 START_TEST(log_is_not_kept_for_a_tool_that_read_it) {
-    struct server server =
-        server_start(DEBUGGABLE, "--appendonly yes", "--log-segment-size 1mb", NULL);
+    struct server server = server_start(DEBUGGABLE, "--appendonly yes", TRIMMED, NULL);
     redisContext *client = server_connect(&server);
     struct replica *tool = replica_new(0);
     replica_connect(tool, &server);

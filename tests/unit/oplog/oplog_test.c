@@ -344,6 +344,27 @@ START_TEST(error_is_there_from_the_failed_write_to_the_next_that_succeeds) {
 }
 END_TEST
 
+START_TEST(want_of_room_is_told_late_while_the_owner_can_make_room) {
+    struct failing failing;
+    struct oplog *oplog = failing_open(&failing, OPLOG_SYNC_EVERYSEC);
+    oplog_expect_room(oplog, true);
+    simulated_disk_fail(failing.simulated, 0, UINT64_MAX, ENOSPC);
+    buffer_append_string(&failing.batch.bytes, "content");
+    oplog_append(oplog, &failing.batch, 1);
+    for (int i = 0; i < OPLOG_ROOM_TRIES; i++) {
+        ck_assert(oplog_error(oplog) == 0 && oplog_lacks_room(oplog));
+        ck_assert_uint_eq(oplog_safe_position(oplog), 0);
+        ck_assert(oplog_step_write(oplog));
+    }
+    ck_assert_int_eq(oplog_error(oplog), ENOSPC);
+    simulated_disk_heal(failing.simulated);
+    ck_assert(oplog_step_write(oplog));
+    ck_assert(oplog_error(oplog) == 0 && !oplog_lacks_room(oplog));
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    failing_close(&failing);
+}
+END_TEST
+
 static void expect_held(struct oplog *oplog, uint64_t position, const char *content, uint64_t end) {
     struct oplog_frame frame;
     struct buffer bytes = BUFFER_EMPTY;
@@ -625,6 +646,7 @@ int main(void) {
         memory_of_frames_is_counted_while_a_sync_lets_go_of_them,
         failure_of_any_call_loses_nothing_once_the_disk_works_again,
         error_is_there_from_the_failed_write_to_the_next_that_succeeds,
+        want_of_room_is_told_late_while_the_owner_can_make_room,
         frames_are_read_from_memory_until_they_are_synced,
         close_of_a_log_that_cannot_be_written_tells_what_is_lost,
         log_is_full_from_its_maximum_of_pending_bytes_on,
