@@ -725,11 +725,10 @@ static const struct option rows[] = {
         .default_text = "50%",
         .help = "What the log, undo, log.old and the divergence files may take on disk, in bytes "
                 "or as a part of the file system that dir is on. At half of it the undo window "
-                "gives way, and then a snapshot is taken, so "
-                "that the log can go; at three quarters what is kept for replicas that are away, "
-                "log.old and the oldest divergence files go; at seven eighths writes are refused "
-                "until there is room, but for commands that delete. 0 is no maximum; no maximum is "
-                "less than 1mb.",
+                "gives way, and then a snapshot is taken, so that the log can go; at three "
+                "quarters what is kept for replicas that are away, log.old and the oldest "
+                "divergence files go; at seven eighths writes are refused until there is room, but "
+                "for commands that delete. 0 is no maximum; no maximum is less than 1mb.",
     },
     {
         .name = "undo-window",
@@ -738,8 +737,9 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, undo_window_s),
         .max = INT32_MAX,
         .default_text = "1h",
-        .help = "Old snapshots and old log stay on disk until they are no longer needed to rebuild "
-                "any moment of so long ago. It needs appendonly yes. 0 keeps nothing for that.",
+        .help =
+            "How far back an undo can reach: the server keeps the snapshots and the log that "
+            "rebuild any moment of this time. It needs appendonly yes. 0 keeps nothing for that.",
     },
     {
         .name = "undo-window-size",

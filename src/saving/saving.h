@@ -151,6 +151,10 @@ struct saving_undo_figures {
     uint64_t snapshots;  /* earlier ones that are kept */
 };
 
+/* The disk's free bytes with those of the undo window, which gives way when room is short. Any
+ * thread; saving may be NULL. */
+uint64_t saving_free_bytes(struct saving *saving);
+
 struct saving_status {
     struct saving_tally snapshots;
     struct saving_tally rewrites;

@@ -8,7 +8,7 @@
  *   the disk's free room less the next two segments, the reserve twice, a snapshot and an RDB file
  *
  * Others can fill the disk at any moment. If the log, a snapshot or an RDB file then lacks room,
- * all of the window goes and the write is tried again. The log tells nobody of its error before.
+ * all of the window goes and the write is tried again. The log reports no error meanwhile.
  */
 #include "saving/saving_parts.h"
 
@@ -290,6 +290,16 @@ bool saving_undo_takes_room(struct saving *saving, const char *dir) {
         saving->undo.figures.bytes > 0 && file_system_bytes == saving->disk.file_system_bytes;
     pthread_mutex_unlock(&saving->mutex);
     return answer;
+}
+
+uint64_t saving_free_bytes(struct saving *saving) {
+    uint64_t bytes = file_system_free(".");
+    if (saving != NULL) {
+        pthread_mutex_lock(&saving->mutex);
+        bytes += saving->undo.figures.bytes;
+        pthread_mutex_unlock(&saving->mutex);
+    }
+    return bytes;
 }
 
 void saving_undo_give_way(struct saving *saving) {

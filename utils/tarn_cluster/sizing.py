@@ -138,7 +138,7 @@ def _lines(key: Key, args: argparse.Namespace, needs: Needs) -> List[str]:
             ("Disk", needs.disk, "the log, and old and new files side by side"),
             ("  snapshot", needs.snapshot, "less if the values compress"),
             *([] if args.no_rdb else [("  RDB file", needs.snapshot, "none with --no-rdb")]),
-            ("  log", needs.log, "at its largest"),
+            ("  log", needs.log, "at its largest, without the undo window"),
             *([("Log a second", needs.log_per_second, "to the disk, and to each replica")] if args.writes else [])]
 
     def line(name: str, each: str, together: str, remark: str) -> str:

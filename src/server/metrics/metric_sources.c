@@ -6,6 +6,7 @@
 #include "io/files.h"
 #include "io/tls/tls.h"
 #include "map/map_moves.h"
+#include "saving/saving.h"
 #include "server/metrics/disk_trend.h"
 #include "server/metrics/exposition.h"
 
@@ -323,8 +324,9 @@ void source_disk_free(struct exposition *exposition) {
 }
 
 void source_disk_seconds_left(struct exposition *exposition) {
-    add_of_disk(exposition,
-                disk_trend_seconds_left(exposition->input->disk_trend, file_system_free(".")));
+    const struct metric_input *input = exposition->input;
+    uint64_t free_bytes = saving_free_bytes(atomic_load(&input->node->server->saving));
+    add_of_disk(exposition, disk_trend_seconds_left(input->disk_trend, free_bytes));
 }
 
 void source_certificates(struct exposition *exposition) {

@@ -335,7 +335,8 @@ const struct metric metric_table[] = {
                "Less than a tenth of the disk is free."},
      PANEL("Free disk", "bytes")},
     {GAUGE("tarn_disk_full_in_seconds", "Time until it is full, at the rate of the last hour. +Inf "
-                                        "if it does not fill, and in the first minute."),
+                                        "if it does not fill, and in the first minute. The undo "
+                                        "window counts as free room."),
      .write = source_disk_seconds_left,
      .alert = {"TarnDiskFullSoon", "tarn_disk_full_in_seconds < 6 * 3600", "30m", WARNING,
                "The disk will be full in {{ $value | humanizeDuration }}."},

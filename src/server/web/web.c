@@ -4,8 +4,8 @@
 #include "base/memory.h"
 #include "io/address_range.h"
 #include "io/clock.h"
-#include "io/files.h"
 #include "io/signals.h"
+#include "saving/saving.h"
 #include "server/metrics/disk_trend.h"
 #include "server/page/page.h"
 #include "server/web/exchanges.h"
@@ -63,13 +63,15 @@ static void acceptable(void *context, unsigned events) {
     }
 }
 
+/* Listens again, asks for a survey, and samples the room on the disk. */
 static void period_is_over(void *context) {
     struct web *web = context;
     for (int i = 0; i < web->listeners_count; i++) {
         loop_watch_change(web->loop, &web->listeners[i].watch, LOOP_READ);
     }
     web->is_survey_due |= web->port != 0;
-    disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS, file_system_free("."));
+    disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
+                   saving_free_bytes(atomic_load(&web->server->saving)));
 }
 
 static void survey_ended(struct web *web) {
