@@ -437,8 +437,9 @@ enum past_status past_next(struct past *past, struct past_part **part) {
             .store = new_store(past, scope->slots),
             .bytes_max = can_split(scope) ? past->items.plan.part_bytes_max : SIZE_MAX,
         };
-        if (walk_scope(past, past->split, true,
-                       &(struct past_visitor){.visit = past_load_item, .context = &load})) {
+        const struct past_visitor visitor = {
+            .visit = past_load_item, .look_ahead = past_load_look_ahead, .context = &load};
+        if (walk_scope(past, past->split, true, &visitor)) {
             *part = make_part(past, load.store);
             return PAST_PART;
         }

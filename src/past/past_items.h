@@ -21,8 +21,12 @@ struct past_item {
     uint64_t position; /* of the frame, for EFFECT_NODE_SLOT */
 };
 
+#define PAST_ITEMS_AHEAD_MAX 32
+
 struct past_visitor {
     bool (*visit)(void *context, const struct past_item *item);
+    /* May be told of effects on keys that come next, up to PAST_ITEMS_AHEAD_MAX. Or NULL. */
+    void (*look_ahead)(void *context, const struct past_item *items, size_t count);
     void *context;
 };
 

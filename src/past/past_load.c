@@ -6,6 +6,8 @@
 
 /* Freed between two calls of the pace. */
 #define BURY_ELEMENTS 1024
+/* Of an entry that is fetched into the cache. */
+#define FETCH_BYTES 128
 
 static bool has_database(const struct past_load *load, uint32_t database) {
     if (database >= load->store->database_count) {
@@ -114,11 +116,48 @@ bool past_load_item(void *context, const struct past_item *item) {
     return is_loaded && bury(load) && fits(load, item->key, before_bytes);
 }
 
-void past_load_free_store(const struct past_pace *pace, struct store *store) {
-    for (uint32_t i = 0; i < store->database_count; i++) {
-        store_flush(store, i);
+void past_load_look_ahead(void *context, const struct past_item *items, size_t count) {
+    const struct store *store = ((const struct past_load *)context)->store;
+    struct table_prospect prospects[PAST_ITEMS_AHEAD_MAX];
+    uint32_t found = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint32_t database = items[i].effect->database;
+        const struct table *table =
+            database < store->database_count ? store_table(store, database, items[i].slot) : NULL;
+        if (table != NULL) {
+            prospects[found++] =
+                (struct table_prospect){.table = table, .hash = store_hash(store, items[i].key)};
+        }
     }
-    while (!store_bury_step(store, BURY_ELEMENTS) && past_pace_goes_on(pace)) {
+    table_prefetch(prospects, found, FETCH_BYTES);
+}
+
+/* Frees the keys slot by slot, because the entries of a small table can be fetched together. */
+static bool free_database(const struct past_pace *pace, struct store *store, uint32_t database) {
+    uint64_t paced = store->buried_elements;
+    for (uint32_t slot = store_next_slot(store, database, 0); slot < SLOTS;
+         slot = store_next_slot(store, database, slot + 1)) {
+        const struct table *table = store_table(store, database, (uint16_t)slot);
+        for (uint32_t i = 0; table->bucket_count <= TABLE_FLAT_BUCKETS && i < table->bucket_count;
+             i++) {
+            table_prefetch_bucket(table, i, FETCH_BYTES);
+        }
+        store_flush_slot(store, database, (uint16_t)slot);
+        for (bool is_empty = false; !is_empty;) {
+            is_empty = store_bury_step(store, BURY_ELEMENTS);
+            if (!is_empty || store->buried_elements - paced >= BURY_ELEMENTS) {
+                paced = store->buried_elements;
+                if (!past_pace_goes_on(pace)) {
+                    return false;
+                }
+            }
+        }
+    }
+    return true;
+}
+
+void past_load_free_store(const struct past_pace *pace, struct store *store) {
+    for (uint32_t i = 0; i < store->database_count && free_database(pace, store, i); i++) {
     }
     store_free(store);
 }

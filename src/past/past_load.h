@@ -23,6 +23,9 @@ struct past_load {
  * appended to the plan's report. */
 bool past_load_item(void *context, const struct past_item *item);
 
+/* Its look_ahead: fetches the keys into the cache together. */
+void past_load_look_ahead(void *context, const struct past_item *items, size_t count);
+
 /* Frees a store at the pace. */
 void past_load_free_store(const struct past_pace *pace, struct store *store);
 

@@ -13,6 +13,7 @@
 #include <errno.h>
 
 #define KIND_BITS 2
+#define KIND_MASK ((1U << KIND_BITS) - 1)
 #define SLOT_BITS 16
 
 enum item_kind {
@@ -144,6 +145,11 @@ struct pile_reader {
     struct buffer joined; /* bytes that stand in several blocks */
 };
 
+union decoded {
+    struct image_record image;
+    struct effect_record effect;
+};
+
 struct walk {
     struct past_piles *piles;
     const struct past_visitor *visitor;
@@ -205,52 +211,81 @@ static bool take_item(struct scratch *scratch, struct pile_reader *reader,
     if (!take_word(scratch, reader, &head)) {
         return false;
     }
-    item->kind = (enum item_kind)(head & ((1U << KIND_BITS) - 1));
+    item->kind = (enum item_kind)(head & KIND_MASK);
     item->number = 0;
     return (item->kind == ITEM_EFFECT || take_word(scratch, reader, &item->number)) &&
            take(scratch, reader, (size_t)(head >> KIND_BITS), &item->bytes);
 }
 
-static bool visit_record(const struct walk *walk, const struct stored_item *stored) {
-    struct image_reader images = {.rest = stored->bytes,
-                                  .database = (uint32_t)(stored->number >> SLOT_BITS),
-                                  .slot = (uint16_t)stored->number,
-                                  .has_slot = true};
-    struct image_record record;
-    if (image_read(&images, &record) != IMAGE_DONE) {
-        walk->piles->scratch.error = -EIO;
+/* Reads an item's bytes again. They were sound when they were added. */
+static bool decode(struct scratch *scratch, const struct stored_item *stored,
+                   union decoded *decoded, struct past_item *item) {
+    bool is_sound;
+    if (stored->kind == ITEM_RECORD) {
+        struct image_reader images = {.rest = stored->bytes,
+                                      .database = (uint32_t)(stored->number >> SLOT_BITS),
+                                      .slot = (uint16_t)stored->number,
+                                      .has_slot = true};
+        is_sound = image_read(&images, &decoded->image) == IMAGE_DONE;
+        *item = (struct past_item){.image = &decoded->image};
+    } else {
+        struct span rest = stored->bytes;
+        is_sound = effect_read(&rest, &decoded->effect) == EFFECT_READ_DONE;
+        *item = (struct past_item){.effect = &decoded->effect, .position = stored->number};
+    }
+    if (!is_sound) {
+        scratch->error = -EIO;
         return false;
     }
-    const struct past_item item = {
-        .image = &record, .bytes = stored->bytes, .key = record.key.key, .slot = record.slot};
-    return walk->visitor->visit(walk->visitor->context, &item);
+    item->bytes = stored->bytes;
+    item->key = item->image != NULL ? item->image->key.key : item->effect->key;
+    item->slot = item->image != NULL ? item->image->slot : item->effect->slot;
+    return true;
 }
 
-static bool visit_item(const struct walk *walk, const struct stored_item *stored) {
-    if (!past_items_pace(walk->piles->items, stored->bytes.length)) {
+/* Whether the next item is an effect on a key, and all of it is in memory. */
+static bool has_effect_at_hand(const struct pile_reader *reader) {
+    uint64_t head;
+    if (reader->piece.length < sizeof(head)) {
         return false;
     }
-    if (stored->kind == ITEM_RECORD) {
-        return visit_record(walk, stored);
+    memcpy(&head, reader->piece.bytes, sizeof(head));
+    return (head & KIND_MASK) == ITEM_EFFECT &&
+           head >> KIND_BITS <= reader->piece.length - sizeof(head);
+}
+
+/* Visits the item that was just taken. Behind an effect, it visits the next effects at hand,
+ * too. */
+static bool visit_from(const struct walk *walk, struct pile_reader *reader,
+                       struct stored_item *stored) {
+    const struct past_visitor *visitor = walk->visitor;
+    struct scratch *scratch = &walk->piles->scratch;
+    union decoded decoded[PAST_ITEMS_AHEAD_MAX];
+    struct past_item items[PAST_ITEMS_AHEAD_MAX];
+    size_t count = 0;
+    do {
+        if (!decode(scratch, stored, &decoded[count], &items[count])) {
+            return false;
+        }
+    } while (++count < PAST_ITEMS_AHEAD_MAX && stored->kind == ITEM_EFFECT &&
+             has_effect_at_hand(reader) && take_item(scratch, reader, stored));
+    if (count > 1 && visitor->look_ahead != NULL) {
+        visitor->look_ahead(visitor->context, items, count);
     }
-    struct span rest = stored->bytes;
-    struct effect_record record;
-    if (effect_read(&rest, &record) != EFFECT_READ_DONE) {
-        walk->piles->scratch.error = -EIO;
-        return false;
+    for (size_t i = 0; i < count; i++) {
+        if (!past_items_pace(walk->piles->items, items[i].bytes.length) ||
+            !visitor->visit(visitor->context, &items[i])) {
+            return false;
+        }
     }
-    const struct past_item item = {.effect = &record,
-                                   .bytes = stored->bytes,
-                                   .key = record.key,
-                                   .slot = record.slot,
-                                   .position = stored->number};
-    return walk->visitor->visit(walk->visitor->context, &item);
+    return true;
 }
 
 static bool visit_shared(struct walk *walk, uint64_t count) {
     struct stored_item item;
     for (; walk->shared_count < count; walk->shared_count++) {
-        if (!take_item(&walk->piles->scratch, &walk->shared, &item) || !visit_item(walk, &item)) {
+        if (!take_item(&walk->piles->scratch, &walk->shared, &item) ||
+            !visit_from(walk, &walk->shared, &item)) {
             return false;
         }
     }
@@ -267,7 +302,7 @@ bool past_piles_walk(struct past_piles *piles, size_t index, const struct past_v
     while (goes_on && (walk.own.piece.length > 0 || !scratch_is_at_end(&walk.own.rest))) {
         goes_on = take_item(&piles->scratch, &walk.own, &item) &&
                   (item.kind == ITEM_SHARED ? visit_shared(&walk, item.number)
-                                            : visit_item(&walk, &item));
+                                            : visit_from(&walk, &walk.own, &item));
     }
     goes_on = goes_on && visit_shared(&walk, piles->shared.shared_count);
     reader_free(&walk.own);
