@@ -250,10 +250,10 @@ static bool take_name(struct difference *difference, struct name *name) {
     const struct past_part *part = difference->plan.part;
     const uint16_t slot = (uint16_t)difference->slot;
     const struct span key = entry_key(name->entry);
-    name->hash = store_hash(part->store, key);
+    name->hash = store_hash(difference->plan.store, key);
     difference->work_left -= LOOK_WORK + (int64_t)key.length;
     /* A table that has shrunk shows keys of earlier positions again. */
-    if (table_scan_position(name->hash) < difference->position ||
+    if ((difference->scan != SCAN_PAST && table_scan_position(name->hash) < difference->position) ||
         !past_part_covers(part, slot, key, name->hash)) {
         return false;
     }
@@ -262,7 +262,7 @@ static bool take_name(struct difference *difference, struct name *name) {
         return true;
     }
     const struct table_cell *cell =
-        store_find(part->store, difference->database, slot, name->hash, key);
+        store_find(part->store, difference->database, slot, store_hash(part->store, key), key);
     name->past = cell == NULL ? NULL : table_cell_element(*cell);
     if (difference->scan == SCAN_LIVE && cell == NULL) {
         name->offset = difference->live_names.length;
@@ -285,7 +285,7 @@ static const struct table *scanned_table(const struct difference *difference) {
 
 static void scan_bucket(struct difference *difference) {
     const struct table *table = scanned_table(difference);
-    const uint64_t end = difference->plan.part->scan_end;
+    const uint64_t end = difference->scan == SCAN_PAST ? 0 : difference->plan.part->scan_end;
     buffer_clear(&difference->names);
     buffer_clear(&difference->live_names);
     difference->name_index = 0;
@@ -305,9 +305,10 @@ static void scan_bucket(struct difference *difference) {
     difference->is_scanned = next == 0 || (end != 0 && next >= end);
 }
 
+/* The part's own table is scanned as a whole: its store may have another secret. */
 static void begin_scan(struct difference *difference, enum scan scan) {
     difference->scan = scan;
-    difference->position = difference->plan.part->scan_first;
+    difference->position = scan == SCAN_PAST ? 0 : difference->plan.part->scan_first;
     difference->is_scanned = false;
 }
 
@@ -395,7 +396,7 @@ enum difference_status difference_step(struct difference *difference, struct cal
 struct difference *difference_new(const struct difference_plan *plan) {
     const struct store *live = plan->store;
     const struct store *past = plan->part->store;
-    ASSERT(live->secret == past->secret && live->database_count == past->database_count);
+    ASSERT(live->database_count == past->database_count);
     const uint32_t live_end = live->slot_first + live->slot_count;
     const uint32_t past_end = past->slot_first + past->slot_count;
     struct difference *difference = memory_alloc_zeroed(sizeof(*difference));

@@ -48,7 +48,7 @@ struct difference_caller {
 struct difference;
 
 struct difference_plan {
-    const struct past_part *part; /* its store has the secret and the databases of the live one */
+    const struct past_part *part; /* its plan has the secret and the databases of the live store */
     const struct key_choice *choice;
     struct store *store; /* the live one. Only slots that both stores have are compared */
     int64_t moment_ms;

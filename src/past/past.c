@@ -411,10 +411,16 @@ static struct past_part *make_part(struct past *past, struct store *store) {
     return &own->part;
 }
 
-static struct store *new_store(const struct past *past, struct past_slots slots) {
+/* The names of a range agree in those bits of their hashes that choose a bucket. With the same
+ * secret they would crowd into a few buckets of the part's table. */
+static struct store *new_store(const struct past *past, const struct scope *scope) {
     const struct past_plan *plan = &past->items.plan;
+    const struct past_slots slots = scope->slots;
+    const uint64_t secret = scope->share.kind == PAST_SHARE_RANGE
+                                ? hash_bytes(span_of_string("range"), plan->secret)
+                                : plan->secret;
     struct store *store = store_new(&(struct store_plan){.options = plan->options,
-                                                         .secret = plan->secret,
+                                                         .secret = secret,
                                                          .seed = plan->secret,
                                                          .slot_first = slots.first,
                                                          .slot_count = slots.end - slots.first,
@@ -434,7 +440,7 @@ enum past_status past_next(struct past *past, struct past_part **part) {
         struct past_load load = {
             .items = &past->items,
             .names = &past->names,
-            .store = new_store(past, scope->slots),
+            .store = new_store(past, scope),
             .bytes_max = can_split(scope) ? past->items.plan.part_bytes_max : SIZE_MAX,
         };
         const struct past_visitor visitor = {

@@ -39,7 +39,7 @@ struct past_plan {
     const struct disk *log; /* NULL: the moment is the end of its base */
     const struct key_choice *choice;
     const struct store_options *options;
-    uint64_t secret; /* of the parts' stores */
+    uint64_t secret; /* of the hashes of names. A part's store may have another one */
     /* Of the parts' stores; a key in a later one is a failure. 0: as many as the files need. */
     uint32_t databases;
     const struct disk *scratch; /* for what is sorted aside (snapshot/scratch.h), or NULL */
@@ -52,7 +52,8 @@ struct past_plan {
 
 struct past_part {
     struct store *store; /* its slots are the part's; not all of them are chosen */
-    /* The covered keys are between these positions of table_scan(). scan_end 0: up to the end. */
+    /* In a store with the plan's secret, the covered keys are between these positions of
+     * table_scan(). scan_end 0: up to the end. */
     uint64_t scan_first;
     uint64_t scan_end;
     bool is_last; /* no later part has one of its slots */
@@ -79,7 +80,7 @@ enum past_status past_next(struct past *past, struct past_part **part);
 void past_part_free(struct past_part *part);
 
 /* Whether the name is chosen, and this part answers for it. The slot is chosen, and is the part's.
- * hash: store_hash() of the name. Any thread. */
+ * hash: of the name, with the plan's secret. Any thread. */
 bool past_part_covers(const struct past_part *part, uint16_t slot, struct span name, uint64_t hash);
 
 #endif

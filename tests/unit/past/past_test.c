@@ -47,6 +47,7 @@ struct fixture {
 struct outcome {
     size_t parts;
     size_t largest_bytes;
+    uint32_t chain_max; /* of the keys in one bucket of a table */
     bool needed_log;
 };
 
@@ -225,6 +226,12 @@ static struct outcome check_parts(struct fixture *fixture) {
         slot_next = store->slot_first + (part->is_last ? store->slot_count : 0);
         check_part(fixture, part);
         outcome.parts++;
+        const struct table *table = store_table(store, 0, (uint16_t)store->slot_first);
+        struct table_statistics statistics;
+        table_statistics_read(table != NULL ? table : &TABLE_EMPTY, &statistics);
+        if (statistics.chain_max > outcome.chain_max) {
+            outcome.chain_max = statistics.chain_max;
+        }
         if (store->heap.used_bytes > outcome.largest_bytes) {
             outcome.largest_bytes = store->heap.used_bytes;
         }
@@ -420,6 +427,7 @@ START_TEST(a_slot_that_is_too_large_comes_in_parts_that_fit) {
     struct outcome outcome = check_parts(fixture);
     ck_assert_uint_le(outcome.largest_bytes, fixture->plan.part_bytes_max);
     ck_assert(!outcome.needed_log);
+    ck_assert_uint_lt(outcome.chain_max, TAGGED_KEYS / 64);
     check_export(fixture);
     fixture_free(fixture);
 }
