@@ -336,6 +336,7 @@ static struct blocked *save_after_flush(struct connection *connection) {
 
 void dispatch_queued(struct worker *worker, struct connection *connection,
                      const struct queued_command *queued) {
+    notes_watch_group(worker);
     run(worker, connection, queued, NULL);
     if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
         save_after_flush(connection);

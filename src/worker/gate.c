@@ -36,7 +36,7 @@ static void record(void *context, const struct call *call, const struct place *p
         entry.database = place->database;
         entry.slot = place->slot;
         note_slot(worker, place->slot);
-        notes_count_key(worker, place, effect);
+        notes_count_key(worker, call, place, effect);
     } else {
         worker->has_changed_all = true;
     }

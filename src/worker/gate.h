@@ -38,7 +38,7 @@ void gate_configure(struct worker *worker);
  * goes. */
 static inline void gate_begin_group(struct worker *worker) {
     worker->group_is_open = false;
-    key_tally_clear(&worker->group_keys);
+    worker->group_is_watched = false;
 }
 
 /* The call is of a command that may write: a client that is told of an effect of others need not

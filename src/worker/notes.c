@@ -57,6 +57,7 @@ static const char *name_of(enum databases_change change) {
 /* The gravest change of a group names its note. The keys of a flush are the removed ones. */
 void notes_count_databases(void *context, enum databases_change change, uint64_t keys) {
     struct worker *worker = context;
+    notes_watch_group(worker);
     if (worker->databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
         worker->databases_keys = 0;
     }
@@ -98,8 +99,7 @@ void notes_end_group(struct worker *worker, const struct note_change *origin) {
         }
     }
     key_tally_free(&worker->group_keys);
-    worker->databases_change = DATABASES_KEPT;
-    worker->databases_keys = 0;
+    worker->group_is_watched = false;
 }
 
 void notes_describe_command(const struct span *args, uint32_t args_count,

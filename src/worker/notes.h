@@ -1,7 +1,7 @@
 /* Notes: when a node writes the notes of commands/note.h into its log.
  *
- * Change notes go only into a kept log that is the node's own. A worker tallies the keys of the
- * running group, and adds the note as the group's last effect.
+ * Change notes go only into a kept log that is the node's own. A worker tallies the keys of a
+ * group that may be large, and adds the note as the group's last effect.
  *
  * Slots notes go into any log of a cluster's primary, since a replica may keep it. An undo deletes
  * all keys of a slot that a note wrongly says the shard had. So in doubt a note leaves a slot out.
@@ -25,10 +25,23 @@
 
 /* ---- change notes ---- */
 
-/* Counts the key of an effect that goes into the log. */
-static inline void notes_count_key(struct worker *worker, const struct place *place,
-                                   const struct effect *effect) {
-    if (LIKELY(!event_is_unasked(effect->event))) {
+/* Has the running group watched from here on, unless it is already: it may change many keys. */
+static inline void notes_watch_group(struct worker *worker) {
+    if (!worker->group_is_watched) {
+        worker->group_is_watched = true;
+        key_tally_clear(&worker->group_keys);
+        worker->databases_change = DATABASES_KEPT;
+        worker->databases_keys = 0;
+    }
+}
+
+/* Counts the key of an effect that goes into the log. A command by itself changes only keys that it
+ * names, so most commands need no watch. */
+static inline void notes_count_key(struct worker *worker, const struct call *call,
+                                   const struct place *place, const struct effect *effect) {
+    if (UNLIKELY(worker->group_is_watched || call->args_count > NOTE_KEYS_MIN) &&
+        !event_is_unasked(effect->event)) {
+        notes_watch_group(worker);
         key_tally_add(&worker->group_keys, place->hash + place->database, false);
     }
 }
@@ -36,9 +49,10 @@ static inline void notes_count_key(struct worker *worker, const struct place *pl
 /* The observer of FLUSHALL, FLUSHDB and SWAPDB. The context is the worker. */
 void notes_count_databases(void *context, enum databases_change change, uint64_t keys);
 
-/* Whether the group so far may need a note. Then one of the next two functions must end it. */
+/* Whether the watched group may need a note. Then one of the next two functions ends it. */
 static inline bool notes_may_be_due(const struct worker *worker) {
-    return worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT;
+    return UNLIKELY(worker->group_is_watched) &&
+           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT);
 }
 
 /* A command has run. Unless EXEC or a script has called it, its group ends. `redacted` has a bit

@@ -152,6 +152,7 @@ struct worker {
     uint32_t changed_count;
     bool has_changed_all;       /* by an effect of node scope */
     bool group_is_open;         /* the next effect is of the same group as the last one */
+    bool group_is_watched;      /* it may need a note: notes.h */
     uint64_t appended;          /* log position that the replies of this worker wait for */
     atomic_bool awaits_log;     /* the log's progress is to wake this worker */
     atomic_bool awaits_quorum;  /* what replicas report likewise */
@@ -168,7 +169,7 @@ struct worker {
     bool serving_needs_stop;    /* no request runs here until that has served ready keys */
     bool is_alone;              /* all others stand still for it: worker_is_alone() */
 
-    /* Of the group of effects that is being made: notes.h. */
+    /* What a watched group has changed so far: notes.h. */
     struct key_tally group_keys;
     enum databases_change databases_change;
     uint64_t databases_keys;

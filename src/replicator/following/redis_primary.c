@@ -357,6 +357,7 @@ static void note_group(struct redis_primary *redis, size_t begin, size_t end) {
  * stream cannot go on there: the next link copies the data anew. */
 static bool apply_group(struct redis_primary *redis, size_t begin, size_t end) {
     gate_begin_group(hand(redis));
+    notes_watch_group(hand(redis));
     for (size_t i = begin; i < end; i++) {
         const struct aof_command command = command_of(&redis->commands[i]);
         if (is_message(&redis->commands[i])) {

@@ -33,7 +33,7 @@ void busy_step(struct worker *worker) {
     struct connection *running = worker->running;
     uint64_t redacted_args = worker->redacted_args;
     bool group_is_open = worker->group_is_open;
-    size_t key_runs = worker->group_keys.runs;
+    bool group_is_watched = worker->group_is_watched;
     bool is_late = worker->is_late;
     worker->is_late = false; /* The script's time stands. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -41,7 +41,7 @@ void busy_step(struct worker *worker) {
     }
     worker->is_late = is_late;
     worker->group_is_open = group_is_open;
-    worker->group_keys.runs = key_runs;
+    worker->group_is_watched = group_is_watched;
     worker->redacted_args = redacted_args;
     worker->running = running;
 }

@@ -361,6 +361,7 @@ START_TEST(a_command_that_waits_for_its_own_job_is_ended_by_the_job_alone) {
     struct peer other = peer_new(logged.workers, 0);
     peer_say(&peer, "FLUSHALL\r\n");
     settle(&logged);
+    logged_write(&logged); /* Its note. */
     ck_assert_ptr_nonnull(peer.connection->blocked);
     expect_blocked(&logged, 0, 0);
     ck_assert(!connection_is_kept(peer.connection));
