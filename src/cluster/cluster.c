@@ -33,6 +33,9 @@
 /* How often the part gets a step, whatever happens. */
 #define STEP_PERIOD_MS 1000
 #define LINK_SILENCE_MS_MIN 1000
+/* An empty file in CLUSTER_FOLDER. Without it the log may be of a version that wrote no slots
+ * notes, and the shard may have got any slot in the middle of that log. */
+#define NOTES_MARK "slots-noted"
 
 /* ---- what the options say ---- */
 
@@ -363,10 +366,10 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     const struct slot_set whole = seat->face.whole;
     const bool was_primary = seat->face.is_primary;
     cluster_set_map(&seat->face, map, myself);
-    if (is_first) {
-        seat->face.noted = seat->face.whole;
-    } else {
+    if (!is_first) {
         cluster_note_slots(seat, &whole);
+    } else if (seat->has_notes_mark) {
+        seat->face.noted = seat->face.whole;
     }
     caches_follow(seat, &whole, was_primary);
     forget_loads(seat);
@@ -490,6 +493,16 @@ static void timer_is_due(void *context) {
     (void)context;
 }
 
+/* Whether NOTES_MARK is there, or could be made. Losing it is safe, so it is not synced. */
+static bool open_notes_mark(const struct cluster_seat *seat, bool makes) {
+    int error = 0;
+    struct disk_file *file = seat->disk.open(seat->disk.context, NOTES_MARK, makes, &error);
+    if (file != NULL) {
+        seat->disk.close(file);
+    }
+    return file != NULL;
+}
+
 static void *thread_main(void *context) {
     struct cluster_seat *seat = context;
     prctl(PR_SET_NAME, "cluster");
@@ -500,6 +513,9 @@ static void *thread_main(void *context) {
         loop_run(seat->loop, LOOP_WAIT_FOREVER);
         seat->now_ms = clock_boot_ms();
         inbox_run(&seat->inbox);
+        if (!seat->has_notes_mark && atomic_load(&seat->face.is_noted)) {
+            seat->has_notes_mark = open_notes_mark(seat, true);
+        }
         cluster_member_step(seat->member);
         cluster_published(seat);
     }
@@ -555,6 +571,7 @@ int cluster_open(struct server *server) {
         log_warning("Cannot make the event loop of the cluster: %s", strerror(errno));
         goto fail_after_disk;
     }
+    seat->has_notes_mark = open_notes_mark(seat, false);
     code = cluster_member_open(seat);
     if (code != 0) {
         goto fail_after_loop;

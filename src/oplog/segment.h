@@ -25,7 +25,7 @@
  *   OFFSET  SIZE  MEANING
  *   0       8     length of the content in bytes, > 0
  *   8       8     position of the frame
- *   16      8     time of the tick, ms since 1970
+ *   16      8     time of the append, ms since 1970
  *   24      8     position up to which the log was synced when the frame was made
  *   32      8     checksum of the content
  *   40      8     checksum of bytes 0 to 39, seeded with the segment's history

@@ -4,6 +4,7 @@
 #include "base/numbers.h"
 #include "base/option.h"
 #include "commands/log_export.h"
+#include "commands/note.h"
 #include "tools/diverged_folder.h"
 #include "tools/diverged_reach.h"
 #include "tools/diverged_replay.h"
@@ -103,7 +104,7 @@ static bool frame_list(void *context, const struct history *history,
     struct span content = frame->content;
     struct effect_record record;
     while (effect_read(&content, &record) == EFFECT_READ_DONE) {
-        listing->effects++;
+        listing->effects += !note_is(&record.effect);
     }
     listing->first_ms = listing->frames++ == 0 ? frame->time_ms : listing->first_ms;
     listing->last_ms = frame->time_ms;

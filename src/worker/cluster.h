@@ -42,6 +42,7 @@ struct cluster {
     struct slot_notices notices;
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
+    atomic_bool is_noted;                 /* the log has been found or made to agree with it */
     struct slot_set importing;            /* by hand, at the last look */
     atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
 };

@@ -172,9 +172,14 @@ void notes_write_slots(struct node *node) {
     gate_progress(node);
 }
 
+static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
+    cluster->noted = *slots;
+    atomic_store(&cluster->is_noted, true);
+}
+
 void notes_trust_map(const struct node *node) {
     if (node->cluster != NULL) {
-        node->cluster->noted = node->cluster->whole;
+        set_noted(node->cluster, &node->cluster->whole);
     }
 }
 
@@ -205,13 +210,13 @@ void notes_follow_map(struct node *node, const struct slot_set *before, bool is_
     if (follow_imports(cluster) || memcmp(&cluster->noted, &cluster->whole, SLOT_SET_BYTES) != 0) {
         notes_write_slots(node);
     }
-    cluster->noted = cluster->whole;
+    set_noted(cluster, &cluster->whole);
 }
 
 void notes_learn(const struct node *node, const struct effect *effect) {
     struct note note;
     if (node->cluster != NULL && note_read(effect, &note) && note.kind == NOTE_SLOTS) {
-        node->cluster->noted = note.slots_after;
+        set_noted(node->cluster, &note.slots_after);
     }
 }
 

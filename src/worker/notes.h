@@ -12,7 +12,8 @@
  *  3. A node that does not write the log learns from the notes that it applies or loads what the
  *     next note is to say. If it becomes the primary under a map that differs, it writes that note
  *     before its first write. So a note that was lost with a primary is made up for.
- *  4. A note follows about each NOTES_DISTANCE_BYTES of log, so a reader never searches far.
+ *  4. A log that an earlier version wrote is ended by a note without slots (cluster/cluster.c).
+ *  5. A note follows about each NOTES_DISTANCE_BYTES of log, so a reader never searches far.
  */
 #ifndef TARN_WORKER_NOTES_H
 #define TARN_WORKER_NOTES_H

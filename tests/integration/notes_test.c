@@ -311,6 +311,27 @@ START_TEST(lost_note_is_written_before_the_next_write_and_others_follow_at_a_dis
 }
 END_TEST
 
+/* An earlier version leaves a log without notes, and no mark. A snapshot hides the notes from a
+ * start, too. */
+START_TEST(start_trusts_the_map_unless_an_earlier_version_wrote_the_log) {
+    struct server node;
+    char mark[2 * UNIT_FOLDER_BYTES];
+    start_cluster(&node, 1);
+    order(&node, "SAVE", NULL);
+    server_kill(&node);
+    server_restart(&node, NODE, KEPT, NULL);
+    order(&node, "SET {t}b 1", NULL);
+    expect_notes(&node, "[none].");
+    server_kill(&node);
+    snprintf(mark, sizeof(mark), "%s/cluster/slots-noted", node.folder);
+    ck_assert_int_eq(remove(mark), 0);
+    server_restart(&node, NODE, KEPT, NULL);
+    order(&node, "SET {t}c 1", NULL);
+    expect_notes(&node, "[none].[none].");
+    server_stop(&node);
+}
+END_TEST
+
 /* The replica was copied behind the last note, and then saw one. A note at its promotion would take
  * slots out of its past. */
 START_TEST(successor_writes_no_note_if_the_log_agrees_with_the_map) {
@@ -348,6 +369,7 @@ int main(void) {
     tcase_add_test(once, both_kinds_of_moves_note_the_slots_from_before);
     tcase_add_test(once,
                    lost_note_is_written_before_the_next_write_and_others_follow_at_a_distance);
+    tcase_add_test(once, start_trusts_the_map_unless_an_earlier_version_wrote_the_log);
     tcase_add_test(once, successor_writes_no_note_if_the_log_agrees_with_the_map);
     suite_add_tcase(suite, once);
     return unit_run(suite);
