@@ -1,6 +1,7 @@
 /* The notes that servers write into their logs, and the times of frames. */
 #include "commands/log_export.h"
 #include "commands/note.h"
+#include "oplog/segments.h"
 #include "past/log_time.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/redis.h"
@@ -56,8 +57,24 @@ static void see(struct seen *seen, const struct effect_record *record) {
     buffer_free(&text);
 }
 
-static void read_log(const struct server *server, struct seen *seen) {
+static void open_log(const struct server *server, struct disk *disk) {
     char folder[2 * UNIT_FOLDER_BYTES];
+    snprintf(folder, sizeof(folder), "%s/log", server->folder);
+    ck_assert_int_eq(disk_open(disk, folder), 0);
+}
+
+/* The position is in the last segment, and the server has ended. */
+static void cut_log(const struct server *server, uint64_t position) {
+    struct disk disk;
+    struct segments segments = SEGMENTS_EMPTY;
+    open_log(server, &disk);
+    ck_assert_int_eq(segments_read(&segments, &disk), 0);
+    ck_assert_int_eq(segment_cut(&segments.found[segments.count - 1], position, &disk), 0);
+    segments_free(&segments);
+    disk_close(&disk);
+}
+
+static void read_log(const struct server *server, struct seen *seen) {
     struct disk disk;
     struct buffer report = BUFFER_EMPTY;
     struct log_cursor cursor;
@@ -65,8 +82,7 @@ static void read_log(const struct server *server, struct seen *seen) {
     struct effect_record record;
     const struct past_pace pace = {.goes_on = NULL};
     *seen = (struct seen){.last_ms = 0};
-    snprintf(folder, sizeof(folder), "%s/log", server->folder);
-    ck_assert_int_eq(disk_open(&disk, folder), 0);
+    open_log(server, &disk);
     log_cursor_open(&cursor,
                     &(struct log_cursor_plan){
                         .log = &disk, .to = OPLOG_READ_ALL, .pace = &pace, .report = &report});
@@ -290,15 +306,12 @@ END_TEST
 /* The log loses the note of a change that the map has. */
 START_TEST(lost_note_is_written_before_the_next_write_and_others_follow_at_a_distance) {
     struct server node;
-    char command[512];
     start_cluster(&node, 1);
     order(&node, "CLUSTER DELSLOTS 0", NULL);
     order(&node, "CLUSTER ADDSLOTS 0", NULL);
     const struct seen seen = expect_notes(&node, "[none].[0-16383][1-16383]");
     server_kill(&node);
-    snprintf(command, sizeof(command), "$(dirname $TARN_SERVER)/tarn-log cut %s %llu >/dev/null",
-             node.folder, (unsigned long long)seen.last_position);
-    ck_assert_int_eq(system(command), 0); // NOLINT
+    cut_log(&node, seen.last_position);
     expect_notes(&node, "[none].[0-16383]");
     server_restart(&node, NODE, KEPT, NULL);
     order(&node, "SET {t}b 1", NULL);
