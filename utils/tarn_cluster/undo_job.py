@@ -20,7 +20,6 @@ CANCEL_SECONDS_MAX = 10
 PAUSE_SECONDS_MIN = 0.002
 PAUSE_SECONDS_MAX = 0.1
 THREADS_MAX = 256
-ENDED = ("done", "failed")
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
@@ -40,6 +39,11 @@ class UndoJob:
     def part_done(self) -> float:
         """How far the job is, from 0 to 1."""
         return float(self.status.get("slots_done", 0) / max(self.status.get("slots_total", 0), 1))
+
+    @property
+    def has_ended(self) -> bool:
+        """The node has told the job's last numbers."""
+        return self.status["state"] in ("done", "failed")
 
     def slots(self, name: str) -> Set[int]:
         """A field of the status that lists slots."""
@@ -69,15 +73,14 @@ class UndoJob:
             if self._link.ask("UNDO", "WRITE", self._id, piece):
                 return
 
-    def cancel(self) -> bool:
-        """Ends the job, unless it has ended. False: it may still run."""
+    def cancel(self) -> None:
+        """Ends the job, unless it has ended or the node does not answer."""
         deadline = time.monotonic() + CANCEL_SECONDS_MAX
         with suppress(NodeError):
-            while self.status["state"] not in ENDED and time.monotonic() < deadline:
+            while not self.has_ended and time.monotonic() < deadline:
                 self._link.ask_each([("UNDO", "CANCEL", self._id)])
                 time.sleep(PAUSE_SECONDS_MIN)
                 self._refresh()
-        return self.status["state"] in ENDED
 
     def _refresh(self) -> None:
         pairs = self._link.ask("UNDO", "STATUS", self._id)
@@ -103,7 +106,8 @@ class UndoJobs:
             try:
                 yield job
             finally:
-                if not job.cancel() and self.stop.is_set():
+                job.cancel()
+                if not job.has_ended and self.stop.is_set():
                     self.say(f"{address} has not confirmed the end of its job, which may go on.")
         finally:
             link.close()

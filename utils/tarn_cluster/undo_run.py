@@ -79,7 +79,6 @@ class Pass:
         sources.check(advises_shard=True)
         self.steps, self.left = sources.steps()     # of the first round; slots with the reason why they are left
         self.tallies: Dict[Address, Tally] = {}
-        self.has_begun = False                      # a job may have written
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
@@ -91,6 +90,16 @@ class Pass:
     def done(self) -> Amount:
         """How far the jobs are."""
         return Amount(min(int(sum(job.part_done * count for job, count in self._begun)), len(self._choice.slots)))
+
+    @property
+    def has_begun(self) -> bool:
+        """A node has taken a job."""
+        return bool(self._begun)
+
+    @property
+    def is_counted(self) -> bool:
+        """No job was lost with its node, so the numbers are complete."""
+        return all(job.has_ended for job, _ in self._begun)
 
     def count(self, *kinds: str) -> int:
         """The keys of these kinds in all shards."""
@@ -176,7 +185,6 @@ class Pass:
                 self.tallies.setdefault(step.owner.address, Tally()).add(job, kinds)
         stack.callback(add_numbers)
         begun.append(stack.enter_context(self._jobs.begin(step.owner.address, self._verb, *words)))
-        self.has_begun = True
         self._begun.append((begun[0], len(step.slots)))
         return begun[0]
 

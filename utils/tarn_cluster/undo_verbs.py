@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import shlex
 import sys
 from contextlib import suppress
@@ -77,7 +78,7 @@ class UndoRun:
             for node, history in found:
                 self.say(*history_lines(node, history, self.console.is_terminal) if isinstance(history, History)
                          else [str(history)], "")
-            self.say(*self._warnings, f"It is {moment_text(now_ms)} now. Each time above can follow diff --at or undo --to.")
+            self.say(*self._warnings, f"It is {moment_text(now_ms)} now. diff --at and undo --to take any of these times.")
         return 0 if all(isinstance(history, History) for _, history in found) else NOT_FINISHED
 
     def diff(self) -> int:
@@ -185,14 +186,19 @@ class UndoRun:
             text += f" of {self.shards.owners(choice.slots)[0].address}"
         return text
 
-    def _command_text(self, option: str, value: str) -> str:
-        """This undo with another moment."""
+    def _command_text(self, choice: Choice, option: str, value: str) -> str:
+        """This undo with another moment. It names no node that was lost meanwhile."""
+        options = dict(vars(self.args))
+        if self.shards.is_single or any(node.failed for node in self.shards.cluster.nodes.values()):
+            living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
+            if living:
+                options.update(node=living[0], shard=living[0] if self.args.shard else None)
         words = ["tarn-cluster", "undo", option, value, *["--tls"] * self.args.tls]
         for name in REPEATED:
-            given = getattr(self.args, name)
+            given = options[name]
             if given not in (None, ""):
                 # The parser would take a value that begins with a dash for an option.
-                words += [f"--{name}={given}"] if str(given).startswith("-") else [f"--{name}", str(given)]
+                words += [f"--{name}={given}"] if re.match("-.", str(given)) else [f"--{name}", str(given)]
         return shlex.join(words) + ("    # with the same keys as input" if self.args.keys == "-" else "")
 
     # ---- the work ----
@@ -216,27 +222,29 @@ class UndoRun:
         """Runs the undo, and tells how it ended and how to take it back."""
         began_ms = fence_ms(self.jobs, self.shards.owners(choice.slots))
         self.jobs.client_name = RUN_NAME.format(began_ms)
-        way_back = f"To take this undo back: {self._command_text('--to', moment_text(began_ms))}"
-        # A second --before UNDO would find the notes of this run.
-        rest = self._command_text(*("--before", goal.command) if goal.command not in ("", "UNDO") else
-                                  ("--to", moment_text(goal.time_ms)))
-        self.say(way_back)
+
+        def say_way_back() -> None:
+            self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms))}")
+        say_way_back()
         seconds = self._watch(work, "The jobs are being cancelled.")
-        is_stopped = work.stop.is_set()
         if work.count(*KINDS):
             self.say(*tally_lines(work.tallies, self.args.yes))
         if work.count(*DIFFERENT):
             self.say(f"{count_text(work.count('missing'), 'key')} brought back, {work.count('changed'):,} overwritten "
                      f"and {work.count('added'):,} removed in {seconds:.1f} s.")
-        elif not is_stopped and not work.left and not work.count("no_room"):
-            self.say("There was nothing to undo.")
+        if not work.is_counted:
+            self.say("These numbers lack what a node did just before its connection was lost.")
         self.say(*_remarks(work), *left_lines(work.left, "Not undone:"))
-        is_half = is_stopped or work.count("no_room") > 0 \
+        is_half = work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith(NO_SOURCE) for reason in work.left.values())
         if is_half:
-            self.say(f"The undo is half done. To finish it: {rest}")
-        if is_half or work.count(*DIFFERENT):
-            self.say(way_back)
+            # A second --before UNDO would find the notes of this run.
+            moment = ("--to", moment_text(goal.time_ms)) if goal.command in ("", "UNDO") else ("--before", goal.command)
+            self.say(f"The undo is half done. To finish it: {self._command_text(choice, *moment)}")
+        if is_half or work.count(*DIFFERENT) or not work.is_counted:
+            say_way_back()
+        else:
+            self.say(f"There was nothing to undo{' in the other slots' if work.left else ''}.")
         return NOT_FINISHED if is_half or work.left else 0
 
 
