@@ -2,6 +2,7 @@
 and each test takes its servers through several cases: both save time."""
 
 import io
+import itertools
 import json
 import os
 import re
@@ -9,13 +10,13 @@ import shlex
 import signal
 import tempfile
 import unittest
-from contextlib import contextmanager, redirect_stderr, redirect_stdout
-from typing import Any, Callable, Dict, Iterator, List, Union
+from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
+from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Union
 from unittest import mock
 
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server
-from tarn_cluster.link import Access, Address, Link, Word
+from tarn_cluster.link import Access, Address, Link, LoadingError, Word
 from tarn_cluster.main import main
 from tarn_cluster.node import own_row, parse_info, read_nodes
 from tarn_cluster.restore import slot_of
@@ -37,6 +38,14 @@ class Node(Link):
 
     def __str__(self) -> str:
         return str(self.address)
+
+    def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
+        """Waits while a replica loads its copy."""
+        def answers() -> Optional[List[List[Any]]]:
+            with suppress(LoadingError):
+                return [Link.ask_each(self, commands)]
+            return None
+        return wait_until("the node has loaded its data", answers)[0]
 
     def info(self, name: str) -> str:
         """A field of INFO."""
@@ -184,8 +193,14 @@ class Undo(unittest.TestCase):
         self.flush()
 
         def fail_over(_jobs: UndoJobs) -> None:
-            new.ask("CLUSTER", "FAILOVER")
-            wait_until("the replica has taken over", lambda: self.primaries() == [new])
+            polls = itertools.count()
+
+            def has_taken_over() -> bool:
+                # On a slow machine, a failover may time out.
+                if next(polls) % 200 == 0:
+                    new.ask_each([("CLUSTER", "FAILOVER")])
+                return self.primaries() == [new]
+            wait_until("the replica has taken over", has_taken_over)
         with self.at_apply(old, fail_over):
             self.assertIn("another attempt", self.tool("undo", "--before", "FLUSHALL", "--yes"))
         self.assertEqual(new.data(), DATA)
@@ -217,6 +232,7 @@ class Undo(unittest.TestCase):
         self.assertEqual(node.data(), {b"a:3": b"5", b"c": b"7"})
 
         copy = self.start("--replicaof", "127.0.0.1", str(node.address.port))
+        wait_until("the replica has its copy", lambda: copy.info("master_link_status") == "up")
         said = self.tool("undo", "--at", then, "--keys", "-", "--yes", "--node", copy,
                          typed='b\r\n\r\n"\\xff\\n"\r\nb\r\nnever'.encode("utf-16"))
         self.assertIn(f"its primary, {node}", said)

@@ -103,8 +103,8 @@ def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool) -> List[s
         for kind in kinds:
             shown = tally.samples[kind][:SHOWN_SAMPLES_MAX]
             if shown and (shows_samples or kind == "no_room"):
-                lines.append(f"    {kind.replace('_', ' ')}: "
-                             + "  ".join(key_text(key) + (f" (db {database})" if database else "") for database, key in shown)
+                texts = [key_text(key) + (f" (db {database})" if database else "") for database, key in shown]
+                lines.append(f"    {kind.replace('_', ' ')}: " + "  ".join(texts)
                              + ("  ..." if tally.counts[kind] > len(shown) else ""))
     return lines
 
