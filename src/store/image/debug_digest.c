@@ -25,8 +25,10 @@ static void mix_number(unsigned char digest[SHA1_BYTES], uint32_t number) {
 
 void debug_digest_value(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
     enum value_type type = value_type_of(entry);
-    /* Redis counts modules before streams. */
-    mix_number(digest, (uint32_t)type + (type == VALUE_STREAM));
+    /* The type's number in Redis, which has one for all hashes, and counts modules before
+     * streams. */
+    enum value_type shown = type == VALUE_EXPIRING_HASH ? VALUE_HASH : type;
+    mix_number(digest, (uint32_t)shown + (shown == VALUE_STREAM));
     if (type == VALUE_STRING) {
         char scratch[NUMBER_TEXT_BYTES_MAX];
         debug_digest_mix(digest, value_string(entry, scratch));

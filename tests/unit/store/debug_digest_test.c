@@ -8,7 +8,8 @@
 
 #include <stdio.h>
 
-static const struct command *const families[] = {string_commands, hash_commands, NULL};
+static const struct command *const families[] = {string_commands, hash_commands,
+                                                 hash_expiry_commands, NULL};
 
 static void expect(const unsigned char digest[SHA1_BYTES], const char *wanted) {
     char text[2 * SHA1_BYTES + 1];
@@ -46,6 +47,21 @@ START_TEST(digests_of_values_are_those_of_redis) {
 }
 END_TEST
 
+/* A large hash keeps the form of expiring hashes while a snapshot runs, so a replica may have the
+ * other form. Only the mark of an expiry may tell the two apart. */
+START_TEST(a_hash_whose_fields_expire_has_the_type_of_all_hashes) {
+    struct call_harness harness;
+    unsigned char digest[SHA1_BYTES] = {0};
+    call_harness_open(&harness, families, 3);
+    call_harness_line(&harness, "HSET h f v g 12");
+    call_harness_line(&harness, "HPEXPIRE h 1000000 FIELDS 1 f");
+    debug_digest_value(call_harness_entry(&harness, "h"), digest);
+    debug_digest_add(digest, span_of_string("!!hexpire!!")); /* takes the mark out again */
+    expect(digest, "8530acc75d5274eb0fc0da86f28ed5533274a6d4");
+    call_harness_close(&harness);
+}
+END_TEST
+
 START_TEST(the_digest_of_all_data_is_that_of_redis_and_knows_databases) {
     struct call_harness harness;
     call_harness_open(&harness, families, 3);
@@ -65,6 +81,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         digests_of_values_are_those_of_redis,
+        a_hash_whose_fields_expire_has_the_type_of_all_hashes,
         the_digest_of_all_data_is_that_of_redis_and_knows_databases,
     };
     return unit_run(unit_suite("debug digest", tests, UNIT_COUNT(tests)));
