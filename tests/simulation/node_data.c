@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define KEYS 3 /* of each slot and type */
-#define KEY_BYTES 32
 #define DIGEST_SEED 7
 
 bool world_check(struct world *world, bool fact, const char *sentence) {
@@ -38,30 +36,75 @@ uint64_t world_digest(const struct world *world, const struct store *store) {
     return digest;
 }
 
+static bool is_list(size_t key) {
+    return key % 2 == 0;
+}
+
+struct place world_key_place(struct store *store, size_t key, char name[WORLD_NAME_BYTES]) {
+    const char bytes[] = {'{', (char)('0' + key / WORLD_KEYS_OF_TAG), '}', is_list(key) ? 'l' : 't',
+                          (char)('0' + key % WORLD_KEYS_OF_TAG)};
+    memcpy(name, bytes, sizeof(bytes));
+    struct place place = {.store = store, .key = span_of(name, sizeof(bytes))};
+    place.slot = slot_of_key(place.key);
+    place.hash = store_hash(store, place.key);
+    if (store_owns(store, place.slot)) {
+        place_find(&place);
+    }
+    return place;
+}
+
+uint64_t world_key_digest(struct store *store, size_t key) {
+    char name[WORLD_NAME_BYTES];
+    struct place place = world_key_place(store, key, name);
+    return place_entry(&place) == NULL ? 0 : digest_entry(0, place_entry(&place), DIGEST_SEED);
+}
+
 /* ---- what is known ---- */
 
-static const struct moment *moment_find(const struct world *world,
-                                        const struct lineage_part *place) {
-    for (size_t i = world->moments_count; i > 0; i--) {
-        const struct moment *moment = &world->moments[i - 1];
-        if (moment->place.position == place->position &&
-            history_equal(&moment->place.history, &place->history)) {
-            return moment;
+static const struct state *state_find(const struct world *world, const struct lineage_part *place) {
+    for (size_t i = world->states_count; i > 0; i--) {
+        const struct state *state = &world->states[i - 1];
+        if (state->place.position == place->position &&
+            history_equal(&state->place.history, &place->history)) {
+            return state;
         }
     }
     return NULL;
 }
 
+/* `before` is NULL for data that comes from no known state. */
+static void state_add(struct node *node, const struct lineage_part *place,
+                      const struct state *before, int64_t since_ms) {
+    struct world *world = node->world;
+    struct state state = {
+        .place = *place,
+        .digest = world_digest(world, node->store),
+        .since_ms = since_ms,
+        .before = before == NULL ? WORLD_NOBODY : (size_t)(before - world->states),
+    };
+    for (size_t key = 0; key < WORLD_KEYS; key++) {
+        state.keys[key] = world_key_digest(node->store, key);
+    }
+    if (world->states_count == world->states_capacity) {
+        world->states_capacity = world->states_capacity * 2 + 256;
+        world->states =
+            memory_realloc(world->states, world->states_capacity * sizeof(world->states[0]));
+    }
+    world->states[world->states_count++] = state;
+}
+
+/* A history goes on from the place of its branch, unless the data has changed outside of any
+ * log. */
 void world_note(struct node *node, const struct history *history, uint64_t position) {
     struct world *world = node->world;
-    if (world->moments_count == world->moments_capacity) {
-        world->moments_capacity = world->moments_capacity * 2 + 256;
-        world->moments =
-            memory_realloc(world->moments, world->moments_capacity * sizeof(world->moments[0]));
+    const struct lineage_part place = {.history = *history, .position = position};
+    const struct lineage_part *from = &world->branches[world->branches_count - 1].from;
+    const struct state *before = state_find(world, from);
+    if (world_is_at(world, node->store, from)) {
+        state_add(node, &place, before, before == NULL ? 0 : before->since_ms);
+    } else {
+        state_add(node, &place, NULL, world->now_ms);
     }
-    world->moments[world->moments_count++] =
-        (struct moment){.place = {.history = *history, .position = position},
-                        .digest = world_digest(world, node->store)};
 }
 
 void world_branch(struct world *world, struct history *history, const struct lineage_part *from) {
@@ -78,18 +121,18 @@ void world_branch(struct world *world, struct history *history, const struct lin
 
 bool world_is_at(const struct world *world, const struct store *store,
                  const struct lineage_part *place) {
-    const struct moment *moment = moment_find(world, place);
+    const struct state *state = state_find(world, place);
     uint64_t digest = world_digest(world, store);
-    return moment == NULL ? history_is_none(&place->history) && digest == 0
-                          : moment->digest == digest;
+    return state == NULL ? history_is_none(&place->history) && digest == 0
+                         : state->digest == digest;
 }
 
 static bool holds_same(const struct world *world, const struct lineage_part *one,
                        const struct lineage_part *other) {
-    const struct moment *moment = moment_find(world, one);
-    const struct moment *same = moment_find(world, other);
-    return one->position == other->position && moment != NULL && same != NULL &&
-           moment->digest == same->digest;
+    const struct state *state = state_find(world, one);
+    const struct state *same = state_find(world, other);
+    return one->position == other->position && state != NULL && same != NULL &&
+           state->digest == same->digest;
 }
 
 /* A history is on disk with its first frame. Before that, its place is found under the name of the
@@ -137,6 +180,17 @@ struct lineage_part node_place(const struct node *node) {
                                  .position = oplog_end_position(node->oplog)};
 }
 
+const struct state *node_state_at(const struct node *node, int64_t time_ms) {
+    const struct world *world = node->world;
+    const struct lineage_part place = node_place(node);
+    const uint64_t written = oplog_written_position(node->oplog);
+    const struct state *state = state_find(world, &place);
+    while (state != NULL && (state->since_ms > time_ms || state->place.position > written)) {
+        state = state->before == WORLD_NOBODY ? NULL : &world->states[state->before];
+    }
+    return state;
+}
+
 /* ---- clients ---- */
 
 static void emit(struct node *node, struct place *place, const struct effect *effect) {
@@ -145,44 +199,69 @@ static void emit(struct node *node, struct place *place, const struct effect *ef
     effect_apply(place, effect);
 }
 
-static void change(struct node *node) {
-    struct world *world = node->world;
-    char key[KEY_BYTES];
-    char text[KEY_BYTES];
-    bool is_list = world_below(world, 2) == 0;
-    int length = snprintf(key, sizeof(key), "{%u}%s%u", (unsigned)world_below(world, WORLD_TAGS),
-                          is_list ? "list" : "text", (unsigned)world_below(world, KEYS));
-    struct place place = {.store = node->store, .key = span_of(key, (size_t)length)};
-    place.slot = slot_of_key(place.key);
-    place.hash = store_hash(node->store, place.key);
-    place_find(&place);
-    length = snprintf(text, sizeof(text), "%llx", (unsigned long long)random_next(&world->random));
-    struct effect effect = {.kind = is_list ? EFFECT_LIST_PUSH_LAST : EFFECT_VALUE_PUT,
-                            .value = span_of(text, (size_t)length),
-                            .expiry_ms = ENTRY_NO_EXPIRY};
-    if (world_below(world, 6) == 0 && place_entry(&place) != NULL) {
-        effect = (struct effect){.kind = EFFECT_KEY_DELETE};
+static void flush(struct node *node) {
+    const struct effect effect = {.kind = EFFECT_DATABASE_FLUSH};
+    effect_write(&node->world->batch.bytes,
+                 &(struct effect_record){.effect = effect, .slot = EFFECT_NODE_SLOT});
+    effect_apply_to_database(node->store, &effect);
+    for (size_t key = 0; key < WORLD_KEYS; key++) {
+        node_undo_written(node, key);
     }
-    emit(node, &place, &effect);
 }
 
-void node_write(struct node *node) {
+static void change(struct node *node) {
     struct world *world = node->world;
-    bool is_refused = !node->is_up || node->holds_writes || node->follows != WORLD_NOBODY ||
-                      (node->oplog != NULL && oplog_error(node->oplog) != 0) ||
-                      replica_copy_lacks_base(&node->copy, node->log_kind == SAVING_LOG_KEPT);
-    if (is_refused) {
-        return;
+    char name[WORLD_NAME_BYTES];
+    char text[WORLD_NAME_BYTES];
+    size_t key = world_below(world, WORLD_KEYS);
+    struct place place = world_key_place(node->store, key, name);
+    int length =
+        snprintf(text, sizeof(text), "%llx", (unsigned long long)random_next(&world->random));
+    struct effect effect = {.kind = is_list(key) ? EFFECT_LIST_PUSH_LAST : EFFECT_VALUE_PUT,
+                            .value = span_of(text, (size_t)length),
+                            .expiry_ms = ENTRY_NO_EXPIRY};
+    uint64_t dice = place_entry(&place) == NULL ? UINT64_MAX : world_below(world, 12);
+    if (dice < 2) {
+        effect = (struct effect){.kind = EFFECT_KEY_DELETE};
+    } else if (dice == 2) {
+        /* To another key of the same slot and type. */
+        size_t target = key - key % WORLD_KEYS_OF_TAG + (key + 2) % WORLD_KEYS_OF_TAG;
+        effect = (struct effect){.kind = EFFECT_KEY_MOVE,
+                                 .field = world_key_place(node->store, target, text).key};
+        node_undo_written(node, target);
     }
-    for (uint64_t i = 1 + world_below(world, 3); i > 0; i--) {
-        change(node);
-    }
+    emit(node, &place, &effect);
+    node_undo_written(node, key);
+}
+
+bool node_takes_writes(const struct node *node) {
+    return node->is_up && !node->holds_writes && node->follows == WORLD_NOBODY &&
+           (node->oplog == NULL || oplog_error(node->oplog) == 0) &&
+           !replica_copy_lacks_base(&node->copy, node->log_kind == SAVING_LOG_KEPT);
+}
+
+void node_append(struct node *node) {
+    struct world *world = node->world;
     if (node->oplog == NULL) {
         oplog_batch_clear(&world->batch);
         return;
     }
-    uint64_t end = oplog_append(node->oplog, &world->batch, world->now_ms);
+    struct lineage_part place = node_place(node);
+    const struct state *before = state_find(world, &place);
+    place.position = oplog_append(node->oplog, &world->batch, world->now_ms);
     node->has_written = true;
-    struct history history = oplog_origin(node->oplog).history;
-    world_note(node, &history, end);
+    state_add(node, &place, before, world->now_ms);
+}
+
+void node_write(struct node *node) {
+    if (!node_takes_writes(node)) {
+        return;
+    }
+    if (world_below(node->world, 60) == 0) {
+        flush(node);
+    }
+    for (uint64_t i = 1 + world_below(node->world, 3); i > 0; i--) {
+        change(node);
+    }
+    node_append(node);
 }

@@ -207,6 +207,7 @@ static void log_folder_close(struct node *node) {
 
 /* As a replica begins without what it cannot read. */
 static bool put_log_away(struct node *node) {
+    node_window_cut(node);
     log_folder_close(node);
     return log_folder_put_away(&node->home, false, &node->world->report) &&
            open_folder(node, true) == 0;
@@ -350,6 +351,7 @@ void node_start(struct node *node) {
     node->lineage.count = 0;
     start.load.store = node->store;
     saving_step_init(&node->step, world->now_ms);
+    node->started_ms = world->now_ms;
     node->is_up = true;
     bool is_done = prepare(&start);
     buffer_free(&start.load.content);

@@ -374,6 +374,7 @@ static void turn(struct node *node) {
 }
 
 void node_follow(struct node *node, size_t primary) {
+    node_undo_end(node);
     if (node->follows == WORLD_NOBODY) {
         replica_copy_begin(&node->copy, node->oplog != NULL);
         memset(&node->slots, 0, sizeof(node->slots));
@@ -407,6 +408,7 @@ void node_promote(struct node *node) {
         world_note(node, &origin.history, origin.begin);
     }
     if (!is_whole) {
+        node_window_cut(node);
         applier_forget_images(node->applier);
         replica_copy_part(&node->copy, node->oplog != NULL && node->log_kind == SAVING_LOG_KEPT);
     }

@@ -4,7 +4,6 @@
 #include "config/data_folder.h"
 #include "io/memory_disk.h"
 #include "oplog/divergence.h"
-#include "oplog/retention.h"
 #include "saving/log_cut.h"
 #include "saving/log_folder.h"
 #include "snapshot/snapshot_store.h"
@@ -109,6 +108,7 @@ static void folder_close(struct node *node, struct disk *folder, enum saving_log
 /* The log that is on is closed; what it held is where the data stands. */
 static void log_close(struct node *node) {
     struct lineage_part place = node_place(node);
+    node_undo_end(node);
     node->before = (struct log_before){.origin = oplog_origin(node->oplog), .end = place.position};
     oplog_close(node->oplog);
     node->oplog = NULL;
@@ -152,6 +152,8 @@ static bool log_begin(struct node *node, enum saving_log_kind kind) {
         return false;
     }
     node_links_close(node);
+    node_undo_end(node);
+    node_window_cut(node);
     node->log_kind = kind;
     lineage_go_on(node, &place, before.has_log);
     if (old != NULL) {
@@ -168,13 +170,14 @@ static void log_end(struct node *node, enum saving_log_kind next) {
         return;
     }
     node_links_close(node);
+    node_window_cut(node);
     log_close(node);
     folder_close(node, node->log_folder, node->log_kind);
     node->log_folder = NULL;
     node->lineage.count = 0; /* What changes from now on is in no history. */
 }
 
-static void log_trim(const struct node *node, bool syncs) {
+static void log_trim(struct node *node, bool syncs) {
     if (node->oplog == NULL || node->log_kind == SAVING_LOG_OF_SNAPSHOT) {
         return;
     }
@@ -197,7 +200,8 @@ static void log_trim(const struct node *node, bool syncs) {
     }
     struct oplog_segment *segments = oplog_segments(node->oplog, &retention.segments_count);
     retention.segments = segments;
-    oplog_trim(node->oplog, retention_position(&retention));
+    oplog_trim(node->oplog, node->log_kind == SAVING_LOG_KEPT ? node_window_fit(node, &retention)
+                                                              : retention_position(&retention));
     memory_free(segments);
 }
 
@@ -218,6 +222,7 @@ static bool log_keep(struct node *node, struct saving_outcome *outcome) {
     node->log_kind = SAVING_LOG_KEPT;
     memcpy(node->start_dir, node->saved_dir, sizeof(node->start_dir));
     node->last.is_for_start = true;
+    node_window_based(node);
     node->saved =
         (struct lineage_part){.history = node->taking.history, .position = node->last.end};
     return true;
@@ -295,6 +300,7 @@ static bool change_log(struct node *node, struct saving_outcome *outcome) {
         return false;
     }
     node->written = node->synced = node->saved = (struct lineage_part){.position = 0};
+    node_window_cut(node);
     node_links_close(node);
     if (had_log) {
         log_close(node);
@@ -416,12 +422,16 @@ static int taking_finish(struct node *node, const char *name) {
     if (error != 0) {
         return error;
     }
-    struct snapshot_finish finish = {.name = name, .end = end.position};
+    struct snapshot_finish finish = {
+        .name = name, .end = end.position, .end_ms = node->world->now_ms};
     error = log_settle(node->oplog);
     if (error != 0) {
         return error;
     }
     node->last.end = end.position;
+    if (name == node->name && strcmp(node->saved_dir, node->start_dir) == 0) {
+        node_window_keep(node);
+    }
     error = snapshot_writer_finish(taking->writer, &finish);
     taking->writer = NULL;
     return error;
@@ -450,6 +460,7 @@ static bool taking_step(struct node *node, struct saving_outcome *outcome) {
     outcome->is_for_start = !is_copy && strcmp(node->saved_dir, node->start_dir) == 0;
     if (outcome->is_done && outcome->is_for_start) {
         node->saved = (struct lineage_part){.history = taking->history, .position = node->last.end};
+        node_window_based(node);
     }
     node->last.is_for_start = outcome->is_for_start;
     return true;

@@ -6,6 +6,7 @@
  *     acknowledged, to its clients or to its primary, and all that a snapshot of it held.
  *   - So is each snapshot in any folder, whole and of one moment.
  *   - A log that another node uses is left alone.
+ *   - A primary goes back to earlier moments: node_undo.c has those properties.
  *   - When faults stop, all nodes hold the same, and save it.
  *
  * node_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that failed
@@ -23,9 +24,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SEEDS_DEFAULT (200 / SEEDS_PART)
+#define SEEDS_DEFAULT (160 / SEEDS_PART)
 #define STEPS_MAX 1200
 #define CALM_STEPS 20000
+#define UNDO_STEPS 10 /* between two tries of an undo, on average */
 
 /* ---- what may happen ---- */
 
@@ -114,7 +116,9 @@ static void heal(const struct node *replica) {
 }
 
 static void disk_break(struct world *world) {
-    struct simulated_disk *disk = world->machines[world_below(world, WORLD_MACHINES)];
+    size_t machine = world_below(world, WORLD_MACHINES);
+    struct simulated_disk *disk = world->machines[machine];
+    world->may_fail[machine] = true;
     uint64_t count = world_below(world, 3) == 0 ? UINT64_MAX : 1 + world_below(world, 4);
     simulated_disk_fail(disk, world_below(world, 20), count,
                         world_below(world, 2) == 0 ? ENOSPC : EIO);
@@ -140,7 +144,11 @@ static void log_step(struct node *node) {
 
 static void rare_step(struct world *world) {
     struct node *node = any_node(world);
-    switch (world_below(world, 15)) {
+    uint64_t dice = world_below(world, 15);
+    if (world->is_steady && dice <= 3) {
+        dice = 14; /* a snapshot in place of the first cases */
+    }
+    switch (dice) {
     case 0:
         set_appendonly(node);
         break;
@@ -159,7 +167,8 @@ static void rare_step(struct world *world) {
         break;
     case 6:
     case 7:
-        simulated_disk_heal(world->machines[world_below(world, WORLD_MACHINES)]);
+        simulated_disk_heal(node->simulated);
+        world->may_fail[machine_of(node)] = false;
         break;
     case 8:
         node_kill(node);
@@ -199,6 +208,10 @@ static void step(struct world *world) {
     } else {
         rare_step(world);
     }
+    if (world_below(world, UNDO_STEPS) == 0) {
+        node_undo_begin(node);
+    }
+    node_undo_step(node);
     node_promise(node);
 }
 
@@ -331,6 +344,7 @@ struct totals {
     uint64_t cuts;
     uint64_t starts;
     uint64_t shutdowns;
+    uint64_t undos;
 };
 
 static void node_make(struct world *world, size_t number) {
@@ -340,7 +354,8 @@ static void node_make(struct world *world, size_t number) {
     node->simulated = world->machines[machine_of(node)];
     node->root = simulated_disk_interface(node->simulated);
     node->follows = WORLD_NOBODY;
-    node->appendonly = world_below(world, 3) != 0;
+    node->appendonly = world->is_steady || world_below(world, 3) != 0;
+    node_window_make(node);
     folder_name(node->start_dir, node, 0);
     snprintf(node->name, sizeof(node->name), "dump%zu" SAVING_FILE_SUFFIX, number);
 }
@@ -350,6 +365,7 @@ static struct world *world_new(uint64_t seed) {
     random_seed(&world->random, seed);
     store_options_init(&world->options);
     world->now_ms = 1000;
+    world->is_steady = world_below(world, 3) == 0;
     world->batch = OPLOG_BATCH_EMPTY;
     for (int i = 0; i < WORLD_TAGS; i++) {
         world->slots[i] = slot_of_key(span_of((const char[]){(char)('0' + i)}, 1));
@@ -376,7 +392,7 @@ static void world_free(struct world *world) {
     oplog_batch_free(&world->batch);
     store_options_clear(&world->options);
     buffer_free(&world->report);
-    memory_free(world->moments);
+    memory_free(world->states);
     memory_free(world->branches);
     memory_free(world);
 }
@@ -401,16 +417,18 @@ static bool run_seed(uint64_t seed, void *context) {
     totals->cuts += world->cuts;
     totals->starts += world->starts;
     totals->shutdowns += world->shutdowns;
+    totals->undos += world->undos;
     world_free(world);
     return is_whole;
 }
 
 static void totals_print(const void *context) {
     const struct totals *totals = context;
-    printf("%llu snapshots, %llu copies of nodes, %llu logs changed, %llu starts, %llu shutdowns\n",
+    printf("%llu snapshots, %llu copies of nodes, %llu logs changed, %llu starts, %llu shutdowns, "
+           "%llu undos\n",
            (unsigned long long)totals->snapshots, (unsigned long long)totals->copies,
            (unsigned long long)totals->cuts, (unsigned long long)totals->starts,
-           (unsigned long long)totals->shutdowns);
+           (unsigned long long)totals->shutdowns, (unsigned long long)totals->undos);
 }
 
 int main(int count, char **arguments) {

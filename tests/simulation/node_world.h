@@ -2,12 +2,13 @@
  * go. What a node's threads would carry out is carried out here, step by step, on disks that fail,
  * fill and lose power; what is decided, and what changes the disk, is the product's: saving_step.h,
  * feeding_step.h, following_step.h, replica_copy.h, log_place.h, log_cut.h, log_folder.h, the log,
- * snapshots, feeds and followers.
+ * snapshots, feeds and followers, undo_window.h, undo_folder.h, and the layer past/.
  *
- *   node_data.c    the data, and what is known of it: moments, histories
+ *   node_data.c    the data, and what is known of it: states, histories
  *   node_saving.c  what the saving thread does
  *   node_links.c   what the replicator does
  *   node_life.c    starts and ends
+ *   node_undo.c    the undo window, and what the thread of an undo does
  *
  * Machines have a disk each. A machine's nodes have folders of their own on it, and may be sent to
  * another's. One thread.
@@ -16,6 +17,7 @@
 #define TARN_TESTS_SIMULATION_NODE_WORLD_H
 
 #include "base/random.h"
+#include "oplog/retention.h"
 #include "replication/applier.h"
 #include "replication/feed.h"
 #include "replication/follower.h"
@@ -31,14 +33,19 @@
 #define WORLD_NODES 3
 #define WORLD_MACHINES 2 /* the first two nodes share one */
 #define WORLD_TAGS 6     /* slots that are used */
-#define WORLD_FOLDERS 2  /* of each node */
+#define WORLD_KEYS_OF_TAG 6
+#define WORLD_KEYS (WORLD_TAGS * WORLD_KEYS_OF_TAG)
+#define WORLD_FOLDERS 2 /* of each node */
 #define WORLD_NOBODY SIZE_MAX
 #define WORLD_NAME_BYTES 32
 
 /* The data behind a position. */
-struct moment {
+struct state {
     struct lineage_part place;
     uint64_t digest;
+    uint64_t keys[WORLD_KEYS]; /* world_key_digest() */
+    int64_t since_ms;          /* when the data became so */
+    size_t before;             /* the index of the state that it came from; or WORLD_NOBODY */
 };
 
 /* Where a history comes from: also where its log names no parent. */
@@ -58,6 +65,7 @@ struct taking {
 };
 
 struct world;
+struct undoing;
 
 struct node {
     struct world *world;
@@ -109,6 +117,12 @@ struct node {
     size_t rows_count;
     struct slot_set wanted;
 
+    int64_t started_ms;
+    int64_t window_ms;
+    uint64_t window_bytes_max;
+    int64_t reach_ms;        /* moments in the window from then on must be found; or INT64_MAX */
+    struct undoing *undoing; /* NULL: no undo runs */
+
     struct shutdown_step shutdown;
     bool is_ending;    /* SHUTDOWN is under way */
     bool holds_writes; /* for it */
@@ -128,13 +142,15 @@ struct world {
     struct random random;
     struct store_options options;
     int64_t now_ms;
+    bool is_steady; /* logs stay on and in their folders, so windows keep earlier snapshots */
     struct simulated_disk *machines[WORLD_MACHINES];
+    bool may_fail[WORLD_MACHINES]; /* the disk was told to, and has not been healed for sure */
     struct node nodes[WORLD_NODES];
     uint16_t slots[WORLD_TAGS];
     struct oplog_batch batch;
-    struct moment *moments;
-    size_t moments_count;
-    size_t moments_capacity;
+    struct state *states;
+    size_t states_count;
+    size_t states_capacity;
     struct branch *branches;
     size_t branches_count;
     size_t branches_capacity;
@@ -146,6 +162,7 @@ struct world {
     uint64_t cuts;
     uint64_t starts;
     uint64_t shutdowns;
+    uint64_t undos;
 };
 
 /* False: the property does not hold, and the run is over. */
@@ -156,7 +173,12 @@ uint64_t world_below(struct world *world, uint64_t bound);
 
 struct store *world_store_new(struct world *world);
 uint64_t world_digest(const struct world *world, const struct store *store);
-/* The node's data is that of this place from now on; a turn to a history that began there. */
+/* Keys have numbers below WORLD_KEYS. The place's key is in `name`. */
+struct place world_key_place(struct store *store, size_t key, char name[WORLD_NAME_BYTES]);
+/* 0: the key is not there. */
+uint64_t world_key_digest(struct store *store, size_t key);
+/* The node's data is that of this place from now on. The history has just begun, by
+ * world_branch(). */
 void world_note(struct node *node, const struct history *history, uint64_t position);
 /* A new history of the node begins behind that place. Gives it an id of the seed. */
 void world_branch(struct world *world, struct history *history, const struct lineage_part *from);
@@ -168,6 +190,12 @@ bool world_includes(const struct world *world, const struct lineage_part *place,
                     const struct lineage_part *earlier);
 /* Where the node's data is. */
 struct lineage_part node_place(const struct node *node);
+/* What the node's lineage had at that time, as far as its log is written. NULL: the lineage does
+ * not reach back so far. */
+const struct state *node_state_at(const struct node *node, int64_t time_ms);
+bool node_takes_writes(const struct node *node);
+/* What is in the world's batch has been applied, and goes into the node's log. */
+void node_append(struct node *node);
 /* A client changes something, if it may. */
 void node_write(struct node *node);
 
@@ -196,6 +224,26 @@ void node_follow(struct node *node, size_t primary);
 void node_promote(struct node *node);
 /* The saving thread has changed the log. */
 void node_changed(struct node *node, bool is_done, bool needs_base);
+
+/* ---- node_undo.c ---- */
+
+/* Chooses the options of the node's window. */
+void node_window_make(struct node *node);
+/* A snapshot is about to take the name of the one that a start loads. */
+void node_window_keep(struct node *node);
+/* The node has a base as of now, and a log that goes on from it. */
+void node_window_based(struct node *node);
+/* A border: earlier moments may be out of reach. */
+void node_window_cut(struct node *node);
+/* Removes what the window does not keep. Answers where the log may be trimmed. */
+uint64_t node_window_fit(struct node *node, const struct retention *retention);
+/* A primary begins to go back to some moment, if it can. */
+void node_undo_begin(struct node *node);
+void node_undo_step(struct node *node);
+/* An undo that runs is given up. */
+void node_undo_end(struct node *node);
+/* A client has written that key. */
+void node_undo_written(struct node *node, size_t key);
 
 /* ---- node_life.c ---- */
 
