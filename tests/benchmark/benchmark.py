@@ -32,6 +32,7 @@ import threads_model
 import tick
 import tls
 import tracking
+import undo
 from peers import TARN, Program, peers_find
 from rows import ROWS, TARGETS
 from server import Refused, store_start
@@ -45,7 +46,8 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "collections": elements.run, "pauses": pauses.run, "reshard": reshard.reshard_run,
     "access": access.run, "moves": moves.run, "leases": read_leases.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
-    "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run}
+    "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
+    "undo": undo.run}
 
 
 class Bench:
@@ -169,7 +171,7 @@ def main():
                         help="the command line of any other server to compare with, in which {port}, "
                         "{threads} and {dir} are replaced; may be given several times")
     parser.add_argument("--rows", metavar="NAME,...",
-                        help="only these rows of collections, scripts, streams, threads, auto or model; "
+                        help="only these rows of collections, scripts, streams, threads, auto, model or undo; "
                         "a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="rounds of every row")
     parser.add_argument("--seconds", type=float, help="measured time of one run")
@@ -179,7 +181,8 @@ def main():
     group = parser.add_argument_group("threads (also named workers), auto, model")
     group.add_argument("--workers", metavar="N,...",
                        help="the numbers of threads to compare (threads: 1,2,4; auto: 1,auto)")
-    group.add_argument("--before", metavar="PROGRAM", help="threads, access: another tarn-server to compare with")
+    group.add_argument("--before", metavar="PROGRAM",
+                       help="threads, access, undo: another tarn-server to compare with")
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
