@@ -13,8 +13,8 @@
 
 static const char cluster_warning[] =
     "tarn-log: this is the folder of a node in a cluster. A replica that still has the later "
-    "changes would take over, and this node would get them back. Cut all nodes of the shard before "
-    "one of them starts, or start them uncut and use `tarn-cluster undo`.\n";
+    "changes will take over, and this node will get them back. To take a shard back, start its "
+    "nodes and use `tarn-cluster undo`.\n";
 
 /* ---- the base ---- */
 

@@ -125,7 +125,7 @@ static void check_step_back(int64_t step_ms) {
         struct written_node *node = written_node_new(1, SEGMENT_BYTES);
         uint64_t end = 0;
         for (int i = 0; i < before; i++) {
-            end = write_at(node, SECOND(100));
+            end = write_at(node, SECOND(90));
         }
         write_at(node, SECOND(100) + 1);
         for (int i = 0; i < 10; i++) {
