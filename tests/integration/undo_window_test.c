@@ -174,31 +174,53 @@ START_TEST(a_replica_that_was_copied_anew_reaches_back_to_its_copy) {
 }
 END_TEST
 
-/* What needs room next: the log, a snapshot, an RDB file. */
+static void refill_window(const struct server *server, redisContext *client) {
+    shell(server, "rm -f data/others");
+    overwrite(client, 100);
+    EXPECT(client, "+OK", "SAVE");
+    ck_assert_int_gt(info(client, "tarn_undo_disk_bytes"), 0);
+    /* The server looks at the free room now, and then once a second. The next write comes first. */
+    server_sleep_ms(150);
+}
+
+/* The server stands still meanwhile, or others would take the window's room, too. */
+static void fill_at_once(const struct server *server, const struct disk_place *place) {
+    server_pause(server);
+    fill_disk(place, "others");
+    server_resume(server);
+}
+
+static bool writes_rdb_file(const struct disk_place *place) {
+    char pattern[sizeof(place->path) + 32];
+    snprintf(pattern, sizeof(pattern), "%s/temp-*.rdb", place->path);
+    glob_t found;
+    bool answer = glob(pattern, 0, NULL, &found) == 0;
+    globfree(&found);
+    return answer;
+}
+
+/* First the log lacks room, then a snapshot, then an RDB file. */
 START_TEST(on_a_disk_that_others_fill_no_write_and_no_save_fails) {
-    static const off_t left_bytes[] = {0, 0, 3 * MIB};
     struct server server;
     struct disk_place place;
     if (!server_start_on(&server, &place, SMALL " --undo-window-size 0")) {
         return;
     }
     redisContext *client = server_connect(&server);
-    ck_assert_str_eq(client_ask_with(client, "SET large", 2 * MIB).bytes, "+OK");
-    for (size_t i = 0; i < UNIT_COUNT(left_bytes); i++) {
-        overwrite(client, 100);
-        EXPECT(client, "+OK", "SAVE");
-        ck_assert_int_gt(info(client, "tarn_undo_disk_bytes"), 0);
-        char command[64];
-        server_pause(&server); /* Else others would take the window's room, too. */
-        fill_disk(&place, "others");
-        snprintf(command, sizeof(command), "truncate -s -%lld data/others",
-                 (long long)left_bytes[i]);
-        shell(&server, command);
-        server_resume(&server);
-        overwrite(client, i == 0 ? 10 : 0);
-        EXPECT(client, "+OK", "SAVE");
-        shell(&server, "rm data/others");
+    refill_window(&server, client);
+    fill_at_once(&server, &place);
+    overwrite(client, 10);
+    refill_window(&server, client);
+    fill_at_once(&server, &place);
+    EXPECT(client, "+OK", "SAVE");
+    refill_window(&server, client);
+    EXPECT(client, "+OK", "CONFIG SET rdb-key-save-delay 100000");
+    EXPECT(client, "+Background saving started", "BGSAVE");
+    while (!writes_rdb_file(&place) && info(client, "rdb_bgsave_in_progress") == 1) {
+        server_sleep_ms(1);
     }
+    fill_at_once(&server, &place);
+    expect_info(client, "rdb_bgsave_in_progress", 0);
     char *log = server_log(&server);
     ck_assert_msg(strstr(log, "refused") == NULL && strstr(log, "error") == NULL, "%s", log);
     free(log);
