@@ -62,9 +62,9 @@ def cost_measure(bench: Any, binary: str, extra: tuple[str, ...], seed: int) -> 
         bench.fill(server, *words)
         os.sync()
         before = snapshots_count(server)
-        run = bench.load(server, *words, "--pipeline", PIPELINE, "--seconds", COST_SECONDS * bench.seconds,
-                         "--seed", seed)
-        return run["cpu_us"], snapshots_count(server) - before
+        load = bench.load(server, *words, "--pipeline", PIPELINE, "--seconds", COST_SECONDS * bench.seconds,
+                          "--seed", seed)
+        return load["cpu_us"], snapshots_count(server) - before
 
 
 def cost_run(bench: Any) -> None:
@@ -149,9 +149,9 @@ class Scene:
         left = self.keys * STRETCH_WRITES_PER_KEY
         seconds = 0.01
         while left > 0:
-            run = self.load(seconds)
-            left -= run["commands"]
-            seconds = max(left / run["per_second"] / 2, 0.01)
+            load = self.load(seconds)
+            left -= load["commands"]
+            seconds = max(left / load["per_second"] / 2, 0.01)
 
     def names(self, count: int) -> list[str]:
         """Keys at random; the same ones for the same count."""

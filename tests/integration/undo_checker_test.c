@@ -22,6 +22,7 @@
 #define WRITES_MAX 80 /* between two other steps */
 #define ANY_DATABASE UINT32_MAX
 #define BY_TIME (-1)
+#define INFO_TRIES 3000
 #define PREFIX_SCRIPT                                                                              \
     "local keys = redis.call('KEYS', ARGV[1]) "                                                    \
     "for _, key in ipairs(keys) do redis.call('DEL', key) end return #keys"
@@ -55,7 +56,7 @@ struct checker {
     struct random random;
     struct fleet fleet;
     struct workload workload;
-    struct mark marks[MARKS_MAX];
+    struct mark marks[MARKS_MAX]; /* oldest first */
     size_t marks_count;
     uint64_t undos; /* that ran to their end, and changed something */
 };
@@ -65,7 +66,8 @@ struct checker {
 static void mark_drop(struct checker *checker, const struct mark *mark) {
     size_t i = (size_t)(mark - checker->marks);
     free(mark->record.keys);
-    checker->marks[i] = checker->marks[--checker->marks_count];
+    checker->marks_count--;
+    memmove(&checker->marks[i], mark + 1, (checker->marks_count - i) * sizeof(*mark));
 }
 
 /* Of now. Later writes have later times. */
@@ -111,6 +113,24 @@ static bool mark_at_note(struct checker *checker, struct mark *mark, size_t shar
     return is_noted;
 }
 
+/* Of these commands only MSET shares its frame with the write in front of it. */
+static void damage_append(redisContext *client, const char *command) {
+    if (strcmp(command, "EVAL") == 0) {
+        redisAppendCommand(client, "EVAL %s 0 bulk:*", PREFIX_SCRIPT);
+    } else if (strcmp(command, "MSET") == 0) {
+        struct buffer text = BUFFER_EMPTY;
+        buffer_append_string(&text, "MSET");
+        for (int i = 0; i < BULK_KEYS; i++) {
+            buffer_format(&text, " bulk:%d x", i);
+        }
+        buffer_append_byte(&text, '\0');
+        redisAppendCommand(client, text.bytes);
+        buffer_free(&text);
+    } else {
+        redisAppendCommand(client, strcmp(command, "SWAPDB") == 0 ? "%s 0 1" : "%s", command);
+    }
+}
+
 /* Sends the damage in one pipeline with a write on either side, so that only a position tells them
  * apart. The key "edge" of the shard is "marked" in front of it. Answers whether a note is due. */
 static bool damage_shard(redisContext *client, const char *edge, const char *command) {
@@ -118,11 +138,7 @@ static bool damage_shard(redisContext *client, const char *edge, const char *com
     redisReply *replies[3];
     freeReplyObject(redisCommand(client, "SET %s earlier", edge));
     redisAppendCommand(client, "SET %s marked", edge);
-    if (is_script) {
-        redisAppendCommand(client, "EVAL %s 0 bulk:*", PREFIX_SCRIPT);
-    } else {
-        redisAppendCommand(client, strcmp(command, "SWAPDB") == 0 ? "%s 0 1" : "%s", command);
-    }
+    damage_append(client, command);
     redisAppendCommand(client, "SET %s later", edge);
     bool is_done = true;
     for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
@@ -158,7 +174,8 @@ static void damage_with_note(struct checker *checker, const char *command) {
 }
 
 static void damage(struct checker *checker) {
-    static const char *const commands[] = {"FLUSHALL", "EVAL", "FLUSHDB", "SWAPDB"};
+    /* A cluster takes the first two. */
+    static const char *const commands[] = {"FLUSHALL", "EVAL", "FLUSHDB", "SWAPDB", "MSET"};
     size_t count = checker->fleet.databases == 1 ? 2 : UNIT_COUNT(commands);
     size_t dice = fleet_below(&checker->fleet, count + 1);
     if (dice < count) {
@@ -215,7 +232,6 @@ static void meet_trouble(struct fleet *fleet) {
 static void choice_make(const struct fleet *fleet, struct undo *undo) {
     static const char *const patterns[] = {"bulk:*", "*:1*", "[hl]*", "s*", "*{[0-2]}"};
     struct choice *choice = &undo->choice;
-    choice->database = ANY_DATABASE;
     if (fleet->databases > 1 && fleet_below(fleet, 5) == 0) {
         choice->database = (uint32_t)fleet_below(fleet, fleet->databases);
         buffer_format(&undo->words, " DB %u", choice->database);
@@ -234,7 +250,6 @@ static void choice_make(const struct fleet *fleet, struct undo *undo) {
         memcpy(choice->names[i], i % 4 == 0 ? keys.bulk : keys.key, RECORD_NAME_BYTES);
         buffer_format(&undo->words, " %s", choice->names[i]);
     }
-    buffer_append_byte(&undo->words, '\0');
 }
 
 static bool choice_has(const struct choice *choice, const struct recorded *key) {
@@ -319,17 +334,25 @@ static long long undo_begin(redisContext *client, const struct mark *mark, size_
                      more);
 }
 
-/* A job has failed. The only excuse is a moment that is out of reach. */
+/* A job has failed. The only excuse is a moment that is out of reach. INFO may say so a little
+ * after the files have gone. */
 static void refusal_expect(struct checker *checker, const struct mark *mark, size_t shard,
                            const redisReply *status) {
     const char *error = job_field(status, "error")->str;
-    long long earliest_ms = info(checker->fleet.clients[shard], "tarn_undo_earliest_ms");
     /* The moment before a note lies before the end of its millisecond. */
     int64_t time_ms = mark->times_ms[shard] - (mark->positions[shard] == BY_TIME ? 0 : 1);
     say("refused: %s", error);
-    ck_assert_msg(checker->fleet.kind != FLEET_ALONE && (earliest_ms < 0 || time_ms < earliest_ms),
-                  "the moment %lld is refused, and INFO reaches back to %lld: %s",
-                  (long long)mark->times_ms[shard], earliest_ms, error);
+    ck_assert_msg(checker->fleet.kind != FLEET_ALONE, "a moment is refused: %s", error);
+    for (int i = 0;; i++) {
+        long long earliest_ms = info(checker->fleet.clients[shard], "tarn_undo_earliest_ms");
+        if (earliest_ms < 0 || time_ms < earliest_ms) {
+            return;
+        }
+        ck_assert_msg(i < INFO_TRIES,
+                      "the moment %lld is refused, and INFO reaches back to %lld: %s",
+                      (long long)time_ms, earliest_ms, error);
+        server_sleep_ms(10);
+    }
 }
 
 /* Adds the job's counts. left: the slots that it must name, or NULL. False: it was refused. */
@@ -465,9 +488,15 @@ static void go_back(struct checker *checker) {
     memcpy(now.keys, before.record.keys, now.count * sizeof(now.keys[0]));
     bool is_done = false;
     while (!is_done && checker->marks_count > 0) {
-        size_t chosen = fleet_below(&checker->fleet, checker->marks_count);
-        struct undo undo = {.mark = &checker->marks[chosen]};
-        choice_make(&checker->fleet, &undo);
+        /* The commonest use: all keys, to the newest mark, which is that of the last damage. */
+        bool is_plain = fleet_below(&checker->fleet, 3) == 0;
+        size_t older = is_plain ? 0 : fleet_below(&checker->fleet, checker->marks_count);
+        struct undo undo = {.mark = &checker->marks[checker->marks_count - 1 - older],
+                            .choice = {.database = ANY_DATABASE}};
+        if (!is_plain) {
+            choice_make(&checker->fleet, &undo);
+        }
+        buffer_append_byte(&undo.words, '\0');
         say("undo to %lld, position %lld%.60s", (long long)undo.mark->times_ms[0],
             (long long)undo.mark->positions[0], undo.words.bytes);
         is_done = undo_to(checker, &undo, &now);
