@@ -16,6 +16,7 @@ static struct keyspace *keyspace_open(const struct conversion_plan *plan, uint32
     return keyspace;
 }
 
+/* Writes the keyspace as a snapshot that begins a history of its own. */
 static bool write_snapshot(const struct conversion_plan *plan, struct keyspace *keyspace,
                            struct buffer *report) {
     char temporary[DISK_NAME_BYTES_MAX];
@@ -25,6 +26,7 @@ static bool write_snapshot(const struct conversion_plan *plan, struct keyspace *
         .disk = *plan->target,
         .name = temporary,
         .header = {.history = history_fork(&none),
+                   .begin = SNAPSHOT_OWN_POSITION,
                    .begin_ms = plan->now_ms,
                    .databases = plan->databases},
         .is_compressed = plan->compresses,
@@ -38,6 +40,7 @@ static bool write_snapshot(const struct conversion_plan *plan, struct keyspace *
     }
     snapshot_save_store(output, keyspace->stores[0], plan->options->maxmemory != 0);
     return snapshot_writer_finish(output, &(struct snapshot_finish){.name = plan->target_name,
+                                                                    .end = SNAPSHOT_OWN_POSITION,
                                                                     .end_ms = plan->now_ms}) == 0;
 }
 

@@ -41,8 +41,8 @@ struct conversion_plan {
 
 /* Of an RDB file, the manifest of an append only file, or one that stands alone: what its first
  * bytes and its name say. commands: those that an append only file may hold. The snapshot begins a
- * history of its own, at position 0. DONE, or TRUNCATED when the file was made without a cut off
- * end; else there is none. Unless DONE, a sentence is appended to the report. */
+ * history of its own, at SNAPSHOT_OWN_POSITION. DONE, or TRUNCATED when the file was made without a
+ * cut off end; else there is none. Unless DONE, a sentence is appended to the report. */
 enum import_status conversion_to_snapshot(const struct conversion_plan *plan,
                                           const struct command_table *commands,
                                           struct import_result *result, struct buffer *report);

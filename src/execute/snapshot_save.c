@@ -11,7 +11,7 @@ struct output {
 
 static uint64_t position_of(void *context) {
     (void)context;
-    return 0;
+    return SNAPSHOT_OWN_POSITION;
 }
 
 static void chunk_is_full(void *context, struct image_chunk *chunk) {

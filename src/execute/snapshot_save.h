@@ -1,5 +1,6 @@
-/* Snapshot save: writes the images of a whole store into a snapshot file, all at position 0. For
- * who has the store to himself, and may wait for the disk. Thread: the store's.
+/* Snapshot save: writes the images of a whole store into a snapshot file, all at
+ * SNAPSHOT_OWN_POSITION. For who has the store to himself, and may wait for the disk. Thread: the
+ * store's.
  */
 #ifndef TARN_EXECUTE_SNAPSHOT_SAVE_H
 #define TARN_EXECUTE_SNAPSHOT_SAVE_H

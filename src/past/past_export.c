@@ -77,7 +77,7 @@ static bool remove_expired(struct export *export, struct store *store, uint32_t 
 
 static uint64_t image_position(void *context) {
     (void)context;
-    return 0;
+    return SNAPSHOT_OWN_POSITION;
 }
 
 static void write_chunk(void *context, struct image_chunk *chunk) {
@@ -158,7 +158,8 @@ static uint64_t write_counts(struct export *export) {
     uint64_t keys = 0;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
         if (slot_set_has(&export->plan->choice->slots, (uint16_t)slot)) {
-            snapshot_writer_slot(export->writer, (uint16_t)slot, 0, export->slot_keys[slot]);
+            snapshot_writer_slot(export->writer, (uint16_t)slot, SNAPSHOT_OWN_POSITION,
+                                 export->slot_keys[slot]);
             keys += export->slot_keys[slot];
         }
     }
@@ -184,6 +185,7 @@ static bool write_snapshot(struct export *export, const char *name, uint64_t *ke
         .disk = *export->wanted->target,
         .name = export->wanted->temporary_name,
         .header = {.history = history_fork(&none),
+                   .begin = SNAPSHOT_OWN_POSITION,
                    .begin_ms = time_ms,
                    .databases = past_databases(export->past)},
         .is_compressed = export->wanted->compresses,
@@ -202,7 +204,9 @@ static bool write_snapshot(struct export *export, const char *name, uint64_t *ke
     }
     *keys = write_counts(export);
     return snapshot_writer_finish(export->writer,
-                                  &(struct snapshot_finish){.name = name, .end_ms = time_ms}) == 0;
+                                  &(struct snapshot_finish){.name = name,
+                                                            .end = SNAPSHOT_OWN_POSITION,
+                                                            .end_ms = time_ms}) == 0;
 }
 
 /* ---- the RDB file ---- */

@@ -69,6 +69,7 @@ static int write_file(const struct server *server, const struct disk *folder, co
         .disk = *folder,
         .name = temporary,
         .header = {.history = history_fork(&none),
+                   .begin = SNAPSHOT_OWN_POSITION,
                    .begin_ms = clock_wall_ms(),
                    .databases = node->keyspace->database_count},
         .is_compressed = server->options->server.rdbcompression,
@@ -82,8 +83,9 @@ static int write_file(const struct server *server, const struct disk *folder, co
     for (uint32_t i = 0; i < node->worker_count; i++) {
         snapshot_save_store(writer, node->workers[i]->store, server->options->store.maxmemory != 0);
     }
-    return snapshot_writer_finish(
-        writer, &(struct snapshot_finish){.name = name, .end_ms = clock_wall_ms()});
+    return snapshot_writer_finish(writer, &(struct snapshot_finish){.name = name,
+                                                                    .end = SNAPSHOT_OWN_POSITION,
+                                                                    .end_ms = clock_wall_ms()});
 }
 
 /* ---- in ---- */

@@ -529,8 +529,8 @@ static int open_log(struct server *server, struct saving_plan *plan) {
     memcpy(log.node_id, plan->node_id, sizeof(log.node_id));
     struct log_place place = log_place_recovered(&persistence->lineage, persistence->end, goes_on);
     log_place_set(&place, &log);
-    /* A log that goes on in the history of a converted snapshot begins at 0 and has no parent. It
-     * must not look like the log of a node that began empty (past/bases.h). */
+    /* Earlier versions converted files of Redis to snapshots at position 0. A log that goes on from
+     * one must not look like the log of a node that began empty (past/bases.h). */
     const struct snapshot_reader *snapshot = persistence->snapshot;
     log.is_unrelated = log.begin == 0 && history_is_none(&log.parent) && snapshot != NULL &&
                        snapshot->end.raw_bytes > 0;

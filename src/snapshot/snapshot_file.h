@@ -81,6 +81,9 @@
 #define SNAPSHOT_INDEX_HEAD_BYTES 16
 #define SNAPSHOT_CHUNK_ROW_BYTES 40
 #define SNAPSHOT_SLOT_ROW_BYTES 32
+/* The position of a file that begins a history of its own. It is not 0, because a log that begins
+ * at 0 counts as whole without a snapshot. */
+#define SNAPSHOT_OWN_POSITION 1
 /* The longest content that is compressed; a longer one is stored as it is. */
 #define SNAPSHOT_COMPRESSED_BYTES_MAX ((size_t)8 * 1024 * 1024)
 

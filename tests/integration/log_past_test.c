@@ -102,6 +102,9 @@ START_TEST(a_server_starts_from_what_is_exported_beside_a_running_one) {
     expect_shell(&fixture, "$log export --at=$second log aside/dump.rdb", EX_OK, " keys=3\n");
     expect_shell(&fixture, "$log export . aside/now.rdb && ls aside", EX_OK,
                  " keys=2\ndump.rdb\ndump.snapshot\nnow.rdb\n");
+    /* A log behind it must not begin at 0, where it would look whole without the snapshot. */
+    expect_shell(&fixture, "$(dirname $log)/tarn-snapshot verify aside/dump.snapshot", EX_OK,
+                 "positions 1 to 1");
     for (int i = 0; i < 2; i++) {
         stop(&fixture);
         expect_shell(&fixture, "rm -rf log undo dump.*", 0, "");
