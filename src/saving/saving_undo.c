@@ -129,6 +129,9 @@ void saving_undo_keep(struct saving *saving) {
     bool is_wanted = saving->undo.figures.window_s > 0 || saving->undo.readers > 0;
     pthread_mutex_unlock(&saving->mutex);
     if (is_wanted && has_kept_log(saving)) {
+        /* A start removes a log that ends before the snapshot, and the whole window with it. So a
+         * loss of power must not leave such a log. */
+        oplog_sync_wait(saving->log);
         tell_error(&saving->undo.has_told_keep,
                    "The undo window may reach back only to the last snapshot. Cannot make a hard "
                    "link to the one before in " BASES_FOLDER "/",

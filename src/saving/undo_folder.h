@@ -1,6 +1,6 @@
 /* Undo folder: BASES_FOLDER in `dir`, with the earlier snapshots that the undo window keeps.
  *
- *   undo_folder_keep()                     before a new snapshot takes the name of the last one
+ *   oplog_sync_wait(), undo_folder_keep()  before a new snapshot takes the name of the last one
  *   bases_list(), undo_window_fit()        which bases stay
  *   undo_folder_clean(), oplog_trim()      the others go
  *

@@ -73,7 +73,7 @@ void node_window_based(struct node *node) {
 }
 
 void node_window_keep(struct node *node) {
-    if (!has_kept_log(node) || node->window_ms == 0 ||
+    if (!has_kept_log(node) || node->window_ms == 0 || oplog_sync_wait(node->oplog) != 0 ||
         undo_folder_keep(&node->home, node->name) != 0) {
         node_window_cut(node);
     }
