@@ -186,9 +186,13 @@ static void rebuild(struct node *node, const struct moment *moment, const struct
  * first frame on, or from the node's last start. */
 static bool is_before_log(const struct past_files *files, int64_t time_ms, struct buffer *report) {
     struct bases bases;
-    bool is_before = bases_list(files, &bases, report) && bases.count > 0 &&
-                     bases.list[0].place != BASE_EMPTY && bases.list[0].saved_ms <= time_ms &&
-                     time_ms < bases.list[0].end_ms;
+    bool is_before = false;
+    bases_list(files, &bases, report);
+    for (size_t i = 0; i < bases.count; i++) {
+        const struct base *base = &bases.list[i];
+        is_before = is_before || (base->place != BASE_EMPTY && base->saved_ms <= time_ms &&
+                                  time_ms < base->end_ms);
+    }
     bases_free(&bases);
     return is_before;
 }
