@@ -72,10 +72,13 @@ void node_window_based(struct node *node) {
     }
 }
 
+/* An undo that runs needs its base, also without a window. It ends if the disk cannot keep that. */
 void node_window_keep(struct node *node) {
-    if (!has_kept_log(node) || node->window_ms == 0 || oplog_sync_wait(node->oplog) != 0 ||
+    bool is_wanted = has_kept_log(node) && (node->window_ms > 0 || node->undoing != NULL);
+    if (!is_wanted || oplog_sync_wait(node->oplog) != 0 ||
         undo_folder_keep(&node->home, node->name) != 0) {
         node_window_cut(node);
+        node_undo_end(node);
     }
 }
 
