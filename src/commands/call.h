@@ -39,7 +39,8 @@ struct call_observer {
     void (*effect)(void *context, const struct call *call, const struct place *place,
                    const struct effect *effect);
     /* After SWAPDB, FLUSHDB or FLUSHALL, also if there was no effect. */
-    void (*databases)(void *context, enum databases_change change, uint64_t keys);
+    void (*databases)(void *context, const struct call *call, enum databases_change change,
+                      uint64_t keys);
     /* An event of one of the classes in event_classes: pub/sub. */
     void (*event)(void *context, const struct call *call, enum event event, struct span key);
     /* An effect on a field of a hash, before its event, if call_tells_fields(). */

@@ -97,6 +97,11 @@ void segments_free(struct segments *segments) {
     *segments = SEGMENTS_EMPTY;
 }
 
+bool segment_begins_empty(const struct segment_found *found) {
+    return found->problem == NULL && found->name.first == 0 &&
+           history_is_none(&found->header.parent) && !found->header.is_unrelated;
+}
+
 int segment_remove(const struct segment_found *found, const struct disk *disk) {
     char name[SEGMENT_NAME_BYTES];
     segment_name_write(name, found->name);

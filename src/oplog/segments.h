@@ -27,6 +27,10 @@ struct segments {
 int segments_read(struct segments *segments, const struct disk *disk);
 void segments_free(struct segments *segments);
 
+/* Whether the log from this segment on has all data without a snapshot. A log on top of data begins
+ * behind position 0, or names a parent, or is marked as unrelated. */
+bool segment_begins_empty(const struct segment_found *found);
+
 /* Removes its file; sync_names() makes that durable. 0 or a negative errno. */
 int segment_remove(const struct segment_found *found, const struct disk *disk);
 /* Takes away what its file has from the position on, durably. 0 or a negative errno. */

@@ -97,12 +97,6 @@ static int64_t run_began_ms(const struct run *run, int64_t started_ms) {
     return frame_ms == 0 || (started_ms != 0 && started_ms < frame_ms) ? started_ms : frame_ms - 1;
 }
 
-/* A log on top of data begins behind position 0, or names a parent, or is marked as unrelated. */
-static bool run_began_empty(const struct run *run) {
-    const struct segment_header *header = &run->segments[0].header;
-    return header->first == 0 && history_is_none(&header->parent) && !header->is_unrelated;
-}
-
 /* ---- the list ---- */
 
 struct listing {
@@ -204,7 +198,8 @@ static void add_all(struct listing *listing, const struct past_files *files) {
     listing->began_ms = run_began_ms(&listing->run, files->started_ms);
     add_file(listing, files->home, files->snapshot, BASE_LAST);
     add_all_kept(listing, files->home);
-    if (run_began_empty(&listing->run) && !listing->has_keys_at_0 && listing->began_ms != 0) {
+    if (segment_begins_empty(&listing->run.segments[0]) && !listing->has_keys_at_0 &&
+        listing->began_ms != 0) {
         add(listing, &(struct base){.place = BASE_EMPTY, .end_ms = listing->began_ms});
     }
 }
@@ -233,6 +228,14 @@ bool bases_list(const struct past_files *files, struct bases *bases, struct buff
 void bases_free(struct bases *bases) {
     memory_free(bases->list);
     *bases = (struct bases){.list = NULL};
+}
+
+uint64_t bases_end_before(const struct bases *bases, uint64_t position) {
+    uint64_t end = 0;
+    for (size_t i = 0; i < bases->count && bases->list[i].end <= position; i++) {
+        end = bases->list[i].end;
+    }
+    return end;
 }
 
 /* ---- opening ---- */

@@ -42,6 +42,8 @@ struct bases {
  * ends. False: a folder or a file cannot be read, and a sentence is appended to the report. */
 bool bases_list(const struct past_files *files, struct bases *bases, struct buffer *report);
 void bases_free(struct bases *bases);
+/* The end of the newest base that ends at or before the position; 0 if there is none. */
+uint64_t bases_end_before(const struct bases *bases, uint64_t position);
 
 /* Opens the base's file, and checks that it is still that base. *reader is NULL for BASE_EMPTY. The
  * reader stays good when the file is removed. False: a sentence is appended to the report. */

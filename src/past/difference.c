@@ -17,6 +17,8 @@
 #define LOOK_WORK 64
 #define WRITE_WORK 128
 #define MEMORY_SAMPLES 5
+/* The memory that a smaller value takes only during its copy is not counted. */
+#define LARGE_BYTES ((size_t)256 * 1024)
 
 enum scan { SCAN_LIVE, SCAN_PAST, SCAN_NAMES };
 enum stage { STAGE_LOOK, STAGE_COMPARE, STAGE_ASK, STAGE_COPY, STAGE_WRITE };
@@ -45,6 +47,7 @@ struct difference {
     struct buffer names; /* struct name: of the last bucket */
     struct buffer live_names;
     size_t name_index;
+    uint64_t same_count;
 
     /* Of that name. */
     enum stage stage;
@@ -135,6 +138,7 @@ static void compare(struct difference *difference) {
                                       &difference->work_left)
                 : KEY_DIFFERS;
     if (answer == KEY_IS_SAME) {
+        difference->same_count++;
         leave_name(difference);
     } else if (answer == KEY_DIFFERS) {
         key_comparison_end(&difference->comparison, &difference->live);
@@ -151,15 +155,17 @@ static size_t growth_bytes(struct difference *difference) {
         live == NULL ? 0 : value_memory_bytes(difference->plan.store, live, MEMORY_SAMPLES);
     const size_t after =
         value_memory_bytes(difference->plan.part->store, difference->past, MEMORY_SAMPLES);
+    if (after >= LARGE_BYTES) {
+        /* The live value stays until its successor is whole, and a collection has a payload. */
+        return value_type_of(difference->past) == VALUE_STRING ? after : 2 * after;
+    }
     return after > before ? after - before : 0;
 }
 
 static enum difference_permit ask(struct difference *difference, size_t growth) {
     const struct difference_caller *caller = &difference->plan.caller;
-    const struct difference_write write = {.slot = difference->live.slot,
-                                           .key = difference->live.key,
-                                           .is_missing = difference->kind == DIFFERENCE_MISSING,
-                                           .growth_bytes = growth};
+    const struct difference_write write = {
+        .slot = difference->live.slot, .key = difference->live.key, .growth_bytes = growth};
     return caller->write == NULL ? DIFFERENCE_GO : caller->write(caller->context, &write);
 }
 
@@ -406,6 +412,10 @@ struct difference *difference_new(const struct difference_plan *plan) {
     difference->slot_end = live_end < past_end ? live_end : past_end;
     difference->slot = difference->slot_first;
     return difference;
+}
+
+uint64_t difference_same_count(const struct difference *difference) {
+    return difference->same_count;
 }
 
 void difference_free(struct difference *difference) {

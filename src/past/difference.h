@@ -30,7 +30,6 @@ enum difference_permit {
 struct difference_write {
     uint16_t slot;
     struct span key;
-    bool is_missing;
     size_t growth_bytes; /* about what the write adds to the memory */
 };
 
@@ -39,7 +38,7 @@ struct difference_caller {
     void *context;
     /* Asked in each step that works on the slot. */
     enum difference_permit (*enter)(void *context, uint16_t slot);
-    /* Asked before each write, which is a group of its own. It may evict keys. */
+    /* Asked before each write, which is a group of its own. */
     enum difference_permit (*write)(void *context, const struct difference_write *write);
     /* Told once for each key that differs. */
     void (*found)(void *context, enum difference_kind kind, uint32_t database, struct span key);
@@ -58,6 +57,8 @@ struct difference_plan {
 };
 
 struct difference *difference_new(const struct difference_plan *plan);
+/* How many keys were found to be as they were, so far. */
+uint64_t difference_same_count(const struct difference *difference);
 /* Also before it is done. */
 void difference_free(struct difference *difference);
 

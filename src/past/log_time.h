@@ -1,8 +1,8 @@
 /* Log time: finds where in the log a time is, by the first frame of each segment, and reads the
  * frames from there on at a pace.
  *
- * Times in the log do not only grow. Frames of several workers pass each other by a little. A
- * failover or a step of the clock can take the time back by any amount.
+ * Times in the log do not only grow. A failover or a step of the clock can take the time back by
+ * any amount. In logs of earlier versions, frames of several workers pass each other by a little.
  *
  * Lifecycle: log_cursor_open(), log_cursor_next() as often as wanted, log_cursor_close().
  * Thread: any; blocks.
@@ -12,7 +12,7 @@
 
 #include "past/past_files.h"
 
-/* Frames of several workers are expected to pass each other by less than this. */
+/* Such frames are expected to pass each other by less than this. */
 #define LOG_TIME_SLACK_MS 1000
 
 struct log_cursor_plan {

@@ -51,11 +51,12 @@ static int check_base(const struct log_cut_plan *plan, uint64_t *base) {
     return error != 0 ? error : home->sync_names(home->context);
 }
 
-/* *start: UINT64_MAX if there is no segment. */
-static int log_start(const struct disk *log, uint64_t *start) {
+/* *start: UINT64_MAX if there is no segment. *is_whole: the log needs no snapshot. */
+static int log_start(const struct disk *log, uint64_t *start, bool *is_whole) {
     struct segments segments = SEGMENTS_EMPTY;
     int error = segments_read(&segments, log);
     *start = segments.count > 0 ? segments.found[0].name.first : UINT64_MAX;
+    *is_whole = segments.count > 0 && segment_begins_empty(&segments.found[0]);
     segments_free(&segments);
     return error;
 }
@@ -71,13 +72,13 @@ int log_cut(const struct log_cut_plan *plan, struct log_cut *done) {
     const struct message_plan *primary = plan->primary;
     uint64_t start = 0;
     uint64_t base = NO_BASE;
-    int error = log_start(plan->log, &start);
+    bool is_whole = false;
+    int error = log_start(plan->log, &start, &is_whole);
     error = error != 0 ? error : check_base(plan, &base);
     if (error != 0) {
         return error;
     }
-    /* A log that begins at 0 needs none. */
-    bool has_base = start <= (base == NO_BASE ? 0 : base);
+    bool has_base = base == NO_BASE ? is_whole : start <= base;
     error = -ENOENT;
     if (primary->mode == PLAN_CUT && (has_base || plan->is_memory)) {
         error = divergence_cut(plan->log, &primary->history, primary->position);

@@ -93,7 +93,7 @@ static uint64_t log_end_max(const struct saving *saving, const struct oplog *log
     const struct saving_disk *disk = &saving->disk;
     uint64_t most = part(disk->max, PARTS_REFUSED);
     /* Room that was set aside is there to be written to. */
-    uint64_t used = sum_of(disk, disk->log_bytes) - disk->log_unwritten;
+    uint64_t used = sum_without_window(saving, disk->log_bytes - disk->log_unwritten);
     /* Until it is whole a replica must go on: nothing else would let its log go. */
     if (atomic_load(&saving->server->node.is_incomplete)) {
         return 0;

@@ -22,6 +22,7 @@
 #include "io/clock.h"
 #include "io/memory_disk.h"
 #include "oplog/divergence.h"
+#include "oplog/segments.h"
 #include "saving/log_cut.h"
 #include "saving/log_folder.h"
 #include "saving/log_place.h"
@@ -139,9 +140,25 @@ static void tell_loss(const struct saving_change *change, const struct divergenc
     }
 }
 
-/* Keeps what stands from the position on. */
-static bool save_loss(const struct saving *saving, struct saving_change *change,
-                      uint64_t position) {
+/* Where the segment begins in which the last snapshot ends. Older log is there for the undo
+ * window. */
+static uint64_t start_without_window(struct saving *saving) {
+    struct segments segments = SEGMENTS_EMPTY;
+    uint64_t start = 0;
+    pthread_mutex_lock(&saving->mutex);
+    const uint64_t needed = saving->step.kept_from;
+    pthread_mutex_unlock(&saving->mutex);
+    segments_read(&segments, saving->log_folder);
+    for (size_t i = 0; i < segments.count && segments.found[i].name.first < needed; i++) {
+        start = segments.found[i].name.first;
+    }
+    segments_free(&segments);
+    return start;
+}
+
+/* Keeps what stands from the position on. Of a log that has nothing in common with the primary's,
+ * it leaves out the undo window, which may fill a large part of the disk. */
+static bool save_loss(struct saving *saving, struct saving_change *change, uint64_t position) {
     struct disk kept;
     int error = disk_make_inside(&kept, &saving->home, SAVING_DIVERGENCE);
     if (error != 0) {
@@ -153,7 +170,7 @@ static bool save_loss(const struct saving *saving, struct saving_change *change,
     struct divergence_plan plan = {
         .log = saving->log_folder,
         .kept = &kept,
-        .position = position,
+        .position = position == 0 ? start_without_window(saving) : position,
         .bytes_max = (uint64_t)saving_options(saving)->divergence_size_max,
         .frame = frame_is_lost,
         .context = &loss,
@@ -194,10 +211,13 @@ static void attach(struct saving *saving, struct oplog *log) {
     pthread_mutex_unlock(saving->links.appending);
 }
 
+/* Gives the workers the log that was changed. */
 static void attach_log(void *context) {
     struct saving *saving = context;
+    struct oplog_figures figures;
     attach(saving, saving->log);
-    notes_trust_map(&saving->server->node);
+    oplog_figures_read(saving->log, &figures);
+    notes_trust_map(&saving->server->node, figures.start == figures.end);
 }
 
 struct detaching {
@@ -332,7 +352,7 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
     return false;
 }
 
-static bool save_what_is_lost(const struct saving *saving, const struct lineage *own,
+static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
                               struct saving_change *change) {
     if (former_has_all(saving, own, change)) {
         log_notice("The former primary has all of this log, so no copy of it is kept.");

@@ -98,25 +98,38 @@ static int leave(struct copy *copy) {
     return copy->error;
 }
 
-static int copy_log(const struct copy *above, const struct segments *segments, uint64_t position) {
+/* The copy's log begins with the segment in which the last base before the cut ends. */
+static size_t first_segment(const struct segments *segments, const struct bases *bases,
+                            uint64_t position) {
+    uint64_t from = bases_end_before(bases, position);
+    size_t first = 0;
+    while (first + 1 < segments->count && segments->found[first + 1].name.first < from) {
+        first++;
+    }
+    return first;
+}
+
+/* A cut shortens a file in place, so two logs must never share one. Only segments that this cut
+ * removes are linked. */
+static int copy_log(const struct copy *above, const struct segments *segments, size_t first,
+                    uint64_t position) {
     struct copy copy = enter(above, LOG_HOME_LOG, LOG_HOME_LOG);
-    for (size_t i = 0; i < segments->count && copy.error == 0; i++) {
+    for (size_t i = first; i < segments->count && copy.error == 0; i++) {
         char name[SEGMENT_NAME_BYTES];
         segment_name_write(name, segments->found[i].name);
-        bool is_cut = segments->found[i].name.first <= position &&
-                      (i + 1 == segments->count || segments->found[i + 1].name.first > position);
-        (is_cut ? copy_file : link_file)(&copy, name);
+        (segments->found[i].name.first > position ? link_file : copy_file)(&copy, name);
     }
     return leave(&copy);
 }
 
-static int copy_kept(const struct copy *above, const struct bases *bases) {
+static int copy_kept(const struct copy *above, const struct bases *bases, uint64_t position) {
     if (faccessat(above->source, BASES_FOLDER, F_OK, 0) != 0) {
         return above->error;
     }
     struct copy copy = enter(above, BASES_FOLDER, BASES_FOLDER);
     for (size_t i = 0; i < bases->count; i++) {
-        if (bases->list[i].place == BASE_KEPT) {
+        if (bases->list[i].place == BASE_KEPT &&
+            bases->list[i].end >= bases_end_before(bases, position)) {
             link_file(&copy, bases->list[i].name);
         }
     }
@@ -154,8 +167,9 @@ int home_copy_make(const struct log_home *home, const struct bases *bases, uint6
     link_file(&copy, home->snapshot);
     link_file(&copy, home->rdb);
     link_file(&copy, known);
-    copy.error = copy_kept(&copy, bases);
-    copy.error = copy_log(&copy, home->segments, position);
+    copy.error = copy_kept(&copy, bases, position);
+    copy.error =
+        copy_log(&copy, home->segments, first_segment(home->segments, bases, position), position);
     if (leave(&copy) == 0 && check(&copy, rename(unfinished, finished) == 0)) {
         copy.error = -file_sync_directory(home->path);
     }

@@ -1,8 +1,9 @@
 /* Home copy: a copy of a server's data as it is before a cut, in a new folder "before-cut-TIME" of
  * its `dir`. A server can start there.
  *
- * Files are hard links where that is possible, so the copy takes almost no room at first. The
- * segment that the cut changes is copied. The folder gets its name when all of it is on the disk.
+ * The copy reaches back to the last base before the cut. Snapshots, and segments that the cut
+ * removes, are hard links where that is possible. The log between that base and the cut is copied.
+ * The folder gets its name when all of it is on the disk.
  */
 #ifndef TARN_TOOLS_HOME_COPY_H
 #define TARN_TOOLS_HOME_COPY_H

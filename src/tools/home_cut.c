@@ -59,10 +59,12 @@ static bool has_last(const struct bases *bases) {
     return false;
 }
 
-/* A file that has the snapshot's name and is not of this log is never replaced. */
+/* A file that has the snapshot's name and is not of this log is never replaced. Nor is one that may
+ * be a user's copy. */
 static bool may_replace(const struct log_home *home, const struct bases *bases) {
-    return home->is_of_server && (has_last(bases) || own_file_check(&home->disk, home->snapshot,
-                                                                    OWN_FILE_MAGIC) == -ENOENT);
+    return home->is_of_server && !home->is_in_doubt &&
+           (has_last(bases) ||
+            own_file_check(&home->disk, home->snapshot, OWN_FILE_MAGIC) == -ENOENT);
 }
 
 /* Decides on the snapshot. *base: what takes its place, or NULL if it stays. False: the log cannot
@@ -72,7 +74,7 @@ static bool plan_base(const struct log_home *home, const struct home_cut *cut,
     struct newer_snapshot newer;
     bool is_newer = newer_snapshot_find(home->segments, cut->log_folder, cut->position, &newer);
     *base = NULL;
-    if (!is_newer && (newer.has_base || home->segments->found[0].name.first == 0)) {
+    if (!is_newer && (newer.has_base || segment_begins_empty(&home->segments->found[0]))) {
         return true;
     }
     const struct base *chosen =

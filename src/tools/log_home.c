@@ -81,7 +81,9 @@ static void consider(void *context, const char *name) {
     bool is_better =
         !naming->is_found ||
         (is_certain != naming->is_certain ? is_certain : snapshot->end.end > naming->end);
-    if (is_better && log_base_holds_end(home->segments, snapshot)) {
+    bool is_of_log = log_base_holds_end(home->segments, snapshot);
+    home->is_in_doubt |= is_of_log && is_certain && naming->is_certain;
+    if (is_better && is_of_log) {
         *naming = (struct naming){
             .home = home, .end = snapshot->end.end, .is_found = true, .is_certain = is_certain};
         snprintf(home->snapshot, sizeof(home->snapshot), "%s", name);

@@ -22,6 +22,7 @@ struct log_home {
     /* The names that dbfilename gives. The files may be missing. */
     char snapshot[DISK_NAME_BYTES_MAX];
     char rdb[DISK_NAME_BYTES_MAX];
+    bool is_in_doubt;  /* servers have saved under several names, so these may be the wrong ones */
     bool is_of_server; /* a server that starts in the folder takes this log */
     bool is_in_cluster;
 };

@@ -72,7 +72,7 @@ void newer_snapshot_explain(const struct newer_snapshot *newer, const struct seg
             "tarn-log: not cut: \"%s\", beside the log, has the changes up to position %llu. The "
             "next start would load it, and with it what is to go from position %llu on.\n",
             newer->name, (unsigned long long)newer->end, (unsigned long long)position);
-    if (first == 0) {
+    if (segment_begins_empty(&segments->found[0])) {
         fprintf(stderr,
                 "The log has all of the data: move %s, %.*s.rdb and %.*s.rdb.id to another folder, "
                 "then cut again.\n",

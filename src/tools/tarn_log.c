@@ -65,7 +65,7 @@ enum action {
     ACTION_VERIFY,
     ACTION_DUMP,
     ACTION_CUT,
-    ACTION_EXPORT,
+    ACTION_EXPORT_AOF,
     ACTION_HISTORY,
     ACTION_EXPORT_MOMENT,
     ACTIONS,
@@ -83,7 +83,7 @@ static const struct action_row action_rows[ACTIONS] = {
     [ACTION_VERIFY] = {"verify", 0, 0, NULL},
     [ACTION_DUMP] = {"dump", 0, 2, NULL},
     [ACTION_CUT] = {"cut", 0, 1, "--to"},
-    [ACTION_EXPORT] = {"export-aof", 1, 2, NULL},
+    [ACTION_EXPORT_AOF] = {"export-aof", 1, 2, NULL},
     [ACTION_HISTORY] = {"history", 0, 0, "--since"},
     [ACTION_EXPORT_MOMENT] = {"export", 1, 1, "--at"},
 };
@@ -141,7 +141,7 @@ static bool frame_take(struct walk *walk, const struct oplog_frame *frame) {
         if (walk->arguments->action == ACTION_DUMP) {
             buffer_append_string(&walk->text, "  ");
             log_export_line(&record, &walk->text);
-        } else if (walk->arguments->action == ACTION_EXPORT) {
+        } else if (walk->arguments->action == ACTION_EXPORT_AOF) {
             log_export_commands(&walk->export, &record, &walk->text);
         }
     }
@@ -261,6 +261,18 @@ static bool is_log_end(const struct disk *disk, uint64_t position) {
     return is_end;
 }
 
+/* Where a start would begin to read the log after a cut. Older damage does not matter to it. */
+static uint64_t first_needed(const struct log_home *home, uint64_t position) {
+    struct bases bases;
+    struct buffer ignored = BUFFER_EMPTY;
+    uint64_t first = home->segments->count == 0 ? 0 : home->segments->found[0].name.first;
+    uint64_t base_end =
+        bases_list(&home->files, &bases, &ignored) ? bases_end_before(&bases, position) : 0;
+    bases_free(&bases);
+    buffer_free(&ignored);
+    return base_end > first ? base_end : first;
+}
+
 /* Finds the position, checks the log up to there, and cuts it. */
 static int cut(struct walk *walk, const struct log_home *home) {
     const struct arguments *arguments = walk->arguments;
@@ -274,7 +286,7 @@ static int cut(struct walk *walk, const struct log_home *home) {
         position = moment.position;
         moment_close(&moment);
     }
-    uint64_t first = home->segments->count == 0 ? 0 : home->segments->found[0].name.first;
+    uint64_t first = first_needed(home, position);
     int code = walk_frames(walk, first, position);
     if (code != EX_OK) {
         return code;
@@ -364,7 +376,7 @@ static int act(struct walk *walk, const struct segments *segments) {
     case ACTION_HISTORY:
     case ACTION_EXPORT_MOMENT:
         return act_in_home(walk, segments);
-    case ACTION_EXPORT:
+    case ACTION_EXPORT_AOF:
         return export_aof(walk, segments);
     case ACTIONS:
         break;
@@ -463,7 +475,7 @@ static bool parse(int argc, char **argv, struct arguments *arguments) {
     if (more < row->arguments_min || more > row->arguments_max) {
         return false;
     }
-    if (arguments->action == ACTION_EXPORT || arguments->action == ACTION_EXPORT_MOMENT) {
+    if (arguments->action == ACTION_EXPORT_AOF || arguments->action == ACTION_EXPORT_MOMENT) {
         arguments->file = argv[3];
         arguments->snapshot = more > 1 ? argv[4] : NULL;
         return true;

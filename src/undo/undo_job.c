@@ -41,6 +41,7 @@ static void read_node(struct undo_job *job) {
     job->options = job->server->options->store; /* Plain numbers. */
     job->compresses = job->server->options->server.rdbcompression;
     job->log_end = node->log == NULL ? 0 : oplog_end_position(node->log);
+    job->demotions = node->demotions;
     job->request.wish.wants_slots = node->cluster != NULL;
     notes_whole_slots(node, &job->whole);
     if (node->cluster == NULL) {

@@ -41,6 +41,7 @@ struct undo_job {
     struct slot_set owned;
     struct slot_set whole; /* worker/notes.h */
     uint64_t log_end;
+    uint64_t demotions;
     bool compresses;
 
     atomic_bool has_failed;
@@ -54,6 +55,7 @@ struct undo_job {
     struct slot_set slots_then; /* that the shard had whole at the moment */
     struct slot_set left;
     uint64_t counts[DIFFERENCE_KINDS];
+    uint64_t same_count;
     struct undo_sample samples[DIFFERENCE_KINDS][UNDO_SAMPLES_MAX];
     uint32_t samples_counts[DIFFERENCE_KINDS];
     uint64_t file_keys; /* of an export */

@@ -14,6 +14,11 @@
 #define US_PER_SECOND 1000000
 /* Lanes that wait try again after this time. */
 #define RETRY_US 2000
+/* Writes leave this part of maxmemory free. Buffers and other workers take memory meanwhile, which
+ * would cause evictions. */
+#define SPARE_PART 64
+#define SPARE_BYTES_MIN ((size_t)512 * 1024)
+#define SPARE_BYTES_MAX ((size_t)8 * 1024 * 1024)
 
 struct lane {
     struct store_task task;
@@ -84,19 +89,22 @@ static const char *obstacle_of(const struct worker *worker) {
     return admission_has_replicas(node) ? NULL : "there are not enough good replicas";
 }
 
-static enum difference_permit make_room(struct lane *lane, const struct difference_write *write) {
+static size_t spare_bytes(const struct node *node) {
+    const size_t part = (size_t)node->store_options->maxmemory / SPARE_PART;
+    return part < SPARE_BYTES_MIN   ? SPARE_BYTES_MIN
+           : part > SPARE_BYTES_MAX ? SPARE_BYTES_MAX
+                                    : part;
+}
+
+static enum difference_permit ask_for_room(struct lane *lane, size_t growth_bytes) {
     struct worker *worker = lane->task.worker;
-    if (write->growth_bytes == 0 || removal_has_room_for(worker, write->growth_bytes)) {
+    if (growth_bytes == 0 ||
+        removal_has_room_for(worker, growth_bytes + spare_bytes(worker->node))) {
         return DIFFERENCE_GO;
     }
-    if (!list_is_empty(&worker->store->graveyard)) {
-        return wait_for(lane, "deleted keys are being freed");
-    }
-    const enum removal_room room = write->is_missing ? REMOVAL_NO_ROOM : worker_make_room(worker);
-    if (room == REMOVAL_ROOM_COMES) {
-        return wait_for(lane, "keys are being evicted");
-    }
-    return room == REMOVAL_ROOM ? DIFFERENCE_GO : DIFFERENCE_REFUSE;
+    return list_is_empty(&worker->store->graveyard)
+               ? DIFFERENCE_REFUSE
+               : wait_for(lane, "deleted keys are being freed");
 }
 
 /* The mutex keeps other lanes from writing before the note is in the log. */
@@ -125,7 +133,7 @@ static enum difference_permit permit_write(void *context, const struct differenc
     if (cutting_holds_key(worker, write->slot, write->key)) {
         return wait_for(lane, "the image of a slot waits for the disk or for a replica");
     }
-    const enum difference_permit permit = make_room(lane, write);
+    const enum difference_permit permit = ask_for_room(lane, write->growth_bytes);
     if (permit == DIFFERENCE_GO && !lane->has_note) {
         write_note(lane);
     }
@@ -227,7 +235,9 @@ static void time_obstacle(struct lane *lane, enum difference_status status) {
 
 static void end_step(struct lane *lane, bool is_over) {
     struct undo_job *job = lane->lanes->job;
+    uint64_t same_count = 0;
     if (is_over && lane->difference != NULL) {
+        same_count = difference_same_count(lane->difference);
         difference_free(lane->difference);
         lane->difference = NULL;
     }
@@ -236,6 +246,7 @@ static void end_step(struct lane *lane, bool is_over) {
         job->counts[kind] += lane->counts[kind];
         lane->counts[kind] = 0;
     }
+    job->same_count += same_count;
     lane->is_busy = !is_over;
     if (is_over && --lane->lanes->busy_count == 0) {
         pthread_cond_broadcast(&job->changed);
@@ -256,8 +267,8 @@ static bool lane_step(struct store_task *task) {
     if (!is_busy(lane)) {
         return false;
     }
-    if (job->kind == UNDO_APPLY && node_is_led(task->worker->node)) {
-        undo_job_fail(job, "the node is no primary any more");
+    if (job->kind == UNDO_APPLY && task->worker->node->demotions != job->demotions) {
+        undo_job_fail(job, "the node has become a replica meanwhile");
     }
     enum difference_status status = DIFFERENCE_DONE;
     if (undo_job_goes_on(job)) {

@@ -4,7 +4,7 @@
  *  1. An APPLY writes only when and where a client could: it waits for pauses, leases, held slots
  *     and keys, and room in the log. It fails on a node that is no primary.
  *  2. A slot that the shard does not have whole when its turn comes is left, and named in the job.
- *  3. A key that is gone comes back only if it fits below maxmemory. It evicts no other key.
+ *  3. A key gets its old value only if that fits below maxmemory. No key is evicted for it.
  *  4. The log has the job's note before its first write.
  *
  * Lifecycle: undo_lanes_new(); for each part undo_lanes_begin() and undo_lanes_wait();

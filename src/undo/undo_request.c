@@ -103,7 +103,8 @@ static const char *take_word(struct undo_request *request, enum word word,
         request->choice.database = (uint32_t)number;
         return error;
     case WORD_MATCH:
-        request->choice.has_pattern = true;
+        request->choice.has_pattern =
+            !glob_is_any(values[0]); /* As in SCAN: the empty name, too. */
         request->choice.pattern = values[0];
         return NULL;
     case WORD_KEYS:

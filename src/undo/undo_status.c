@@ -101,6 +101,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
         reply_integer(field(&fields, difference_names[kind]), (int64_t)job->counts[kind]);
     }
+    reply_integer(field(&fields, "same"), (int64_t)job->same_count);
     reply_samples(field(&fields, "samples"), job);
     reply_integer(field(&fields, "keys"), (int64_t)job->file_keys);
     reply_integer(field(&fields, "bytes"), (int64_t)job->file_bytes);

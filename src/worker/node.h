@@ -114,6 +114,7 @@ struct node {
     struct trackers *trackers;   /* NULL: no client has tracked; written under a stop */
     struct key_holds *key_holds; /* keys whose writes wait; NULL: none ever do */
     atomic_bool is_replica;      /* the log is another node's; written under a stop */
+    uint64_t demotions;          /* how often it has become a replica; changes under a stop */
     /* The data is that of a redis-server, the log its own; written under a stop, never together
      * with is_replica. */
     atomic_bool follows_redis;

@@ -25,12 +25,13 @@ static void add_change(struct worker *worker, const struct note_change *change) 
     };
     effect_write(&worker->batch.bytes, &record);
     buffer_free(&room);
-    gate_begin_group(worker);
+    worker->group_is_open = true;
 }
 
 void notes_write_change(struct worker *worker, const struct note_change *change) {
     gate_begin_group(worker);
     add_change(worker, change);
+    gate_begin_group(worker);
 }
 
 void notes_describe_client(const struct connection *connection, struct note_change *change,
@@ -55,11 +56,15 @@ static const char *name_of(enum databases_change change) {
 }
 
 /* The gravest change of a group names its note. The keys of a flush are the removed ones. */
-void notes_count_databases(void *context, enum databases_change change, uint64_t keys) {
+void notes_count_databases(void *context, const struct call *call, enum databases_change change,
+                           uint64_t keys) {
     struct worker *worker = context;
     notes_watch_group(worker);
     if (worker->databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
         worker->databases_keys = 0;
+    }
+    if (change > worker->databases_change || (change == DATABASES_FLUSHED && keys > 0)) {
+        worker->flushed_database = call->database;
     }
     if (change > worker->databases_change) {
         worker->databases_change = change;
@@ -70,34 +75,42 @@ void notes_count_databases(void *context, enum databases_change change, uint64_t
 }
 
 /* A flush inside EXEC or a script is noted under its own name. Its arguments name the command
- * around it. */
+ * around it. Those of FLUSHDB end with the database, unless that is 0. */
 static void add_databases_change(struct worker *worker, const struct note_change *origin) {
     struct buffer arguments = BUFFER_EMPTY;
     struct note_change change = *origin;
     change.command = span_of_string(name_of(worker->databases_change));
     change.keys = worker->databases_keys;
-    if (!span_equal(change.command, origin->command)) {
+    if (span_equal(change.command, origin->command)) {
+        buffer_append_span(&arguments, origin->arguments);
+    } else {
         buffer_append_string(&arguments, "(in ");
         buffer_append_span(&arguments, origin->command);
         buffer_append_string(&arguments, origin->arguments.length == 0 ? "" : " ");
         buffer_append_span(&arguments, origin->arguments);
         buffer_append_byte(&arguments, ')');
-        change.arguments = buffer_span(&arguments);
     }
+    if (worker->databases_change == DATABASES_FLUSHED && worker->flushed_database != 0) {
+        buffer_format(&arguments, "%s(db %u)", arguments.length == 0 ? "" : " ",
+                      worker->flushed_database);
+    }
+    change.arguments = buffer_span(&arguments);
     add_change(worker, &change);
     buffer_free(&arguments);
 }
 
+/* A group that flushes and also changes many keys gets both notes. */
 void notes_end_group(struct worker *worker, const struct note_change *origin) {
+    struct note_change change = *origin;
+    change.keys =
+        writes_change_notes(worker->node) ? key_tally_count(&worker->group_keys).written : 0;
+    if (change.keys > NOTE_KEYS_MIN) {
+        add_change(worker, &change);
+    }
     if (worker->databases_change != DATABASES_KEPT) {
         add_databases_change(worker, origin);
-    } else if (writes_change_notes(worker->node)) {
-        struct note_change change = *origin;
-        change.keys = key_tally_count(&worker->group_keys).written;
-        if (change.keys > NOTE_KEYS_MIN) {
-            add_change(worker, &change);
-        }
     }
+    gate_begin_group(worker);
     key_tally_free(&worker->group_keys);
     worker->group_is_watched = false;
 }
@@ -146,7 +159,7 @@ void notes_flush_all(struct worker *worker, const struct note_change *origin) {
         }
     }
     if (call.changes > 0) {
-        notes_count_databases(worker, DATABASES_ALL_FLUSHED, call.changes);
+        notes_count_databases(worker, &call, DATABASES_ALL_FLUSHED, call.changes);
         notes_end_group(worker, origin);
     }
     worker->executor.changes += call.changes;
@@ -177,8 +190,8 @@ static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
     atomic_store(&cluster->is_noted, true);
 }
 
-void notes_trust_map(const struct node *node) {
-    if (node->cluster != NULL) {
+void notes_trust_map(const struct node *node, bool is_log_empty) {
+    if (node->cluster != NULL && (is_log_empty || atomic_load(&node->cluster->is_noted))) {
         set_noted(node->cluster, &node->cluster->whole);
     }
 }

@@ -48,7 +48,8 @@ static inline void notes_count_key(struct worker *worker, const struct call *cal
 }
 
 /* The observer of FLUSHALL, FLUSHDB and SWAPDB. The context is the worker. */
-void notes_count_databases(void *context, enum databases_change change, uint64_t keys);
+void notes_count_databases(void *context, const struct call *call, enum databases_change change,
+                           uint64_t keys);
 
 /* Whether the watched group may need a note. Then one of the next two functions ends it. */
 static inline bool notes_may_be_due(const struct worker *worker) {
@@ -81,8 +82,8 @@ void notes_describe_client(const struct connection *connection, struct note_chan
 /* ---- slots notes ---- */
 
 /* A replica's log was cut, or begins anew with a copy: only the map tells which slots the shard
- * has. Under a stop. */
-void notes_trust_map(const struct node *node);
+ * has. It says nothing of log that an earlier version wrote. Under a stop. */
+void notes_trust_map(const struct node *node, bool is_log_empty);
 /* The map or the role may have changed. `before` has the whole slots of the former map. is_writer:
  * the node is a primary that has its data. Under a stop, before anything else is written. */
 void notes_follow_map(struct node *node, const struct slot_set *before, bool is_writer);

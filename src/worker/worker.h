@@ -173,6 +173,7 @@ struct worker {
     struct key_tally group_keys;
     enum databases_change databases_change;
     uint64_t databases_keys;
+    uint32_t flushed_database; /* by FLUSHDB; of several, the last one that had keys */
 
     /* Commands that take so long are told to the slow log, the latency monitor, monitors. */
     int64_t note_from_us;

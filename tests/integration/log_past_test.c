@@ -177,6 +177,36 @@ START_TEST(a_cut_passes_over_a_damaged_snapshot_to_the_empty_start) {
 }
 END_TEST
 
+START_TEST(a_later_cut_leaves_the_copy_of_an_earlier_one_whole) {
+    struct fixture fixture;
+    fixture_open(&fixture);
+    stop(&fixture);
+    expect_shell(&fixture,
+                 "$log cut . --to $second && mv before-cut-* aside && $log cut . --to $first && "
+                 "$log verify aside && $log export aside aside/second.rdb --at $second",
+                 EX_OK, " keys=3\n");
+    expect_shell(&fixture, "find . -name '*.log' -links +1 | wc -l", EX_OK, "0\n");
+    start(&fixture);
+    EXPECT(fixture.client, "first", "GET key");
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(a_cut_is_refused_if_two_snapshots_may_be_the_one_that_a_start_loads) {
+    struct fixture fixture;
+    fixture_open(&fixture);
+    stop(&fixture);
+    expect_shell(
+        &fixture,
+        "for end in snapshot rdb rdb.id; do cp dump.$end mine.$end; done; $log cut . --to $second",
+        EX_DATAERR, "The next start would load it");
+    expect_shell(&fixture, "rm mine.snapshot mine.rdb mine.rdb.id", EX_OK, "");
+    start(&fixture);
+    EXPECT(fixture.client, "last", "GET key");
+    fixture_close(&fixture);
+}
+END_TEST
+
 START_TEST(a_cut_at_a_position_replaces_the_snapshot_of_any_dbfilename) {
     struct fixture fixture;
     fixture_open(&fixture);
@@ -200,6 +230,8 @@ int main(void) {
         what_cannot_be_done_is_refused_and_changes_nothing,
         history_tells_the_time_to_which_a_cut_goes_back_past_snapshots,
         a_cut_passes_over_a_damaged_snapshot_to_the_empty_start,
+        a_later_cut_leaves_the_copy_of_an_earlier_one_whole,
+        a_cut_is_refused_if_two_snapshots_may_be_the_one_that_a_start_loads,
         a_cut_at_a_position_replaces_the_snapshot_of_any_dbfilename,
     };
     return unit_run(unit_suite("log_past", tests, UNIT_COUNT(tests)));

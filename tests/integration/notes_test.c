@@ -154,11 +154,12 @@ START_TEST(flushes_and_swaps_are_noted_under_their_own_names) {
     EXPECT(client, "+OK", "ACL SETUSER alice on nopass +@all ~*");
     EXPECT(client, "+OK", "AUTH alice secret");
     EXPECT(client, "+OK", "CLIENT SETNAME deploy");
+    EXPECT(client, "+OK", "SELECT 2");
     EXPECT(client, "+OK", "SET f 6");
     EXPECT(client, "+OK", "flushdb async");
-    const struct seen seen =
-        expect_notes(&server, "[FLUSHALL||0].+[SWAPDB|0 1|3].+[FLUSHALL|(in EXEC)|4]"
-                              ".+[FLUSHDB|(in EVAL redis.call('flushdb') 0)|1].+[FLUSHDB|async|1]");
+    const struct seen seen = expect_notes(
+        &server, "[FLUSHALL||0].+[SWAPDB|0 1|3].+[FLUSHALL|(in EXEC)|4]"
+                 ".+[FLUSHDB|(in EVAL redis.call('flushdb') 0)|1].+[FLUSHDB|async (db 2)|1]");
     ck_assert_msg(strstr(seen.last_note, " name=\"deploy\" user=\"alice\" ") != NULL &&
                       strstr(seen.last_note, " client=\"\"") == NULL,
                   "%s", seen.last_note);

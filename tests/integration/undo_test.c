@@ -138,12 +138,15 @@ START_TEST(a_key_comes_back_only_if_it_evicts_no_other) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
     EXPECT(client, ":30000001", "SETRANGE large 30000000 x");
+    EXPECT(client, ":30000001", "SETRANGE shrunk 30000000 x");
     EXPECT(client, "+OK", "MSET small 1 other 2");
     const long long at_ms = mark(client);
     EXPECT(client, ":2", "DEL large small");
+    EXPECT(client, "+OK", "SET shrunk x");
     EXPECT(client, "+OK", "CONFIG SET maxmemory 25000000 maxmemory-policy allkeys-lru");
-    expect_undo(client, at_ms, "", "no_room :1");
+    expect_undo(client, at_ms, "", "state done");
     EXPECT(client, ":0", "EXISTS large");
+    ck_assert_int_lt(strtoll(client_ask(client, "STRLEN shrunk").bytes + 1, NULL, 10), 2);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
     expect_undo(client, at_ms, "", "no_room :0");
     EXPECT(client, ":30000001", "STRLEN large");
@@ -198,6 +201,11 @@ START_TEST(a_supplied_past_counts_for_its_slots_alone_and_waits_for_a_pause) {
     id = begin(to, "APPLY", at_ms, "SUPPLIED");
     EXPECT(to, "+OK", "UNDO CANCEL 2");
     expect_end(to, id, "error cancelled");
+    id = begin(to, "APPLY", at_ms, "SUPPLIED");
+    follow(to, server_free_port());
+    EXPECT(to, "+OK", "REPLICAOF NO ONE");
+    supply(from, at_ms, "", to, id);
+    expect_end(to, id, "has become a replica");
 
     id = begin(to, "APPLY", at_ms, "SUPPLIED");
     EXPECT(to, "+OK", "CLIENT PAUSE 1000000 WRITE");

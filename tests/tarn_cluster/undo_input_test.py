@@ -5,14 +5,14 @@ import random
 import time
 import unittest
 from datetime import datetime
-from typing import Dict, List
+from typing import Dict, List, Optional
 from unittest import mock
 
 from tarn_cluster.key_file import key_text, parse_keys
 from tarn_cluster.link import Address, NodeError
 from tarn_cluster.node import Node
 from tarn_cluster.times import moment_text, parse_time
-from tarn_cluster.undo_notes import GoalBefore, History, Minute, Note
+from tarn_cluster.undo_notes import GoalBefore, History, Minute, Note, Sought
 from tarn_cluster.undo_screen import history_lines
 from tarn_cluster.undo_shards import Clock, clock_warnings
 
@@ -93,24 +93,37 @@ class Input(unittest.TestCase):
             self.assertTrue(all(text.isprintable() for text in texts))
             self.assertEqual(parse_keys("\n".join(texts).encode()), keys)
 
-    def before(self, command: str, logs: Dict[int, List[Note]]) -> GoalBefore:
+    def before(self, command: str, logs: Dict[int, List[Note]], database: Optional[int] = None) -> GoalBefore:
         """The goal over nodes with these notes, by port."""
         def read(_jobs: object, asked: Node, since_ms: int) -> History:
             return History([entry for entry in logs[asked.address.port] if entry.time_ms >= since_ms], 0, [])
         jobs = mock.Mock(all=lambda work, items: [work(item) for item in items])
         with mock.patch("tarn_cluster.undo_notes.read_history", read):
-            return GoalBefore(jobs, [node(port) for port in logs], command, NOW_MS)
+            return GoalBefore(jobs, [node(port) for port in logs], Sought(command, database), NOW_MS)
 
     def test_each_shard_goes_before_its_own_note_of_the_last_command_that_changed_keys(self) -> None:
         long_ms = 100 * MINUTE_MS
         logs = {1: [note(long_ms + 20, 5), note(long_ms + 1, 0)], 2: [note(long_ms, 7), note(50, 0)],
-                3: [note(long_ms + 30000, 9), note(9, 2000, "DEL")]}
+                3: [note(long_ms + 90000, 9), note(9, 2000, "DEL")]}
         goal = self.before("FLUSHALL", logs)
         self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][0], logs[2][0], None])
         self.assertEqual(goal.moment_at(node(3)).words, ("AT", NOW_MS - long_ms - 21))
         self.assertRegex("\n".join(goal.remarks), "passed over.\n.*changed 9 keys already")
         with self.assertRaisesRegex(NodeError, "no note of SWAPDB, only of DEL, FLUSHALL"):
             self.before("SWAPDB", logs)
+
+    def test_flushes_by_hand_are_one_change_unless_an_undo_came_between(self) -> None:
+        logs = {1: [note(40000, 5)], 2: [note(45000, 6), note(30000, 0, "UNDO")], 3: [note(9000, 7), note(50, 0, "UNDO")]}
+        goal = self.before("FLUSHALL", logs)
+        self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][0], None, logs[3][0]])
+        self.assertEqual(goal.remarks, [])
+
+    def test_a_database_chooses_among_the_notes_of_flushdb(self) -> None:
+        logs = {1: [note(300, 5, "FLUSHDB"), note(100, 6, "FLUSHDB")._replace(arguments="async (db 1)")]}
+        self.assertEqual([self.before("FLUSHDB", logs, database).moment_at(node(1)).note for database in (0, 1, None)],
+                         [logs[1][0], logs[1][1], logs[1][1]])
+        with self.assertRaisesRegex(NodeError, "no note of FLUSHDB in database 2. "):
+            self.before("FLUSHDB", logs, 2)
 
     def test_an_undo_that_took_minutes_is_one_change(self) -> None:
         name = f"tarn-cluster-{NOW_MS - 30 * MINUTE_MS}"

@@ -241,8 +241,19 @@ class Undo(unittest.TestCase):
         self.assertEqual(node.data(), {b"b": b"3", odd: b"4"})
         self.assertIn("It shows the moment", self.tool("backup", os.path.join(self.folder, "b"), "--at", "now"))
 
+        self.assertIn("neither then nor now: 1 named key",
+                      self.tool("diff", "--at", then, "--keys", "-", "--db", 3, typed=b"b\na:1\ntypo"))
         node.ask("CONFIG", "SET", "maxmemory", 1)
         self.assertIn("for lack of memory", self.tool("undo", "--to", then, "--yes", status=1))
+
+    def test_keys_get_the_room_that_later_removals_make(self) -> None:
+        node = self.start()
+        node.ask("SETRANGE", "early", 5_000_000, "x")
+        then = self.moment()
+        node.ask_in_turn([("FLUSHALL",), ("SELECT", 1), ("SETRANGE", "late", 20_000_000, "x"), ("SELECT", 0)])
+        node.ask("CONFIG", "SET", "maxmemory", 20_000_000)
+        self.assertIn("1 key brought back, 0 overwritten and 1 removed", self.tool("undo", "--to", then, "--yes"))
+        self.assertEqual(node.ask("STRLEN", "early"), 5_000_001)
 
     def test_what_cannot_be_done_is_refused_before_anything_changes(self) -> None:
         node = self.start()

@@ -80,7 +80,12 @@ class UndoJob:
             while not self.has_ended and time.monotonic() < deadline:
                 self._link.ask_each([("UNDO", "CANCEL", self._id)])
                 time.sleep(PAUSE_SECONDS_MIN)
-                self._refresh()
+                try:
+                    self._refresh()
+                except RefusedError as refusal:
+                    if "BUSY" not in str(refusal):
+                        raise
+                    time.sleep(PAUSE_SECONDS_MAX)
 
     def _refresh(self) -> None:
         pairs = self._link.ask("UNDO", "STATUS", self._id)
@@ -107,7 +112,7 @@ class UndoJobs:
                 yield job
             finally:
                 job.cancel()
-                if not job.has_ended and self.stop.is_set():
+                if not job.has_ended and (self.stop.is_set() or words[0] == "APPLY"):
                     self.say(f"{address} has not confirmed the end of its job, which may go on.")
         finally:
             link.close()

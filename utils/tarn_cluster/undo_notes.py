@@ -12,8 +12,10 @@ from .undo_job import UndoJobs
 from .undo_shards import EARLIEST
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
-EARLIER_MS = 60000              # the plan mentions notes of the same command that are so much older
-FIRST_STRETCH_MS = 120000
+FLUSHES = ("FLUSHALL", "FLUSHDB")
+FLUSH_CLOSE_MS = 60000          # people flush by hand, one node after the other
+EARLIER_MS = 300000             # the plan mentions notes of the same command that are so much older
+FIRST_STRETCH_MS = 480000
 STRETCH_GROWTH = 4
 # All jobs of one undo have this client name, with the time at which the undo began.
 RUN_NAME = "tarn-cluster-{}"
@@ -96,24 +98,43 @@ class Goal:
         return Moment(self.time_ms)
 
 
+class Sought(NamedTuple):
+    """The command of --before, and the database of --db."""
+
+    command: str
+    database: Optional[int] = None
+
+    def fits(self, note: Note) -> bool:
+        """The arguments of FLUSHDB end with its database, unless that is 0."""
+        if note.command != self.command or self.command != "FLUSHDB" or self.database is None:
+            return note.command == self.command
+        found = re.search(r"\(db (\d+)\)$", note.arguments)
+        return self.database == (int(found[1]) if found else 0)
+
+    def among(self, notes: Sequence[Note], latest: Note) -> List[Note]:
+        """One node's notes of the command, without those that an undo had dealt with before the latest one came."""
+        undone_ms = max((note.time_ms for note in notes if note.command == "UNDO" and self.command != "UNDO"
+                         and note.time_ms < latest.time_ms), default=0)
+        return [note for note in notes if self.fits(note) and note.time_ms >= undone_ms]
+
+
 class GoalBefore(Goal):
     """Each node goes to just before its own note of a command. A node without one goes to `time_ms`, which is just
     before the earliest of these notes."""
 
-    def __init__(self, jobs: UndoJobs, nodes: Sequence[Node], command: str, now_ms: int) -> None:
-        self._jobs = jobs
-        self._latest, found = _search(jobs, nodes, command, now_ms)
+    def __init__(self, jobs: UndoJobs, nodes: Sequence[Node], sought: Sought, now_ms: int) -> None:
+        self._jobs, self._sought = jobs, sought
+        self._latest, found = _search(jobs, nodes, sought, now_ms)
         self._own = {address: own_note(notes, self._latest) for address, notes in found.items()}
         super().__init__(min(note.before_ms for note in self._own.values() if note))
-        self.command = command
+        self.command = sought.command
         self._remark_on_others(found)
 
     def moment_at(self, node: Node) -> Moment:
         """A successor, or a former owner of slots, is asked for its note when it is first needed."""
         if node.address not in self._own:
             notes = read_history(self._jobs, node, _begin_ms(self._latest)).notes
-            self._own[node.address] = own_note([note for note in notes if note.command == self.command
-                                                and note.time_ms <= self._latest.time_ms + CLOSE_MS], self._latest)
+            self._own[node.address] = own_note(self._sought.among(notes, self._latest), self._latest)
         note = self._own[node.address]
         return Moment(note.before_ms, note) if note else Moment(self.time_ms)
 
@@ -130,8 +151,8 @@ class GoalBefore(Goal):
             self.remarks.append(f"A later {self.command} changed no key, and is passed over.")
         if earlier:
             self.remarks.append(f"Warning: shortly before, {self.command} had changed "
-                                f"{count_text(sum(note.keys for note in earlier), 'key')} already. To go back before "
-                                f"that, too: --to {moment_text(min(note.before_ms for note in earlier))}")
+                                f"{count_text(sum(note.keys for note in earlier), 'key')} already. They stay so. To "
+                                f"go back before that, too: --to {moment_text(min(note.before_ms for note in earlier))}")
 
 
 def latest_note(notes: Sequence[Note]) -> Optional[Note]:
@@ -144,7 +165,11 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
     """Of one node's notes of a command, the note that belongs to the same change as the latest one of all nodes."""
     if _is_of_run(latest):
         return next((note for note in notes if note.name == latest.name), None)
-    return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= CLOSE_MS])
+    return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= _close_ms(latest)])
+
+
+def _close_ms(latest: Note) -> int:
+    return FLUSH_CLOSE_MS if latest.command in FLUSHES else CLOSE_MS
 
 
 def _is_of_run(note: Note) -> bool:
@@ -153,10 +178,10 @@ def _is_of_run(note: Note) -> bool:
 
 def _begin_ms(latest: Note) -> int:
     """No note of the same change is older than this."""
-    return (int(latest.name.rpartition("-")[2]) if _is_of_run(latest) else latest.time_ms) - CLOSE_MS
+    return (int(latest.name.rpartition("-")[2]) if _is_of_run(latest) else latest.time_ms) - _close_ms(latest)
 
 
-def _search(jobs: UndoJobs, nodes: Sequence[Node], command: str, now_ms: int) -> Tuple[Note, Dict[Address, List[Note]]]:
+def _search(jobs: UndoJobs, nodes: Sequence[Node], sought: Sought, now_ms: int) -> Tuple[Note, Dict[Address, List[Note]]]:
     """The latest note of a command, and each node's notes of it. Logs may be large, so the search begins with their
     last minutes."""
     earliest_ms = min(node.number(EARLIEST) for node in nodes)
@@ -164,18 +189,18 @@ def _search(jobs: UndoJobs, nodes: Sequence[Node], command: str, now_ms: int) ->
     while True:
         since_ms = since_ms if since_ms > max(earliest_ms, 0) else 0
         histories = jobs.all(lambda node: read_history(jobs, node, since_ms), nodes)
-        found = {node.address: [note for note in history.notes if note.command == command]
-                 for node, history in zip(nodes, histories)}
-        latest = latest_note([note for notes in found.values() for note in notes])
+        latest = latest_note([note for history in histories for note in history.notes if sought.fits(note)])
         if latest and (latest.has_changed or not since_ms):
             needed_ms = _begin_ms(latest) - EARLIER_MS
             if not since_ms or since_ms <= needed_ms:
-                return latest, found
+                return latest, {node.address: sought.among(history.notes, latest) for node, history in zip(nodes, histories)}
             since_ms = needed_ms
         elif since_ms:
             since_ms = now_ms - (now_ms - since_ms) * STRETCH_GROWTH
         else:
             others = sorted({note.command for history in histories for note in history.notes})
-            among = " among the newest notes" if any(history.notes_dropped for history in histories) else ""
-            raise NodeError(f"there is no note of {command}{among}" + (f", only of {', '.join(others)}" if others else "")
+            where = f" in database {sought.database}" if sought.command in others else ""
+            where += " among the newest notes" if any(history.notes_dropped for history in histories) else ""
+            raise NodeError(f"there is no note of {sought.command}{where}"
+                            + (f", only of {', '.join(others)}" if others and sought.command not in others else "")
                             + ". Only large changes leave a note: find the time with tarn-cluster history, and use --to")

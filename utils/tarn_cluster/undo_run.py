@@ -79,6 +79,7 @@ class Pass:
         sources.check(advises_shard=True)
         self.steps, self.left = sources.steps()     # of the first round; slots with the reason why they are left
         self.tallies: Dict[Address, Tally] = {}
+        self.same_count = 0                         # keys that are as they were; another round counts them again
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
@@ -154,39 +155,50 @@ class Pass:
         return False
 
     def _run_step(self, step: Step) -> Set[int]:
-        """Answers the slots that the owner has left."""
+        """Answers the slots that the owner has left. Keys that lacked room get a second job if the first one has
+        removed others, which may have come later in its order."""
+        job = self._run_job(step, is_last=False)
+        return (self._run_job(step, is_last=True) if _has_made_room(job) else job).slots("left")
+
+    def _run_job(self, step: Step, is_last: bool) -> UndoJob:
         words = [] if self._shards.is_single else ["SLOTS", slot_ranges(step.slots)]
         with ExitStack() as stack:
             # All steps take the locks in the same order, so two that supply each other cannot block each other.
             for name in sorted({step.owner.id, step.source.id}):
                 stack.enter_context(self._locks[name])
             if step.source is step.owner:
-                job = self._begin(stack, step, [*step.moment.words, *words, *self._choice.words(step.slots)])
+                job = self._begin(stack, step, [*step.moment.words, *words, *self._choice.words(step.slots)], is_last)
             else:
                 export = stack.enter_context(self._jobs.begin(step.source.address, "EXPORT", *step.moment.words, *words))
                 # The owner's job would give up while it waits for a large export.
                 export.wait("sending")
                 job = self._begin(stack, step, ["AT", step.moment.time_ms, *words, *self._choice.words(step.slots),
-                                                "SUPPLIED"])
+                                                "SUPPLIED"], is_last)
                 while piece := export.read():
                     job.write(piece)
                 job.write(b"")
             job.wait()
-        return job.slots("left")
+        return job
 
-    def _begin(self, stack: ExitStack, step: Step, words: Sequence[Word]) -> UndoJob:
+    def _begin(self, stack: ExitStack, step: Step, words: Sequence[Word], is_last: bool) -> UndoJob:
         """Begins the owner's job. Its numbers are added once it has ended in any way."""
         begun: List[UndoJob] = []
 
         def add_numbers() -> None:
             for job in begun:
                 # The next attempt finds again what a failed job has only counted.
-                kinds = KINDS if job.status["state"] == "done" else DIFFERENT if self._verb == "APPLY" else ()
+                is_whole = job.status["state"] == "done" and (is_last or not _has_made_room(job))
+                kinds = KINDS if is_whole else DIFFERENT if self._verb == "APPLY" else ()
+                self.same_count += job.status.get("same", 0)
                 self.tallies.setdefault(step.owner.address, Tally()).add(job, kinds)
         stack.callback(add_numbers)
         begun.append(stack.enter_context(self._jobs.begin(step.owner.address, self._verb, *words)))
         self._begun.append((begun[0], len(step.slots)))
         return begun[0]
+
+
+def _has_made_room(job: UndoJob) -> bool:
+    return bool(job.status["no_room"] and (job.status["added"] or job.status["changed"]))
 
 
 def _is_final(failure: NodeError) -> bool:

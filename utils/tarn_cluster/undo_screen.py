@@ -33,7 +33,8 @@ def history_lines(node: Node, history: History, is_short: bool) -> List[str]:
     notes = _chosen(history.notes, lambda note: note.keys) if is_short else history.notes
     minutes = _chosen(history.minutes, lambda minute: minute.written + minute.removed) if is_short else history.minutes
     body = table_lines([("just before", "keys", "client", "user", "command"),
-                        *((moment_text(note.before_ms), f"{note.keys:,}", _client_text(note), note.user,
+                        *((moment_text(note.before_ms), "" if note.command == "UNDO" else f"{note.keys:,}",
+                           _client_text(note), note.user,
                            f"{note.command} {note.arguments}") for note in notes)], {1}) if notes else ["no large change"]
     if history.notes_dropped:
         body.append(f"{count_text(history.notes_dropped, 'older note')} cannot be listed")

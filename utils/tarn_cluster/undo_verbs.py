@@ -25,7 +25,7 @@ from .restore import slot_of
 from .screen import watch
 from .times import When, moment_text
 from .undo_job import UndoJobs
-from .undo_notes import RUN_NAME, Goal, GoalBefore, History, read_history
+from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_history
 from .undo_plan import NO_SOURCE
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import diff_json, history_json, history_lines, left_lines, plan_lines, tally_lines
@@ -95,7 +95,7 @@ class UndoRun:
             self._show_difference(compared)
             count = compared.count(*DIFFERENT)
             self.say(f"Different now: {count_text(count, 'key')}." if count else "No key is different now.",
-                     *_remarks(compared), *left_lines(compared.left, "Not compared:"))
+                     *_remarks(compared, choice), *left_lines(compared.left, "Not compared:"))
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
@@ -110,7 +110,7 @@ class UndoRun:
         known = set(first.left)
         self._compare(first)
         self._show_difference(first)
-        self.say(*_remarks(first), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
+        self.say(*_remarks(first, choice), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                                "Warning: not compared:"))
         if not first.count(*DIFFERENT, "no_room"):
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
@@ -167,7 +167,7 @@ class UndoRun:
             raise NodeError(no_past_text(nodes[0]))
         now_ms = self._read_clocks(nodes)
         if self.args.before:
-            return GoalBefore(self.jobs, logged, self.args.before, now_ms)
+            return GoalBefore(self.jobs, logged, Sought(self.args.before, self.args.db), now_ms)
         return Goal(fence_ms(self.jobs, nodes) if self.args.at.is_now else _resolve(self.args.at, now_ms))
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:
@@ -234,12 +234,12 @@ class UndoRun:
                      f"and {work.count('added'):,} removed in {seconds:.1f} s.")
         if not work.is_counted:
             self.say("These numbers lack what a node did just before its connection was lost.")
-        self.say(*_remarks(work), *left_lines(work.left, "Not undone:"))
+        self.say(*_remarks(work, choice), *left_lines(work.left, "Not undone:"))
         is_half = work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith(NO_SOURCE) for reason in work.left.values())
         if is_half:
-            # A second --before UNDO would find the notes of this run.
-            moment = ("--to", moment_text(goal.time_ms)) if goal.command in ("", "UNDO") else ("--before", goal.command)
+            # A second --before would find a newer note of a command that runs often, or of this undo.
+            moment = ("--before", goal.command) if goal.command in FLUSHES else ("--to", moment_text(goal.time_ms))
             self.say(f"The undo is half done. To finish it: {self._command_text(choice, *moment)}")
         if is_half or work.count(*DIFFERENT) or not work.is_counted:
             say_way_back()
@@ -270,8 +270,13 @@ def _goal_text(goal: Goal) -> str:
     return f"just before {goal.command}" if goal.command else moment_text(goal.time_ms)
 
 
-def _remarks(work: Pass) -> List[str]:
+def _remarks(work: Pass, choice: Choice) -> List[str]:
     """Sentences about keys that stay as they are."""
-    return [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
+    lines = [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
         ("expired", "Expired since, and gone for good"),
         ("no_room", "Not undone for lack of memory (raise maxmemory)")) if work.count(kind)]
+    if choice.keys is not None and not (choice.pattern or work.left or work.stop.is_set()) and work.is_counted:
+        unknown = sum(map(len, choice.keys.values())) - work.count(*KINDS) - work.same_count
+        if unknown > 0:
+            lines.append(f"Not there, neither then nor now: {count_text(unknown, 'named key')}.")
+    return lines

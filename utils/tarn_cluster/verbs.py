@@ -390,6 +390,8 @@ class Run:
         copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
         if copies:
             self.say("Its replicas go to the shards that need them most.")
+        if node.slots and node.number("tarn_undo_reach_seconds") > 0:
+            self.say("Its slots lose their past when it has left: do any undo first.")
         moves = plan.drain(holders, node.id, cluster.keys)
         if not moves and not self._begun and not copies:
             self.say("No slot has to move.")

@@ -134,7 +134,7 @@ static uint64_t flush(struct call *call, uint32_t database) {
 static void tell_change(const struct call *call, enum databases_change change, uint64_t keys) {
     const struct call_observer *observer = &call->environment->observer;
     if (observer->databases != NULL) {
-        observer->databases(observer->context, change, keys);
+        observer->databases(observer->context, call, change, keys);
     }
 }
 

@@ -121,6 +121,7 @@ static void begin(struct replica *replica) {
         applying_on_kept(node->applying, replica_heal_kept);
     }
     node->is_replica = true;
+    node->demotions++;
     quorum_set_primary(&node->quorum, false);
     node->follows_redis = false;
     replication_set_role(server->replication, REPLICATION_REPLICA);

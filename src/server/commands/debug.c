@@ -11,6 +11,7 @@
 #include "replicator/moving/moves.h"
 #include "server/commands/server_commands.h"
 #include "store/value.h"
+#include "worker/notes.h"
 
 #include <errno.h>
 #include <math.h>
@@ -128,6 +129,7 @@ static void populate_one(struct call *call, struct buffer *key, struct buffer *v
     }
 }
 
+/* DEBUG POPULATE count [prefix] [size]: adds those of these keys that are not there. */
 static void populate_command(struct session *session) {
     int64_t count = 0;
     int64_t size = 0;
@@ -142,6 +144,7 @@ static void populate_command(struct session *session) {
     struct call call = call_of(session);
     struct buffer key = BUFFER_EMPTY;
     struct buffer value = BUFFER_EMPTY;
+    notes_watch_group(session->worker);
     for (int64_t i = 0; i < count; i++) {
         buffer_clear(&key);
         buffer_clear(&value);

@@ -317,7 +317,7 @@ static enum difference_permit wait_every_other_time(void *context,
     if (fixture->asked++ % 2 == 0) {
         return DIFFERENCE_WAIT;
     }
-    return write->is_missing && write->growth_bytes > 100000 ? DIFFERENCE_REFUSE : DIFFERENCE_GO;
+    return write->growth_bytes > 100000 ? DIFFERENCE_REFUSE : DIFFERENCE_GO;
 }
 
 START_TEST(writes_wait_or_are_left_out_as_the_caller_says) {
