@@ -165,6 +165,15 @@ static int folder_rename(void *context, const char *from, const char *to) {
     return status_of(renameat(folder->fd, from, folder->fd, to));
 }
 
+static void folder_uncache(void *context, const char *name) {
+    const struct folder *folder = context;
+    int fd = openat(folder->fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+        close(fd);
+    }
+}
+
 static int folder_remove(void *context, const char *name) {
     const struct folder *folder = context;
     return status_of(unlinkat(folder->fd, name, 0));
@@ -278,6 +287,7 @@ static void open_folder(struct disk *disk, int fd) {
         .identify = file_identify,
         .rename = folder_rename,
         .remove = folder_remove,
+        .uncache = folder_uncache,
         .sync_names = folder_sync,
         .list = folder_list,
         .lock = folder_lock,

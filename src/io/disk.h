@@ -49,6 +49,8 @@ struct disk {
     bool (*identify)(struct disk_file *file, struct disk_identity *identity);
     int (*rename)(void *context, const char *from, const char *to);
     int (*remove)(void *context, const char *name);
+    /* Asks the system to drop the file from its cache. NULL: this disk has no cache. */
+    void (*uncache)(void *context, const char *name);
     /* Names created, renamed and removed survive the loss of power; see file_sync_directory() for
      * folders that cannot be synced. */
     int (*sync_names)(void *context);

@@ -49,6 +49,7 @@ struct segment_record {
     struct list link;
     struct segment_name name;
     int64_t time_ms; /* of the first frame; 0: none yet, or not known */
+    bool is_uncached;
 };
 
 /* A history that begins behind what is written. */

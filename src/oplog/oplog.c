@@ -710,6 +710,35 @@ int oplog_trim(struct oplog *oplog, uint64_t position) {
     return removed;
 }
 
+/* Marks the oldest such segment, and writes its name. False: there is none. */
+static bool uncache_take(struct oplog *oplog, uint64_t position, char name[SEGMENT_NAME_BYTES]) {
+    struct segment_record *found = NULL;
+    bool is_taken = false;
+    pthread_mutex_lock(&oplog->mutex);
+    LIST_FOR_EACH(link, &oplog->segments) {
+        struct segment_record *record = LIST_ENTRY(link, struct segment_record, link);
+        if (found != NULL) {
+            is_taken = record->name.first <= position;
+            break;
+        }
+        found = record->is_uncached ? NULL : record;
+    }
+    if (is_taken) {
+        found->is_uncached = true;
+        segment_name_write(name, found->name);
+    }
+    pthread_mutex_unlock(&oplog->mutex);
+    return is_taken;
+}
+
+void oplog_uncache(struct oplog *oplog, uint64_t position) {
+    const struct disk *disk = oplog->plan.disk;
+    char name[SEGMENT_NAME_BYTES];
+    while (disk->uncache != NULL && uncache_take(oplog, position, name)) {
+        disk->uncache(disk->context, name);
+    }
+}
+
 struct oplog_segment *oplog_segments(struct oplog *oplog, size_t *count) {
     pthread_mutex_lock(&oplog->mutex);
     struct oplog_segment *segments =

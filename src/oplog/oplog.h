@@ -186,6 +186,10 @@ void oplog_renew(struct oplog *oplog);
  * cannot be removed stays for the next time. One thread at a time, no worker. */
 int oplog_trim(struct oplog *oplog, uint64_t position);
 
+/* Drops the segments that end at or before the position from the system's cache, each once. New
+ * segments then reuse that memory, as they would after a trim. One thread at a time, no worker. */
+void oplog_uncache(struct oplog *oplog, uint64_t position);
+
 struct oplog_segment {
     uint64_t first;  /* position */
     int64_t time_ms; /* of its first frame; 0: it has none yet */

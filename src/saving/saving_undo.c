@@ -7,6 +7,9 @@
  *   log-size-max         its half, less what else counts for it
  *   the disk's free room less the next two segments, the reserve twice, a snapshot and an RDB file
  *
+ * Files that only the window needs leave the system's cache. Otherwise new log would always be
+ * written to memory that was not in use before, which costs more.
+ *
  * Others can fill the disk at any moment. If the log, a snapshot or an RDB file then lacks room,
  * all of the window goes and the write is tried again. The log reports no error meanwhile.
  */
@@ -257,6 +260,9 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
     }
     if (oplog_trim(saving->log, kept.log_from) > 0 || has_removed) {
         list_bases(saving);
+    }
+    if (!window.keeps_all) {
+        oplog_uncache(saving->log, needed);
     }
     publish(saving, kept.log_bytes);
     fit_end(saving, must_go);

@@ -23,6 +23,9 @@ int undo_folder_keep(const struct disk *home, const char *snapshot) {
     if (error == 0 || error == -EEXIST) {
         error = folder.sync_names(folder.context);
     }
+    if (folder.uncache != NULL) {
+        folder.uncache(folder.context, name);
+    }
     disk_close(&folder);
     return error;
 }

@@ -15,8 +15,8 @@
 
 #include "past/bases.h"
 
-/* Gives the last snapshot a second name in the folder, durably. Does nothing if there is no such
- * snapshot. */
+/* Gives the last snapshot a second name in the folder, durably, and drops it from the system's
+ * cache. Does nothing if there is no such snapshot. */
 int undo_folder_keep(const struct disk *home, const char *snapshot);
 
 /* Removes the kept snapshots that are not in the list. The second name of BASE_LAST stays. */
