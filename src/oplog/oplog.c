@@ -301,11 +301,12 @@ static bool may_go_on(const struct oplog_plan *plan, const struct segments *segm
     return last->problem == NULL && history_equal(&last->header.history, &plan->history);
 }
 
+/* Takes the segments that the folder has already into the log's list. */
 static void segments_keep(struct oplog *oplog, const struct segments *segments) {
     for (size_t i = 0; i < segments->count; i++) {
         struct segment_record *record = memory_alloc(sizeof(*record));
-        record->name = segments->found[i].name;
-        record->time_ms = segments->found[i].time_ms;
+        *record = (struct segment_record){.name = segments->found[i].name,
+                                          .time_ms = segments->found[i].time_ms};
         list_push_back(&oplog->segments, &record->link);
         oplog->segments_count++;
     }
