@@ -99,16 +99,17 @@ static void add_databases_change(struct worker *worker, const struct note_change
     buffer_free(&arguments);
 }
 
-/* A group that flushes and also changes many keys gets both notes. */
+/* A group that flushes and also changes many keys gets both notes. Readers take the keys of the
+ * first one for those of the flush. */
 void notes_end_group(struct worker *worker, const struct note_change *origin) {
+    if (worker->databases_change != DATABASES_KEPT) {
+        add_databases_change(worker, origin);
+    }
     struct note_change change = *origin;
     change.keys =
         writes_change_notes(worker->node) ? key_tally_count(&worker->group_keys).written : 0;
     if (change.keys > NOTE_KEYS_MIN) {
         add_change(worker, &change);
-    }
-    if (worker->databases_change != DATABASES_KEPT) {
-        add_databases_change(worker, origin);
     }
     gate_begin_group(worker);
     key_tally_free(&worker->group_keys);

@@ -163,6 +163,15 @@ START_TEST(flushes_and_swaps_are_noted_under_their_own_names) {
     ck_assert_msg(strstr(seen.last_note, " name=\"deploy\" user=\"alice\" ") != NULL &&
                       strstr(seen.last_note, " client=\"\"") == NULL,
                   "%s", seen.last_note);
+
+    /* A swap or a flush does not hide the other changes of its script. */
+    EXPECT(client, "nil",
+           "EVAL redis.call('swapdb',0,0)for\ti=1,1001\tdo\tredis.call('incr',i)end 0");
+    struct seen both;
+    read_log(&server, &both);
+    ck_assert_msg(strstr(both.notes, ".+[SWAPDB|(in EVAL") != NULL &&
+                      strstr(both.notes, "|0]+[EVAL|") != NULL,
+                  "%s", both.notes);
     redisFree(client);
     server_stop(&server);
 }
