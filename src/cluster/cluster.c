@@ -268,7 +268,7 @@ static bool leads_itself(const struct cluster_seat *seat) {
 
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
     struct node *node = &seat->server->node;
-    notes_follow_map(node, before,
+    notes_follow_map(node, &seat->face, before,
                      leads_itself(seat) && seat->face.is_primary &&
                          !atomic_load(&node->is_loading));
 }

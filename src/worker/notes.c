@@ -212,8 +212,8 @@ static bool follow_imports(struct cluster *cluster) {
 }
 
 /* A writer's note is written even if the log is at its maximum: it must precede the next write. */
-void notes_follow_map(struct node *node, const struct slot_set *before, bool is_writer) {
-    struct cluster *cluster = node->cluster;
+void notes_follow_map(struct node *node, struct cluster *cluster, const struct slot_set *before,
+                      bool is_writer) {
     if (!is_writer) {
         /* A primary of an earlier version writes no notes, so the map must tell of losses. */
         struct slot_set lost = *before;

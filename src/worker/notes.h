@@ -86,7 +86,8 @@ void notes_describe_client(const struct connection *connection, struct note_chan
 void notes_trust_map(const struct node *node, bool is_log_empty);
 /* The map or the role may have changed. `before` has the whole slots of the former map. is_writer:
  * the node is a primary that has its data. Under a stop, before anything else is written. */
-void notes_follow_map(struct node *node, const struct slot_set *before, bool is_writer);
+void notes_follow_map(struct node *node, struct cluster *cluster, const struct slot_set *before,
+                      bool is_writer);
 /* The node has applied or loaded an effect of node scope. Under a stop, or on worker 0 while the
  * node loads. */
 void notes_learn(const struct node *node, const struct effect *effect);
