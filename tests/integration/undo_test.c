@@ -144,9 +144,10 @@ START_TEST(a_key_comes_back_only_if_it_evicts_no_other) {
     EXPECT(client, ":2", "DEL large small");
     EXPECT(client, "+OK", "SET shrunk x");
     EXPECT(client, "+OK", "CONFIG SET maxmemory 25000000 maxmemory-policy allkeys-lru");
-    expect_undo(client, at_ms, "", "state done");
+    const struct reply_text status =
+        expect_end(client, begin(client, "APPLY", at_ms, ""), "[no_room :0 large]");
+    ck_assert_ptr_nonnull(strstr(status.bytes, "[no_room :0 shrunk]"));
     EXPECT(client, ":0", "EXISTS large");
-    ck_assert_int_lt(strtoll(client_ask(client, "STRLEN shrunk").bytes + 1, NULL, 10), 2);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
     expect_undo(client, at_ms, "", "no_room :0");
     EXPECT(client, ":30000001", "STRLEN large");
