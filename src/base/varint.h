@@ -4,6 +4,7 @@
 #ifndef TARN_BASE_VARINT_H
 #define TARN_BASE_VARINT_H
 
+#include "base/buffer.h"
 #include "base/span.h"
 
 #include <stdint.h>
@@ -51,6 +52,12 @@ static inline bool varint_read_span(struct span *rest, struct span *found) {
 }
 
 /* Signed numbers near zero become small ones. */
+/* Appends the number to the buffer. */
+static inline void varint_append(struct buffer *buffer, uint64_t number) {
+    char *place = buffer_reserve(buffer, VARINT_BYTES_MAX);
+    buffer_commit(buffer, (size_t)(varint_write(place, number) - place));
+}
+
 static inline uint64_t varint_zigzag(int64_t number) {
     return ((uint64_t)number << 1) ^ (uint64_t)(number >> 63);
 }

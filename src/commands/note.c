@@ -2,6 +2,7 @@
 
 #include "base/option.h"
 #include "base/varint.h"
+#include "store/slot_text.h"
 
 #define SHARDED 1
 #define SET_AS_BITS 0
@@ -90,26 +91,21 @@ bool note_read(const struct effect *effect, struct note *note) {
 
 /* ---- writing ---- */
 
-static void put_number(struct buffer *out, uint64_t number) {
-    char *place = buffer_reserve(out, VARINT_BYTES_MAX);
-    buffer_commit(out, (size_t)(varint_write(place, number) - place));
-}
-
 static void put_set(struct buffer *out, const struct slot_set *set) {
     const size_t begin = out->length;
     uint64_t runs = 0;
     for (struct run run = {0}; next_run(set, &run);) {
         runs++;
     }
-    put_number(out, 1 + runs);
+    varint_append(out, 1 + runs);
     uint32_t end_before = 0;
     for (struct run run = {0}; next_run(set, &run); end_before = run.end) {
-        put_number(out, run.first - end_before);
-        put_number(out, run.end - run.first);
+        varint_append(out, run.first - end_before);
+        varint_append(out, run.end - run.first);
     }
     if (out->length - begin > SLOT_SET_BYTES) {
         out->length = begin;
-        put_number(out, SET_AS_BITS);
+        varint_append(out, SET_AS_BITS);
         buffer_append(out, set->bits, SLOT_SET_BYTES);
     }
 }
@@ -117,9 +113,9 @@ static void put_set(struct buffer *out, const struct slot_set *set) {
 static void put_change(struct buffer *out, const struct note_change *change) {
     const struct span texts[] = {change->command, change->arguments, change->client, change->name,
                                  change->user};
-    put_number(out, change->keys);
+    varint_append(out, change->keys);
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        put_number(out, texts[i].length);
+        varint_append(out, texts[i].length);
         buffer_append_span(out, texts[i]);
     }
 }
@@ -179,13 +175,7 @@ void note_append_arguments(struct buffer *text, const struct span *args, uint32_
 
 static void append_set(struct buffer *text, const char *name, const struct slot_set *set) {
     buffer_format(text, " %s=%s", name, slot_set_is_empty(set) ? "none" : "");
-    const char *comma = "";
-    for (struct run run = {0}; next_run(set, &run); comma = ",") {
-        buffer_format(text, "%s%u", comma, run.first);
-        if (run.end - run.first > 1) {
-            buffer_format(text, "-%u", run.end - 1);
-        }
-    }
+    slot_text_append(text, set);
 }
 
 static void append_text(struct buffer *text, const char *name, struct span value) {

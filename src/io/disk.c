@@ -352,6 +352,15 @@ int disk_open(struct disk *disk, const char *path) {
     return make_path(disk, AT_FDCWD, path);
 }
 
+bool disk_has(const struct disk *disk, const char *name) {
+    int error = 0;
+    struct disk_file *file = disk->open(disk->context, name, false, &error);
+    if (file != NULL) {
+        disk->close(file);
+    }
+    return file != NULL;
+}
+
 bool disk_is_at(const struct disk *disk, const char *path) {
     struct stat own;
     struct stat there;

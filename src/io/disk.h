@@ -77,6 +77,9 @@ struct disk {
 int disk_open(struct disk *disk, const char *path);
 void disk_close(struct disk *disk);
 
+/* Whether the folder has a file of this name that can be opened. */
+bool disk_has(const struct disk *disk, const char *name);
+
 /* Whether the path leads to the real folder now. */
 bool disk_is_at(const struct disk *disk, const char *path);
 

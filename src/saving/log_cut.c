@@ -9,20 +9,11 @@
 
 #define NO_BASE UINT64_MAX
 
-static bool is_there(const struct disk *home, const char *name) {
-    int error = 0;
-    struct disk_file *file = home->open(home->context, name, false, &error);
-    if (file != NULL) {
-        home->close(file);
-    }
-    return file != NULL;
-}
-
 /* NULL: there is none that can be read. */
 static struct snapshot_reader *open_base(const struct log_cut_plan *plan) {
     struct snapshot_reader *reader = NULL;
     struct buffer report = BUFFER_EMPTY;
-    if (is_there(plan->home, plan->snapshot) &&
+    if (disk_has(plan->home, plan->snapshot) &&
         snapshot_reader_open(plan->home, plan->snapshot, &reader, &report) != SNAPSHOT_READ_DONE) {
         log_warning("The snapshot: %.*s", (int)report.length, report.bytes);
     }

@@ -28,6 +28,9 @@
 
 #define SAVING_RESERVE "reserve" /* in SAVING_LOG: see saving_reserve.c */
 
+/* The priority of threads that save or rebuild data. It is low, so that requests run first. */
+#define SAVING_NICENESS 10
+
 #define SAVING_DISK_NO_MAX UINT64_MAX
 
 struct saving;

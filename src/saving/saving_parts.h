@@ -13,9 +13,6 @@
 #include "saving/saving.h"
 #include "worker/slots/cutting.h"
 
-/* Of the threads that write files: where processors are few, requests come first. */
-#define SAVING_NICENESS 10
-
 /* saving_disk.c: bytes on disk. Numbers with the mutex, or read by the saving thread where it alone
  * writes them. */
 struct saving_disk {

@@ -35,15 +35,6 @@ struct naming {
     bool is_certain; /* it has the usual name, or a server has written its RDB file */
 };
 
-static bool has_file(const struct disk *disk, const char *name) {
-    int error;
-    struct disk_file *file = disk->open(disk->context, name, false, &error);
-    if (file != NULL) {
-        disk->close(file);
-    }
-    return file != NULL;
-}
-
 /* Finds the RDB file's name that goes with a snapshot's. Answers whether a server knows that file.
  */
 static bool find_rdb(const struct disk *disk, struct span stem, char rdb[DISK_NAME_BYTES_MAX]) {
@@ -52,7 +43,7 @@ static bool find_rdb(const struct disk *disk, struct span stem, char rdb[DISK_NA
     for (size_t i = 0; i < sizeof(suffixes) / sizeof(suffixes[0]); i++) {
         snprintf(rdb, DISK_NAME_BYTES_MAX, "%.*s%s", (int)stem.length, stem.bytes, suffixes[i]);
         snprintf(known, sizeof(known), "%s" LOG_HOME_RDB_KNOWN_SUFFIX, rdb);
-        if (has_file(disk, known)) {
+        if (disk_has(disk, known)) {
             return true;
         }
     }

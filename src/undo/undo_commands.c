@@ -119,7 +119,7 @@ static void use_job(struct session *session,
  * read under a lease. */
 static void tell_status(struct session *session, struct undo_job *job) {
     struct connection *connection = session->connection;
-    if (job->kind == UNDO_APPLY && job->state == UNDO_DONE &&
+    if (job->request.kind == UNDO_APPLY && job->state == UNDO_DONE &&
         (connection->flags & CONNECTION_QUORUM) != 0) {
         gate_follow(session->worker);
         connection->flags |= CONNECTION_SHOWS_DATA;

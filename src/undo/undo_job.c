@@ -54,7 +54,6 @@ static void read_node(struct undo_job *job) {
 
 struct undo_job *undo_job_new(const struct session *session, const struct undo_request *request) {
     struct undo_job *job = memory_alloc_zeroed(sizeof(*job));
-    job->kind = request->kind;
     job->server = session_server(session);
     job->request = *request;
     job->state = request->is_supplied ? UNDO_RECEIVING : UNDO_RUNNING;

@@ -27,9 +27,8 @@ struct undo_sample {
 };
 
 struct undo_job {
-    /* Constant once the job has begun, but for the request: only its thread changes that. */
+    /* Constant once the job has begun, except request.choice, which its thread completes. */
     uint64_t id;
-    enum undo_kind kind;
     struct server *server;
     struct undo_request request; /* points into `arguments` */
     struct buffer arguments;

@@ -66,7 +66,7 @@ static enum difference_permit enter(void *context, uint16_t slot) {
     }
     const bool is_held =
         node->cluster != NULL && node->cluster->holds.levels[slot] != SLOT_HOLD_NONE;
-    return is_held && lane->lanes->job->kind == UNDO_APPLY
+    return is_held && lane->lanes->job->request.kind == UNDO_APPLY
                ? wait_for(lane, "a slot is being handed over")
                : DIFFERENCE_GO;
 }
@@ -186,7 +186,7 @@ static enum difference_status compare(struct lane *lane) {
             .choice = &job->request.choice,
             .store = worker->store,
             .moment_ms = job->request.wish.time_ms,
-            .writes = job->kind == UNDO_APPLY,
+            .writes = job->request.kind == UNDO_APPLY,
             .caller = {.context = lane, .enter = enter, .write = permit_write, .found = count_key},
         });
     }
@@ -267,7 +267,7 @@ static bool lane_step(struct store_task *task) {
     if (!is_busy(lane)) {
         return false;
     }
-    if (job->kind == UNDO_APPLY && task->worker->node->demotions != job->demotions) {
+    if (job->request.kind == UNDO_APPLY && task->worker->node->demotions != job->demotions) {
         undo_job_fail(job, "the node has become a replica meanwhile");
     }
     enum difference_status status = DIFFERENCE_DONE;

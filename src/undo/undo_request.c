@@ -68,18 +68,6 @@ static bool parse_slots(struct span text, struct slot_set *slots) {
     return add_range(text, slots);
 }
 
-void undo_slots_append(struct buffer *text, const struct slot_set *slots) {
-    const char *separator = "";
-    for (uint32_t first = 0, end = 0; (first = slot_set_next(slots, end)) < SLOTS;) {
-        end = slot_set_next_missing(slots, first);
-        buffer_format(text, "%s%u", separator, first);
-        if (end - first > 1) {
-            buffer_format(text, "-%u", end - 1);
-        }
-        separator = ",";
-    }
-}
-
 /* `values` are the arguments behind the word. Answers an error, or NULL. */
 static const char *take_word(struct undo_request *request, enum word word,
                              const struct span *values, uint32_t values_count) {

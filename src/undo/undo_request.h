@@ -24,7 +24,4 @@ struct undo_request {
 const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,
                                const struct span *args, uint32_t args_count);
 
-/* Appends the slots in the form of the argument SLOTS: "0-100,200". */
-void undo_slots_append(struct buffer *text, const struct slot_set *slots);
-
 #endif

@@ -16,8 +16,6 @@
 #include <sys/resource.h>
 #include <time.h>
 
-/* Where processors are few, requests come first. */
-#define NICENESS 10
 /* The log gets so many tries to write what it had when the job began. */
 #define LOG_TRIES 2500
 #define LOG_TRY_NS 2000000
@@ -75,7 +73,8 @@ static bool open_files(struct run *run) {
         if (!saving_past_open(run->saving, &run->files, &run->report)) {
             return fail(run);
         }
-        if (run->job->kind == UNDO_HISTORY || run->files.files.log_end >= run->job->log_end) {
+        if (run->job->request.kind == UNDO_HISTORY ||
+            run->files.files.log_end >= run->job->log_end) {
             run->has_files = true;
             return true;
         }
@@ -176,7 +175,7 @@ static void choose(struct run *run) {
     struct undo_job *job = run->job;
     struct slot_set *chosen = &job->request.choice.slots;
     if (!job->request.has_slots) {
-        *chosen = job->kind == UNDO_EXPORT ? job->slots_then : job->owned;
+        *chosen = job->request.kind == UNDO_EXPORT ? job->slots_then : job->owned;
     }
     if (job->request.keys_count > 0) {
         choose_names(run);
@@ -184,7 +183,7 @@ static void choose(struct run *run) {
     pthread_mutex_lock(&job->mutex);
     job->left = *chosen;
     slot_set_keep(chosen, &job->slots_then);
-    if (job->kind != UNDO_EXPORT) {
+    if (job->request.kind != UNDO_EXPORT) {
         slot_set_keep(chosen, &job->whole);
     }
     slot_set_remove_all(&job->left, chosen);
@@ -225,7 +224,9 @@ static void compare_parts(struct run *run, struct past *past) {
         past_part_free(last);
         last = next;
     } while (last != NULL);
-    undo_lanes_confirm(lanes);
+    if (job->request.kind == UNDO_APPLY) {
+        undo_lanes_confirm(lanes);
+    }
     undo_lanes_free(lanes);
 }
 
@@ -287,7 +288,7 @@ static void rebuild(struct run *run) {
     }
     uint64_t keys = 0;
     bool has_file = false;
-    if (job->kind == UNDO_EXPORT) {
+    if (job->request.kind == UNDO_EXPORT) {
         has_file = export_parts(run, past, &plan, &keys);
     } else {
         compare_parts(run, past);
@@ -326,7 +327,7 @@ static void use_moment(struct run *run) {
     saving_temporary_name(job->server, SAVING_TEMPORARY_UNDO, run->file_name);
     saving_temporary_name(job->server, SAVING_TEMPORARY_UNDO_PART, run->scratch_name);
     const bool is_found = job->request.is_supplied ? receive_moment(run) : find_moment(run);
-    if (is_found && job->kind != UNDO_FIND) {
+    if (is_found && job->request.kind != UNDO_FIND) {
         rebuild(run);
     }
     if (is_found) {
@@ -344,13 +345,13 @@ void *undo_run(void *context) {
     prctl(PR_SET_NAME, "undo");
     memory_allocate_apart();
     signals_block_all();
-    (void)setpriority(PRIO_PROCESS, 0, NICENESS);
+    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
     struct run run = {.job = job, .saving = atomic_load(&job->server->saving)};
     run.pace = (struct past_pace){.goes_on = goes_on, .context = &run};
-    if (job->kind == UNDO_APPLY) {
+    if (job->request.kind == UNDO_APPLY) {
         undo_status_log_begin(job);
     }
-    if (job->kind != UNDO_HISTORY) {
+    if (job->request.kind != UNDO_HISTORY) {
         use_moment(&run);
     } else if (open_files(&run)) {
         read_history(&run);
@@ -359,7 +360,7 @@ void *undo_run(void *context) {
         saving_past_close(run.saving, &run.files);
     }
     buffer_free(&run.report);
-    if (job->kind == UNDO_APPLY) {
+    if (job->request.kind == UNDO_APPLY) {
         undo_status_log_end(job);
     }
     undo_job_finish(job);

@@ -1,6 +1,7 @@
 #include "undo/undo_status.h"
 
 #include "base/logger.h"
+#include "store/slot_text.h"
 
 #define NOTE_FIELDS 8
 #define MINUTE_FIELDS 5
@@ -33,13 +34,6 @@ static struct reply *field(struct fields *fields, const char *name) {
     fields->count++;
     reply_bulk_string(fields->reply, name);
     return fields->reply;
-}
-
-static void reply_slots(struct reply *reply, const struct slot_set *slots) {
-    struct buffer text = BUFFER_EMPTY;
-    undo_slots_append(&text, slots);
-    reply_bulk(reply, buffer_span(&text));
-    buffer_free(&text);
 }
 
 static void reply_samples(struct reply *reply, const struct undo_job *job) {
@@ -90,14 +84,14 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     const struct reply_mark mark = reply_mark_here(reply);
     struct fields fields = {.reply = reply};
     reply_integer(field(&fields, "id"), (int64_t)job->id);
-    reply_bulk_string(field(&fields, "kind"), kind_names[job->kind]);
+    reply_bulk_string(field(&fields, "kind"), kind_names[job->request.kind]);
     reply_bulk_string(field(&fields, "state"), state_names[job->state]);
     reply_bulk(field(&fields, "error"), buffer_span(&job->error));
     reply_integer(field(&fields, "slots_done"), job->slots_done);
     reply_integer(field(&fields, "slots_total"), job->slots_total);
     reply_integer(field(&fields, "position"), job->position);
-    reply_slots(field(&fields, "slots"), &job->slots_then);
-    reply_slots(field(&fields, "left"), &job->left);
+    slot_text_reply(field(&fields, "slots"), &job->slots_then);
+    slot_text_reply(field(&fields, "left"), &job->left);
     for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
         reply_integer(field(&fields, difference_names[kind]), (int64_t)job->counts[kind]);
     }

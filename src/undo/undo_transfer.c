@@ -78,7 +78,7 @@ static bool refuse_failed(const struct undo_job *job, struct reply *reply) {
 }
 
 void undo_transfer_read(struct undo_job *job, struct reply *reply) {
-    if (job->kind != UNDO_EXPORT) {
+    if (job->request.kind != UNDO_EXPORT) {
         reply_error(reply, "ERR This undo job is no export");
     } else if (refuse_failed(job, reply)) {
         return;

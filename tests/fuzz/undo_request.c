@@ -2,13 +2,15 @@
  * were taken read the same after they have been written again. */
 #include "undo/undo_request.h"
 
+#include "store/slot_text.h"
+
 #define ARGS_MAX 32
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
 static void check_slots(const struct slot_set *slots) {
     struct buffer text = BUFFER_EMPTY;
-    undo_slots_append(&text, slots);
+    slot_text_append(&text, slots);
     const struct span args[] = {span_of_string("AT"), span_of_string("1"), span_of_string("SLOTS"),
                                 buffer_span(&text)};
     struct undo_request again;

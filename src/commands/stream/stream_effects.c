@@ -6,14 +6,9 @@
 
 /* ---- what effects hold ---- */
 
-static void put_number(struct buffer *buffer, uint64_t number) {
-    char *place = buffer_reserve(buffer, VARINT_BYTES_MAX);
-    buffer_commit(buffer, (size_t)(varint_write(place, number) - place));
-}
-
 static void put_id(struct buffer *buffer, struct stream_id id) {
-    put_number(buffer, id.ms);
-    put_number(buffer, id.sequence);
+    varint_append(buffer, id.ms);
+    varint_append(buffer, id.sequence);
 }
 
 static bool take_id(struct span *rest, struct stream_id *id) {
@@ -26,8 +21,8 @@ struct span stream_effect_id(char place[STREAM_ID_BYTES_MAX], struct stream_id i
 }
 
 void stream_effect_ids_add(struct stream_effect_ids *ids, struct stream_id id) {
-    put_number(&ids->bytes, varint_zigzag((int64_t)(id.ms - ids->last.ms)));
-    put_number(&ids->bytes, id.sequence);
+    varint_append(&ids->bytes, varint_zigzag((int64_t)(id.ms - ids->last.ms)));
+    varint_append(&ids->bytes, id.sequence);
     ids->last = id;
 }
 
@@ -43,9 +38,9 @@ bool stream_effect_ids_next(struct stream_effect_ids *ids, struct stream_id *id)
 }
 
 void stream_effect_delivery_begin(struct buffer *value, const struct stream_delivery *delivery) {
-    put_number(value, delivery->consumer.length);
+    varint_append(value, delivery->consumer.length);
     buffer_append_span(value, delivery->consumer);
-    put_number(value, delivery->count);
+    varint_append(value, delivery->count);
 }
 
 bool stream_effect_delivery_read(struct span *value, struct stream_delivery *delivery) {
@@ -54,19 +49,19 @@ bool stream_effect_delivery_read(struct span *value, struct stream_delivery *del
 
 void stream_effect_group(struct buffer *value, struct stream_id last_id, int64_t entries_read) {
     put_id(value, last_id);
-    put_number(value, varint_zigzag(entries_read));
+    varint_append(value, varint_zigzag(entries_read));
 }
 
 void stream_effect_set(struct buffer *value, const struct stream_value *stream) {
     put_id(value, stream->last_id);
     put_id(value, stream->max_deleted_id);
-    put_number(value, stream->entries_added);
+    varint_append(value, stream->entries_added);
 }
 
 void stream_effect_producers(struct buffer *value, const struct producers_numbers *numbers) {
-    put_number(value, numbers->duration_s);
-    put_number(value, numbers->messages_max);
-    put_number(value, numbers->duplicates);
+    varint_append(value, numbers->duration_s);
+    varint_append(value, numbers->messages_max);
+    varint_append(value, numbers->duplicates);
 }
 
 bool stream_effect_producers_read(struct span value, struct producers_numbers *numbers) {

@@ -45,13 +45,8 @@ void image_chunk_join(const struct image_chunk *chunk, struct buffer *content) {
 
 /* ---- writing ---- */
 
-static void write_number(struct buffer *bytes, uint64_t number) {
-    char *place = buffer_reserve(bytes, VARINT_BYTES_MAX);
-    buffer_commit(bytes, (size_t)(varint_write(place, number) - place));
-}
-
 static void write_span(struct buffer *bytes, struct span span) {
-    write_number(bytes, span.length);
+    varint_append(bytes, span.length);
     buffer_append_span(bytes, span);
 }
 
@@ -61,8 +56,8 @@ void image_write_slot(struct image_chunk *chunk, uint16_t slot, uint32_t databas
     }
     chunk->slot_last = slot;
     buffer_append_byte(&chunk->bytes, IMAGE_SLOT);
-    write_number(&chunk->bytes, slot);
-    write_number(&chunk->bytes, database);
+    varint_append(&chunk->bytes, slot);
+    varint_append(&chunk->bytes, database);
 }
 
 static void write_key(struct buffer *bytes, unsigned kind, const struct image_key *key) {
@@ -108,7 +103,7 @@ static void hang_in(struct image_chunk *chunk, struct block *block, size_t offse
 
 static void write_block(struct image_chunk *chunk, struct block *block, size_t offset,
                         size_t length) {
-    write_number(&chunk->bytes, length);
+    varint_append(&chunk->bytes, length);
     if (length <= IMAGE_COPY_BYTES_MAX) {
         buffer_append(&chunk->bytes, block->bytes + offset, length);
     } else {
@@ -127,7 +122,7 @@ static void note_type(struct image_chunk *chunk, enum value_type type) {
 /* Writes a collection that is in its entry. A shaped hash is written as a list pack. */
 static void write_pack(struct buffer *bytes, const struct entry *entry) {
     if (entry_is_shaped_hash(entry)) {
-        write_number(bytes, shaped_hash_pack_bytes(entry));
+        varint_append(bytes, shaped_hash_pack_bytes(entry));
         shaped_hash_append_pack(entry, bytes);
     } else {
         write_span(bytes, entry_content(entry));
@@ -144,7 +139,7 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry, boo
         break;
     case ENTRY_INTEGER:
         write_key(&chunk->bytes, IMAGE_INTEGER, &key);
-        write_number(&chunk->bytes, varint_zigzag(entry_integer(entry)));
+        varint_append(&chunk->bytes, varint_zigzag(entry_integer(entry)));
         break;
     case ENTRY_BLOCK:
         write_key(&chunk->bytes, IMAGE_STRING, &key);
@@ -160,8 +155,8 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry, boo
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
                              struct block *block, size_t offset, size_t length) {
     write_key(&chunk->bytes, IMAGE_STRING_PART, key);
-    write_number(&chunk->bytes, block->length);
-    write_number(&chunk->bytes, offset);
+    varint_append(&chunk->bytes, block->length);
+    varint_append(&chunk->bytes, offset);
     write_block(chunk, block, offset, length);
 }
 
@@ -175,7 +170,7 @@ void image_write_element(struct image_chunk *chunk, struct span name, struct spa
     if (chunk->is_in_stream && stream_type_is_of_8_8(name)) {
         chunk->rdb_version = RDB_VERSION_8_8;
     }
-    write_number(&chunk->bytes, (uint64_t)name.length + 1);
+    varint_append(&chunk->bytes, (uint64_t)name.length + 1);
     buffer_append_span(&chunk->bytes, name);
     write_span(&chunk->bytes, value);
 }

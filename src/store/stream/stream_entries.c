@@ -36,13 +36,8 @@ struct span entries_take_text(const char **at) {
     return take_text(at);
 }
 
-static void append_number(struct buffer *buffer, uint64_t number) {
-    char *place = buffer_reserve(buffer, VARINT_BYTES_MAX);
-    buffer_commit(buffer, (size_t)(varint_write(place, number) - place));
-}
-
 void stream_fields_begin(struct buffer *fields, uint64_t count) {
-    append_number(fields, count);
+    varint_append(fields, count);
 }
 
 void stream_fields_add(struct buffer *fields, struct span text) {

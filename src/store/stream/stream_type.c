@@ -22,18 +22,13 @@ struct walk {
     struct buffer value;
 };
 
-static void put_number(struct buffer *buffer, uint64_t number) {
-    char *place = buffer_reserve(buffer, VARINT_BYTES_MAX);
-    buffer_commit(buffer, (size_t)(varint_write(place, number) - place));
-}
-
 static void put_id(struct buffer *buffer, struct stream_id id) {
-    put_number(buffer, id.ms);
-    put_number(buffer, id.sequence);
+    varint_append(buffer, id.ms);
+    varint_append(buffer, id.sequence);
 }
 
 static void put_text(struct buffer *buffer, struct span text) {
-    put_number(buffer, text.length);
+    varint_append(buffer, text.length);
     buffer_append_span(buffer, text);
 }
 
@@ -51,7 +46,7 @@ static void walk_stream(struct walk *walk, const struct stream_value *stream) {
     begin(walk, STREAM_ELEMENT_NUMBERS);
     put_id(&walk->value, stream->last_id);
     put_id(&walk->value, stream->max_deleted_id);
-    put_number(&walk->value, stream->entries_added);
+    varint_append(&walk->value, stream->entries_added);
     visit(walk);
 }
 
@@ -70,7 +65,7 @@ static void walk_group(struct walk *walk, const struct stream_group *group) {
     begin(walk, STREAM_ELEMENT_GROUP);
     buffer_append_span(&walk->name, group_name(group));
     put_id(&walk->value, group->last_id);
-    put_number(&walk->value, varint_zigzag(group->entries_read));
+    varint_append(&walk->value, varint_zigzag(group->entries_read));
     visit(walk);
 }
 
@@ -80,8 +75,8 @@ static void walk_consumers(struct walk *walk, const struct stream_group *group, 
         begin(walk, STREAM_ELEMENT_CONSUMER);
         put_text(&walk->name, group_name(group));
         buffer_append_span(&walk->name, consumer_name(consumer));
-        put_number(&walk->value, varint_zigzag(consumer->seen_ms));
-        put_number(&walk->value, varint_zigzag(consumer->active_ms));
+        varint_append(&walk->value, varint_zigzag(consumer->seen_ms));
+        varint_append(&walk->value, varint_zigzag(consumer->active_ms));
         visit(walk);
     }
 }
@@ -96,11 +91,11 @@ static void walk_pending(struct walk *walk, const struct stream_group *group, ui
         put_text(&walk->name, group_name(group));
         put_id(&walk->name, pending.id);
         if (pending_is_released(&pending)) {
-            put_number(&walk->value, pending.count);
-            put_number(&walk->value, (uint64_t)pending.time_ms);
+            varint_append(&walk->value, pending.count);
+            varint_append(&walk->value, (uint64_t)pending.time_ms);
         } else {
-            put_number(&walk->value, (uint64_t)pending.time_ms);
-            put_number(&walk->value, pending.count);
+            varint_append(&walk->value, (uint64_t)pending.time_ms);
+            varint_append(&walk->value, pending.count);
             buffer_append_span(&walk->value, consumer_name(group->numbered[pending.consumer]));
         }
         visit(walk);
@@ -113,10 +108,10 @@ static uint64_t walk_producers(struct walk *walk, const struct producers *produc
     const struct producer *producer = piece == 0 ? NULL : producers->items[piece - 1];
     if (producer == NULL) {
         begin(walk, STREAM_ELEMENT_PRODUCERS);
-        put_number(&walk->value, producers->numbers.duration_s);
-        put_number(&walk->value, producers->numbers.messages_max);
-        put_number(&walk->value, producers->numbers.added);
-        put_number(&walk->value, producers->numbers.duplicates);
+        varint_append(&walk->value, producers->numbers.duration_s);
+        varint_append(&walk->value, producers->numbers.messages_max);
+        varint_append(&walk->value, producers->numbers.added);
+        varint_append(&walk->value, producers->numbers.duplicates);
         visit(walk);
     } else {
         for (const struct producer_message *at = producer->oldest; at != NULL; at = at->next) {

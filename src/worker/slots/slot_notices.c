@@ -2,6 +2,7 @@
 
 #include "io/clock.h"
 #include "map/map_moves.h"
+#include "store/slot_text.h"
 #include "worker/cluster.h"
 #include "worker/connection/maintenance.h"
 #include "worker/pubsub/pubsub.h"
@@ -12,21 +13,6 @@
  * one for each map. */
 static int64_t number_of(const struct cluster *cluster) {
     return (int64_t)(cluster->map->index * MAP_NODES_MAX + cluster->myself);
-}
-
-/* Writes "1,5,10-20". */
-static void reply_slots(struct reply *reply, const struct slot_set *slots) {
-    struct buffer text = BUFFER_EMPTY;
-    for (uint32_t first = slot_set_next(slots, 0); first < SLOTS;) {
-        uint32_t end = slot_set_next_missing(slots, first);
-        buffer_format(&text, "%s%u", text.length == 0 ? "" : ",", first);
-        if (end - first > 1) {
-            buffer_format(&text, "-%u", end - 1);
-        }
-        first = slot_set_next(slots, end);
-    }
-    reply_bulk(reply, buffer_span(&text));
-    buffer_free(&text);
 }
 
 /* Writes the node's address as CLUSTER SLOTS has it. False: clients cannot read that address. */
@@ -73,7 +59,7 @@ static void reply_migrated(struct reply *reply, const struct cluster *cluster,
         reply_array(&triplets, 3);
         if (reply_endpoint(&triplets, &view, cluster->myself) &&
             reply_endpoint(&triplets, &view, owner)) {
-            reply_slots(&triplets, &slots);
+            slot_text_reply(&triplets, &slots);
             count++;
         } else {
             reply_rewind(&triplets, mark);
@@ -99,7 +85,7 @@ void slot_notices_greet(const struct cluster *cluster, struct connection *connec
     reply_push(reply, 3);
     reply_bulk_string(reply, "SMIGRATING");
     reply_integer(reply, number_of(cluster));
-    reply_slots(reply, &cluster->notices.leaving);
+    slot_text_reply(reply, &cluster->notices.leaving);
     connection_pushed(connection);
 }
 
