@@ -24,7 +24,7 @@ struct call_waiting;
 struct command;
 struct restoring;
 
-/* What a command does to whole databases. The later ones are graver. */
+/* Changes of whole databases. A group with several is noted under the highest one. */
 enum databases_change {
     DATABASES_KEPT,
     DATABASES_SWAPPED,

@@ -20,7 +20,7 @@ enum difference_kind {
     DIFFERENCE_KINDS,
 };
 
-/* What may happen to a slot or a key now. */
+/* The caller's answer when the difference is about to work on a slot or write a key. */
 enum difference_permit {
     DIFFERENCE_GO,
     DIFFERENCE_WAIT,   /* the step ends, and the next one asks again */

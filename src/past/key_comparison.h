@@ -40,7 +40,8 @@ static inline void key_comparison_begin(struct key_comparison *comparison, const
     *comparison = (struct key_comparison){.past = past, .now_ms = now_ms};
 }
 
-/* The place has a key. Lowers *work_left by the bytes that it looks at, and stops near 0. */
+/* Compares the next piece of the live key, which must exist. Subtracts the compared bytes from
+ * *work_left, and returns when that is used up. */
 enum key_comparison_answer key_comparison_step(struct key_comparison *comparison,
                                                struct place *live, int64_t *work_left);
 /* Also before there is an answer. */

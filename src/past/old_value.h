@@ -36,7 +36,8 @@ struct old_value {
 };
 
 void old_value_begin(struct old_value *value, const struct entry *past);
-/* Lowers *work_left by about the bytes that it copies, and stops near 0. */
+/* Copies the next piece of the value. Subtracts the copied bytes from *work_left, and returns when
+ * that is used up. */
 void old_value_step(struct old_value *value, const struct place *live, int64_t *work_left);
 /* The value is ready. It replaces whatever the key has. */
 void old_value_put(struct old_value *value, struct call *call, struct place *live);

@@ -33,7 +33,7 @@
 
 struct past;
 
-/* What the plan points to must outlive the past. */
+/* The plan is copied. The objects that it points to must live until past_free(). */
 struct past_plan {
     const struct moment *moment;
     const struct disk *log; /* NULL: the moment is the end of its base */
@@ -69,7 +69,7 @@ void past_free(struct past *past);
 bool past_needs_log(const struct past *past);
 /* How many databases the parts' stores have. */
 uint32_t past_databases(const struct past *past);
-/* The libraries of functions at the moment. The parts' stores have none. */
+/* Answers the FUNCTION libraries that the node had at the moment. They are not in the parts. */
 const struct libraries *past_libraries(const struct past *past);
 
 enum past_status { PAST_PART, PAST_END, PAST_FAILED };

@@ -243,7 +243,7 @@ static bool write_rdb(const struct past_plan *plan, const struct past_export *wa
     uint64_t keys;
     bool is_done = conversion_to_rdb(&conversion, &position, &keys, plan->report) == IMPORT_DONE;
     if (!is_done && paced.is_given_up) {
-        plan->report->length = reported; /* It blames the disk. */
+        plan->report->length = reported; /* Drops its wrong "no space" text. */
         buffer_append_string(plan->report, PAST_GIVEN_UP);
     }
     return is_done;

@@ -10,7 +10,7 @@
 
 #include "past/key_choice.h"
 
-/* So many bytes of the log have one bit of the filter. */
+/* The filter grows with the log: by one bit for this many bytes. */
 #define PAST_NAMES_LOG_BYTES_PER_BIT 4
 #define PAST_NAMES_BITS_MIN ((uint64_t)1 << 13)
 #define PAST_NAMES_BITS_MAX ((uint64_t)1 << 26)

@@ -14,7 +14,7 @@
 
 #include "past/past_items.h"
 
-/* What all piles of a past may still take. */
+/* The memory and disk space that are left for all piles of one rebuild. */
 struct past_budget {
     uint64_t memory_bytes;
     uint64_t disk_bytes;

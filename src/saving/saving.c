@@ -127,7 +127,8 @@ static void *write_main(void *context) {
     return NULL;
 }
 
-/* A snapshot may take long. The undo window has to give way meanwhile, too. */
+/* Waits for the thread that writes a snapshot. Trims the undo window meanwhile, so that it cannot
+ * fill the disk during a long save. */
 static void wait_for_write(struct saving *saving, const struct snapshot_write *write) {
     pthread_mutex_lock(&saving->mutex);
     while (!write->is_done) {

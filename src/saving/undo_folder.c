@@ -19,7 +19,7 @@ int undo_folder_keep(const struct disk *home, const char *snapshot) {
     char name[DISK_NAME_BYTES_MAX];
     base_kept_name(&(struct base){.end = end.end, .saved_ms = end.end_ms}, name);
     error = home->link(home->context, snapshot, &folder, name);
-    /* It has the name already if the snapshot that was to replace it failed. */
+    /* The link exists already if an earlier save failed after making it. */
     if (error == 0 || error == -EEXIST) {
         error = folder.sync_names(folder.context);
     }

@@ -28,7 +28,8 @@ static uint64_t file_bytes(const struct base *base) {
     return base->place == BASE_KEPT ? base->size_bytes : 0;
 }
 
-/* Whether the base's file takes no more room than the log since the base before it. */
+/* Whether a snapshot is worth keeping: its file is no larger than the log that a rebuild skips by
+ * starting from it instead of the base before. */
 static bool pays(const struct base *before, const struct base *base) {
     return file_bytes(base) <= base->end - before->end;
 }
@@ -47,7 +48,8 @@ static size_t first_wanted(const struct undo_window *window, const struct bases 
     return first;
 }
 
-/* What is kept from this base on, with only the snapshots that pay. */
+/* The disk space of a window that begins at this base, and keeps only the later snapshots that pass
+ * pays(). */
 static uint64_t least_bytes(const struct undo_window *window, const struct bases *bases,
                             size_t first) {
     const struct base *before = &bases->list[first];

@@ -11,7 +11,7 @@
 static const char no_form[] = "is no time. Examples: 10:42:05, '2026-01-31 10:42:05+01:00', "
                               "@1769856125, '10m ago'";
 
-/* What a clock on the wall shows. */
+/* A time of day, with its date and its offset if the user gave them. */
 struct reading {
     int64_t seconds; /* since 1970 as if it were UTC; without a date since midnight */
     int64_t fraction_ms;
@@ -66,7 +66,7 @@ static bool take_two_digits(struct span *rest, int64_t end, int64_t *number) {
     return take_digits(rest, 2, number) == 2 && *number < end;
 }
 
-/* There need not be one. Digits behind the milliseconds are dropped. */
+/* Reads an optional fraction such as ".250". Digits behind the milliseconds are dropped. */
 static bool take_fraction(struct span *rest, int64_t *fraction_ms) {
     static const int64_t scales[] = {0, 100, 10, 1};
     int64_t dropped;
@@ -128,7 +128,7 @@ static bool take_date(struct span *text, int64_t *seconds) {
     return true;
 }
 
-/* There need not be one. */
+/* Reads an optional zone: Z, UTC, or an offset such as +01:00. */
 static bool take_zone(struct span *rest, struct reading *reading) {
     int64_t hours;
     int64_t minutes;

@@ -13,7 +13,7 @@
 
 #include "undo/undo_job.h"
 
-/* So many jobs are remembered, the running one among them. */
+/* UNDO STATUS knows the last jobs up to this number, including the running one. */
 #define UNDO_JOBS_KEPT 8
 
 struct undo *undo_new(void);

@@ -294,7 +294,8 @@ struct undo_lanes *undo_lanes_new(struct undo_job *job) {
     return lanes;
 }
 
-/* A lane that is not busy may still have a step to take, which does nothing. */
+/* Waits until no worker has a step of a lane queued, and frees the lanes. A late wake-up can queue
+ * one after the lane has finished. */
 void undo_lanes_free(struct undo_lanes *lanes) {
     const struct timespec pause = {.tv_nsec = 100000};
     for (uint32_t i = 0; i < lanes->count; i++) {

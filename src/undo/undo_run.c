@@ -16,10 +16,11 @@
 #include <sys/resource.h>
 #include <time.h>
 
-/* The log gets so many tries to write what it had when the job began. */
+/* How often, and with which pause, a job checks that the log has written all earlier changes. */
 #define LOG_TRIES 2500
 #define LOG_TRY_NS 2000000
-/* A temporary file leaves so much of the disk to the log, or half of what was free. */
+/* The job fails if its temporary file leaves the log less free disk space than this. On a fuller
+ * disk the bound is half of the space that was free before. */
 #define DISK_SPARE_BYTES (2 * OPLOG_SEGMENT_BYTES)
 #define DISK_LOOK_US 5000
 
@@ -45,7 +46,8 @@ static bool fail(struct run *run) {
     return false;
 }
 
-/* A worker that wants this processor waits for one piece of work, not for a whole time slice. */
+/* Called between pieces of work. Yields the processor to the workers, and checks the free disk
+ * space. False: the job has failed or was cancelled. */
 static bool goes_on(void *context) {
     struct run *run = context;
     sched_yield();

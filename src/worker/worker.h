@@ -169,7 +169,7 @@ struct worker {
     bool serving_needs_stop;    /* no request runs here until that has served ready keys */
     bool is_alone;              /* all others stand still for it: worker_is_alone() */
 
-    /* What a watched group has changed so far: notes.h. */
+    /* The changes of the running script, EXEC or large command, for its note: notes.h. */
     struct key_tally group_keys;
     enum databases_change databases_change;
     uint64_t databases_keys;

@@ -1,4 +1,4 @@
-"""What the logs tell of large changes, and the moment that a run goes back to at each node."""
+"""The notes of large changes in the logs, and the moment that a run goes back to at each node."""
 
 from __future__ import annotations
 

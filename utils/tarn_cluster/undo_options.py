@@ -9,7 +9,7 @@ from .command_line import Parser, checked
 from .times import parse_time
 
 TIME_TEXT = ("A TIME is 10:42, 10:42:05.250, '2026-12-26 10:42:05', the same with an offset such as +01:00 or Z, "
-             "@1798281725 (Unix seconds), '10m ago' (s, m or h), or now. Without an offset it is local time.")
+             "@1798281725 (Unix seconds), '10m ago' (s, m, h or d), or now. Without an offset it is local time.")
 
 
 class _Once(argparse.Action):

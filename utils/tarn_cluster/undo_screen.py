@@ -123,7 +123,7 @@ def _by_reason(left: Mapping[int, str]) -> Dict[str, List[int]]:
 
 
 def diff_json(goal: Goal, done: Pass, warnings: Sequence[str]) -> Dict[str, Any]:
-    """What `diff --json` prints."""
+    """The output of `diff --json`."""
     return {"time": moment_text(goal.time_ms), "time_ms": goal.time_ms, **{kind: done.count(kind) for kind in KINDS},
             "shards": [{"node": str(address), **tally.counts,
                         "samples": [{"kind": kind, "db": database, "key": key_text(key)}

@@ -119,8 +119,8 @@ class UndoRun:
             self.say(f"This brings back {count_text(first.count('missing'), 'missing key')}.")
         if first.count("changed", "added"):
             self.say(f"Warning: this overwrites {count_text(first.count('changed'), 'changed key')} and removes "
-                     f"{count_text(first.count('added'), 'added key')}. What was written to them since is lost.")
-        self.say("What clients write to the chosen keys until the undo ends may be taken back, too.")
+                     f"{count_text(first.count('added'), 'added key')}. Their newer values are lost.")
+        self.say("Writes to the chosen keys during the undo may be taken back, too.")
         if self.args.keys == "-" and self.console.is_terminal:
             with suppress(OSError):     # the keys have used up the standard input
                 sys.stdin = open("/dev/tty", encoding="utf-8")  # pylint: disable=consider-using-with
