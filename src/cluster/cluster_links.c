@@ -171,12 +171,8 @@ static void link_end(struct link *link, const char *why, bool is_told) {
     }
 }
 
-/* Begins the link's stream on a plain socket, with TLS if that is wanted. */
-static void link_watch(struct link *link, struct transport transport, bool is_tls) {
-    if (is_tls) {
-        tls_begin(link->links->settings.tls, &transport,
-                  link->is_connector ? TLS_CONNECTS : TLS_ACCEPTS_NODE);
-    }
+/* Begins the link's stream on the transport, which it takes. */
+static void link_watch(struct link *link, struct transport transport) {
     stream_begin(&link->stream, &(struct stream_plan){.loop = link->links->loop,
                                                       .transport = &transport,
                                                       .is_connecting = link->is_connecting,
@@ -207,7 +203,10 @@ static struct link *link_new(struct cluster_links *links, int fd,
     list_push_back(&links->all, &link->list);
     struct transport transport;
     transport_open(&transport, fd);
-    link_watch(link, transport, is_connector && dials_by_tls(links, target));
+    if (is_connector && dials_by_tls(links, target)) {
+        tls_dial(links->settings.tls, &transport, target->host);
+    }
+    link_watch(link, transport);
     return link;
 }
 
@@ -338,7 +337,9 @@ static void link_choose_transport(struct link *link) {
         link_end(link, "it speaks plain text, and this node has tls-cluster yes", true);
     } else {
         if (is_tls) {
-            link_watch(link, transport_take(&link->stream.transport), true);
+            struct transport transport = transport_take(&link->stream.transport);
+            tls_begin(link->links->settings.tls, &transport, TLS_ACCEPTS_NODE);
+            link_watch(link, transport);
         }
         bus_begin(link);
     }

@@ -141,7 +141,7 @@ enum migrate_connect migrate_target_take(struct migrate_targets *targets, struct
     }
     network_set_no_delay(made->exchange.transport.fd);
     if (tls != NULL) {
-        tls_begin(tls, &made->exchange.transport, TLS_CONNECTS); /* The first write shakes hands. */
+        tls_dial(tls, &made->exchange.transport, host); /* The first write shakes hands. */
     }
     *target = made;
     return MIGRATE_CONNECTED;

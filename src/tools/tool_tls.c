@@ -46,9 +46,10 @@ bool tool_tls_load(struct tool_tls *tls, struct buffer *error) {
 
 void tool_tls_begin(const struct tool_tls *tls, struct transport *transport, const char *host) {
     tls_transport_begin(transport, &tls->contexts, TLS_CONNECTS);
-    if (tls->server_name[0] != '\0') {
-        tls_transport_expect_host(transport, tls->server_name);
-    } else if (!tls_options_have_authorities(&tls->options)) {
-        tls_transport_expect_host(transport, host);
+    const bool has_name = tls->server_name[0] != '\0';
+    const char *name = has_name ? tls->server_name : host;
+    tls_transport_name_server(transport, name);
+    if (has_name || !tls_options_have_authorities(&tls->options)) {
+        tls_transport_expect_host(transport, name);
     }
 }

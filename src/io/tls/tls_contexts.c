@@ -1,5 +1,7 @@
 #include "io/tls/tls_contexts.h"
 
+#include "io/tls/tls_peers.h"
+
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -8,7 +10,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #define SESSION_CONTEXT "tarn"
 
@@ -130,22 +131,18 @@ static bool use_dh_parameters(SSL_CTX *context, const char *path, struct buffer 
 
 /* ---- certificates ---- */
 
-static int64_t ms_of(const ASN1_TIME *time) {
-    struct tm parts = {0};
-    ASN1_TIME_to_tm(time, &parts);
-    return (int64_t)timegm(&parts) * 1000;
-}
-
-/* Keeps serial number and dates of the certificate, unless one that expires earlier is noted. */
+/* Adds a certificate to the note of its file. The note keeps the latest begin, and the earliest
+ * expiry with its serial number. */
 static void note_certificate(struct tls_certificate *first, const X509 *certificate) {
-    int64_t expires_ms = ms_of(X509_get0_notAfter(certificate));
+    int64_t begins_ms = tls_date_ms(X509_get0_notBefore(certificate));
+    int64_t expires_ms = tls_date_ms(X509_get0_notAfter(certificate));
+    first->begins_ms = begins_ms > first->begins_ms ? begins_ms : first->begins_ms;
     if (first->serial[0] != '\0' && first->expires_ms <= expires_ms) {
         return;
     }
     BIGNUM *number = ASN1_INTEGER_to_BN(X509_get0_serialNumber(certificate), NULL);
     char *digits = number == NULL ? NULL : BN_bn2hex(number);
     snprintf(first->serial, sizeof(first->serial), "%s", digits == NULL ? "?" : digits);
-    first->begins_ms = ms_of(X509_get0_notBefore(certificate));
     first->expires_ms = expires_ms;
     OPENSSL_free(digits);
     BN_free(number);
@@ -274,10 +271,11 @@ static bool side_begin(struct tls_contexts *contexts, enum tls_side side,
            use_identity(context, &identity, &contexts->certificates[TLS_OF_SERVER], error);
 }
 
-/* The peer must show a certificate of the authorities. If there are names, it must have one. */
+/* The peer must show a certificate of the authorities. If `names` has host names or addresses, the
+ * certificate must have one of them. */
 static bool demand_certificate(SSL_CTX *context, const char *names, struct buffer *error) {
     X509_VERIFY_PARAM *rules = SSL_CTX_get0_param(context);
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    tls_peers_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT);
     X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
     const char *rest = names;
     for (struct span name; (name = next_word(&rest)).length != 0;) {
@@ -294,13 +292,14 @@ static void forbid_resumption(SSL_CTX *context) {
     SSL_CTX_set_num_tickets(context, 0);
 }
 
+/* Sets whether clients must show a certificate, and how they may resume sessions. */
 static void serve_clients(SSL_CTX *context, const struct tls_options *options) {
     static const int modes[] = {
         [TLS_AUTH_NO] = SSL_VERIFY_NONE,
         [TLS_AUTH_YES] = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
         [TLS_AUTH_OPTIONAL] = SSL_VERIFY_PEER,
     };
-    SSL_CTX_set_verify(context, modes[options->auth_clients], NULL);
+    tls_peers_verify(context, modes[options->auth_clients]);
     SSL_CTX_set_session_id_context(context, (const unsigned char *)SESSION_CONTEXT,
                                    sizeof(SESSION_CONTEXT) - 1);
     SSL_CTX_sess_set_cache_size(context, options->session_cache_size);

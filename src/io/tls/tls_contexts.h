@@ -26,7 +26,7 @@ enum tls_certificate_use { TLS_OF_SERVER, TLS_OF_CLIENT, TLS_OF_AUTHORITY, TLS_C
 /* Of the certificates in one file, the one that expires first. */
 struct tls_certificate {
     char serial[TLS_SERIAL_BYTES]; /* in hex; "": there is no such file */
-    int64_t begins_ms;             /* wall clock */
+    int64_t begins_ms;             /* wall clock; from then on all of the file are valid */
     int64_t expires_ms;
 };
 

@@ -41,9 +41,10 @@ static const struct option rows[] = {
     STRING("tls-client-key-file-pass", client.key_password, OPTION_SENSITIVE,
            "Password of tls-client-key-file."),
     STRING("tls-ca-cert-file", ca_cert_file, OPTION_NAMES_FILE,
-           "Certificates of the authorities that sign those of clients and of other servers."),
+           "Certificates of the authorities that sign those of clients and of other servers, and "
+           "their revocation lists (CRLs)."),
     STRING("tls-ca-cert-dir", ca_cert_dir, OPTION_NAMES_FILE,
-           "Folder of such certificates, prepared by openssl rehash."),
+           "Folder of such certificates and lists, prepared by openssl rehash."),
     {ROW("tls-auth-clients", auth_clients, "yes",
          "Clients must show a certificate. With optional, a certificate is checked if there is "
          "one."),
@@ -55,8 +56,8 @@ static const struct option rows[] = {
     BOOL("tls-replication", replication, "no", "A replica speaks TLS to its primary."),
     BOOL("tls-cluster", cluster, "no", "The cluster's bus and MIGRATE speak TLS."),
     STRING("tls-expected-peer-name", expected_peer_name, 0,
-           "Names between blanks. The certificate of another server must have one of them. Empty "
-           "accepts every certificate of the authorities."),
+           "Host names or IP addresses between blanks. The certificate of another server must have "
+           "one of them. Empty accepts every certificate of the authorities."),
     STRING("tls-protocols", protocols, 0,
            "Versions between blanks, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3; empty is the last "
            "two."),

@@ -495,13 +495,23 @@ void tls_transport_begin(struct transport *transport, const struct tls_contexts 
     }
 }
 
-void tls_transport_expect_host(struct transport *transport, const char *host) {
-    SSL *ssl = transport->tls->ssl;
-    int is_set = SSL_set1_host(ssl, host);
-    ASSERT(is_set == 1);
-    if (!network_is_address(host)) {
-        SSL_set_tlsext_host_name(ssl, host);
+/* RFC 6066, section 3: SNI has no addresses, and a name has no dot at its end. */
+void tls_transport_name_server(struct transport *transport, const char *host) {
+    char name[TLSEXT_MAXLEN_host_name + 1];
+    size_t length = strlen(host);
+    length -= length > 0 && host[length - 1] == '.';
+    if (transport->tls->ssl == NULL || length >= sizeof(name) || network_is_address(host)) {
+        return;
     }
+    memcpy(name, host, length);
+    name[length] = '\0';
+    SSL_set_tlsext_host_name(transport->tls->ssl, name);
+    ERR_clear_error();
+}
+
+void tls_transport_expect_host(struct transport *transport, const char *host) {
+    int is_set = SSL_set1_host(transport->tls->ssl, host);
+    ASSERT(is_set == 1);
     ERR_clear_error();
 }
 

@@ -27,8 +27,10 @@ static inline bool tls_is_first_byte(unsigned char byte) {
 /* Makes a plain transport speak TLS. No loop may watch it, and no byte may have moved. */
 void tls_transport_begin(struct transport *transport, const struct tls_contexts *contexts,
                          enum tls_side side);
-/* Before the handshake of a side that connects: the server's certificate must be for this host
- * name or address. A name is also sent to the server (SNI). */
+/* Before the handshake of a side that connects: sends the host's name to the server (SNI). An
+ * address is not sent. */
+void tls_transport_name_server(struct transport *transport, const char *host);
+/* At the same time: the server's certificate must be for this host name or address. */
 void tls_transport_expect_host(struct transport *transport, const char *host);
 
 /* Goes on with the handshake, for an owner that wants its end before it reads or writes. MOVED: the

@@ -90,13 +90,13 @@ int64_t primary_link_read(struct primary_link *link, char *bytes, size_t length)
 
 /* ---- from one link to the next ---- */
 
-/* A connection is there, or on its way. */
+/* Begins the link on a socket that is connected, or connecting. With the replica's mutex. */
 static void connect_begin(struct primary_link *link, int fd) {
     struct transport transport;
     network_set_no_delay(fd);
     transport_open(&transport, fd);
     if (link->uses_tls) {
-        tls_begin(link->replicator->server->node.tls, &transport, TLS_CONNECTS);
+        tls_dial(link->replicator->server->node.tls, &transport, link->replica->host);
     }
     stream_begin(&link->stream, &(struct stream_plan){.loop = link->replicator->loop,
                                                       .transport = &transport,

@@ -146,13 +146,14 @@ static bool take_result(struct move_dial *dial) {
     return has_result;
 }
 
+/* Begins the side's stream on the socket that the connector has made. */
 static void open_stream(struct move_dial *dial) {
     const struct moves *moves = dial->side->moves;
     struct transport transport;
     network_set_no_delay(dial->fd);
     transport_open(&transport, dial->fd);
     if (dial->uses_tls) {
-        tls_begin(moves->node->tls, &transport, TLS_CONNECTS);
+        tls_dial(moves->node->tls, &transport, dial->host);
     }
     buffer_free(&dial->side->stream.out);
     stream_begin(&dial->side->stream, &(struct stream_plan){.loop = moves->replicator->loop,
@@ -167,6 +168,7 @@ void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     const uint64_t timeout_ms = move_patience_us(&moves->view) / 1000;
     move_dial_give_up(dial);
     memcpy(dial->target.bytes, target->id, MAP_ID_BYTES);
+    snprintf(dial->host, sizeof(dial->host), "%s", map_facts_host(facts));
     dial->stage = MOVE_DIAL_CONNECTING;
     dial->error[0] = '\0';
     dial->is_denied = false;
@@ -175,7 +177,7 @@ void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     dial->uses_tls = identity->has_tls && facts->tls_port != 0 &&
                      (identity->wants_tls || moves->cluster.wants_tls || facts->port == 0);
     const struct network_connect_options options = {
-        .host = map_facts_host(facts),
+        .host = dial->host,
         .port = dial->uses_tls ? facts->tls_port : facts->port,
         .source_host = identity->source_address,
     };

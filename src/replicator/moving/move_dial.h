@@ -32,6 +32,7 @@ struct move_dial {
     struct connector *connector;
     enum move_dial_stage stage;
     bool uses_tls;
+    char host[MAP_NAME_BYTES]; /* of the target */
     struct raft_id target;
     char nonce[HANDSHAKE_NONCE_BYTES];
     char target_nonce[HANDSHAKE_NONCE_BYTES];
