@@ -263,7 +263,8 @@ static struct reply_mark skip_content(const struct reply *reply, struct reply_ma
 }
 
 struct reply_mark reply_skip(const struct reply *reply, struct reply_mark mark) {
-    for (int64_t values = 1; values > 0; values--) {
+    /* CLIENT REPLY OFF inside EXEC leaves an array that lacks its last values. */
+    for (int64_t values = 1; values > 0 && mark.at < reply->buffer.length; values--) {
         const char *line = reply->buffer.bytes + mark.at;
         const char *end = memchr(line, '\r', reply->buffer.length - mark.at);
         ASSERT(end != NULL);

@@ -467,7 +467,7 @@ static void apply_reply_mode(const struct worker *worker, struct connection *con
         reply_rewind(&connection->reply, mark);
     }
     if ((connection->flags & CONNECTION_QUORUM) != 0) {
-        quorum_gate_end_request(worker, connection);
+        quorum_gate_end_request(worker, connection, mark);
     }
     connection->flags &= ~(unsigned)(CONNECTION_REPLY_SKIP | CONNECTION_REPLY_SETTLED);
     end_asking(connection);

@@ -142,6 +142,13 @@ void gate_append(struct worker *worker) {
     }
 }
 
+void gate_note_data(struct connection *connection) {
+    connection->flags |= CONNECTION_FOLLOWS;
+    if ((connection->flags & CONNECTION_QUORUM) != 0) {
+        connection->flags |= CONNECTION_SHOWS_DATA;
+    }
+}
+
 void gate_await_begin(struct node *node) {
     quorum_await_begin(&node->quorum);
     if (node->log_grew != NULL) {
@@ -204,6 +211,9 @@ bool gate_holds(struct worker *worker, struct connection *connection) {
         let_pass(connection);
         return false;
     }
+    if (connection->gather.store_count != 0) {
+        return true; /* The last reply is not whole. Its end brings the connection here again. */
+    }
     /* Asks to be woken, then looks again: the log may have gone on in between. */
     atomic_store(&worker->awaits_log, true);
     if (may_leave(worker, connection)) {
@@ -225,46 +235,40 @@ static void deny(struct worker *worker, struct reply *reply, int error) {
                          span_of(reply->buffer.bytes + at + 1, reply->buffer.length - at - 3));
 }
 
-/* Finds the first answer that the gate holds back. Those before it only wait for room in the
- * socket: they must stay as they are, since the transport may have encrypted them already. */
-static struct reply_mark first_held(const struct connection *connection) {
+struct reply_mark gate_first_held(const struct connection *connection) {
     const struct reply *reply = &connection->reply;
-    const size_t held = connection_output_bytes(connection) - connection->passed_bytes;
-    size_t left = reply_bytes(reply);
-    struct reply_mark mark = {0};
-    while (left > held) {
-        const struct reply_mark next = reply_skip(reply, mark);
-        left -= next.at - mark.at;
-        for (uint32_t i = mark.blocks_count; i < next.blocks_count; i++) {
-            left -= reply->blocks[i].length;
-        }
-        mark = next;
+    const size_t held_bytes = connection_output_bytes(connection) - connection->passed_bytes;
+    const size_t all_bytes = reply_bytes(reply);
+    struct reply_mark mark = {.at = held_bytes < all_bytes ? all_bytes - held_bytes : 0};
+    while (mark.blocks_count < reply->blocks_count &&
+           reply->blocks[mark.blocks_count].at < mark.at) {
+        mark.at -= reply->blocks[mark.blocks_count++].length;
     }
     return mark;
 }
 
-/* Puts an error in the place of each answer that waits for the log. Errors and pushes stay as they
- * are. */
-static void deny_answers(struct worker *worker, struct connection *connection, int error) {
-    struct reply *reply = &connection->reply;
-    struct reply_mark next = first_held(connection);
-    struct reply held;
-    reply_init(&held, reply->protocol);
-    reply_append_part(&held, reply, next, reply_mark_here(reply));
-    reply_rewind(reply, next);
-    for (struct reply_mark begin = {0}; begin.at < held.buffer.length; begin = next) {
-        next = reply_skip(&held, begin);
-        char type = held.buffer.bytes[begin.at];
+void gate_deny_each(struct connection *connection, const struct reply *held, int error) {
+    for (struct reply_mark begin = {0}, next; begin.at < held->buffer.length; begin = next) {
+        next = reply_skip(held, begin);
+        char type = held->buffer.bytes[begin.at];
         if (type == '-' || type == '>') {
-            reply_append_part(reply, &held, begin, next);
+            reply_append_part(&connection->reply, held, begin, next);
         } else {
-            deny(worker, reply, error);
+            deny(connection->home, &connection->reply, error);
         }
     }
+}
+
+/* Replaces each reply that waits for the log by an error. */
+static void deny_answers(struct connection *connection, int error) {
+    struct reply *reply = &connection->reply;
+    const struct reply_mark first = gate_first_held(connection);
+    struct reply held;
+    reply_init(&held, reply->protocol);
+    reply_append_part(&held, reply, first, reply_mark_here(reply));
+    reply_rewind(reply, first);
+    gate_deny_each(connection, &held, error);
     reply_free(&held);
-    if (connection->quorum != NULL) {
-        quorum_gate_skip(connection);
-    }
 }
 
 /* Ends the connection's wait at the gate, and writes its output. */
@@ -276,6 +280,9 @@ static void let_go(struct connection *connection) {
     connection->passed_bytes = connection_output_bytes(connection);
     if (connection->closes) {
         return;
+    }
+    if (UNLIKELY(connection->quorum != NULL)) {
+        quorum_gate_configure(connection); /* A quorum may have been set during the wait. */
     }
     connection_write(connection);
     if (!connection->closes && (connection->flags & CONNECTION_PUSHED) != 0) {
@@ -306,7 +313,7 @@ void gate_open_step(struct worker *worker) {
             break;
         }
         if (must_wait) {
-            deny_answers(worker, connection, error);
+            deny_answers(connection, error);
         }
         let_go(connection);
     }

@@ -103,6 +103,10 @@ static inline void gate_carry(const struct worker *worker, struct connection *co
     }
 }
 
+/* Makes the running request's reply wait like a read of several keys. For a reply that shows data,
+ * although the command's row does not say so. */
+void gate_note_data(struct connection *connection);
+
 /* Something is there for whoever reads the log, or asks replicas. */
 void gate_tell_reader(struct node *node);
 
@@ -110,6 +114,13 @@ void gate_tell_reader(struct node *node);
 bool gate_holds(struct worker *worker, struct connection *connection);
 /* Lets go of what is safe now: it is written. */
 void gate_open_step(struct worker *worker);
+
+/* Returns where the output begins that has not passed the gate. Earlier bytes wait only for the
+ * socket. They must stay as they are, because the transport may have encrypted them already. */
+struct reply_mark gate_first_held(const struct connection *connection);
+/* Appends a MISCONF error to the connection's output for each reply in `held`. Errors and pushes
+ * are appended unchanged. At home. */
+void gate_deny_each(struct connection *connection, const struct reply *held, int error);
 
 /* The log made progress: wakes the workers that wait for it. Any thread. */
 void gate_progress(void *node);

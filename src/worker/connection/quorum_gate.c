@@ -7,6 +7,8 @@
 #include "worker/gate.h"
 #include "worker/hot/read_leases.h"
 
+#include <errno.h>
+
 /* The watermark of read leases that a reply waits for. */
 enum watermark {
     WATERMARK_NONE,
@@ -28,6 +30,8 @@ struct held_reply {
     int32_t leased_slot; /* of a read under this replica's lease, or NOT_LEASED */
     bool is_open;        /* the tick's append, which is to come, belongs to it */
     bool is_push;
+    bool is_earlier; /* any number of replies from before the connection entered the gate */
+    bool shows_data;
     bool has_written;
 };
 
@@ -119,16 +123,47 @@ static bool is_wanted(const struct connection *connection) {
                : quorum_gate_members(connection->home->node) > 1;
 }
 
+static void marks_add(struct quorum_gate *gate, const struct held_reply *mark) {
+    if (gate->marks_count == gate->marks_capacity) {
+        gate->marks_capacity = gate->marks_capacity == 0 ? MARKS_MIN : gate->marks_capacity * 2;
+        gate->marks = memory_realloc(gate->marks, gate->marks_capacity * sizeof(*gate->marks));
+    }
+    gate->marks[gate->marks_count++] = *mark;
+}
+
+/* Gives one mark to all output that was on its way to the log's gate. */
+static void mark_earlier_output(struct connection *connection) {
+    struct quorum_gate *gate = connection->quorum;
+    const struct held_reply mark = {
+        .end = reply_mark_here(&connection->reply),
+        .position = connection->gate,
+        .due_us = deadline_us_in(GATE_FAILURE_MS),
+        .members = 1,
+        .readers = 1,
+        .leased_slot = NOT_LEASED,
+        .is_open = (connection->flags & CONNECTION_FOLLOWS) != 0,
+        .is_earlier = true,
+        .shows_data = true,
+        .has_written = (connection->flags & CONNECTION_HAS_WRITTEN) != 0,
+    };
+    gate->passed = gate_first_held(connection);
+    gate->marks_count = 0;
+    if (mark.end.at > gate->passed.at) {
+        marks_add(gate, &mark);
+        connection->flags &= ~(unsigned)CONNECTION_HAS_WRITTEN;
+    }
+}
+
 void quorum_gate_configure(struct connection *connection) {
     if ((connection->flags & CONNECTION_QUORUM) != 0 || !is_wanted(connection)) {
         return; /* It leaves the gate when nothing is held any more. */
     }
-    struct quorum_gate *gate = gate_of(connection);
-    connection->flags |= CONNECTION_QUORUM;
-    /* What waits at the log's gate leaves by it; what is on its way there leaves by this one. */
-    gate->passed = connection->is_gated ? reply_mark_here(&connection->reply)
-                                        : connection_sent_mark(connection);
-    gate->marks_count = 0;
+    gate_of(connection);
+    /* A connection at the log's gate runs no requests. That gate calls again when it opens. */
+    if (!connection->is_gated) {
+        connection->flags |= CONNECTION_QUORUM;
+        mark_earlier_output(connection);
+    }
 }
 
 void quorum_gate_choose(struct connection *connection, const struct quorum_choice *choice) {
@@ -187,14 +222,6 @@ static struct reply_mark marked_end(const struct quorum_gate *gate) {
 
 static bool mark_equal(struct reply_mark one, struct reply_mark other) {
     return one.at == other.at && one.blocks_count == other.blocks_count;
-}
-
-static void marks_add(struct quorum_gate *gate, const struct held_reply *mark) {
-    if (gate->marks_count == gate->marks_capacity) {
-        gate->marks_capacity = gate->marks_capacity == 0 ? MARKS_MIN : gate->marks_capacity * 2;
-        gate->marks = memory_realloc(gate->marks, gate->marks_capacity * sizeof(*gate->marks));
-    }
-    gate->marks[gate->marks_count++] = *mark;
 }
 
 /* Whether what is to be marked is a read, by its flags. */
@@ -257,24 +284,25 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     const unsigned of_one =
         CONNECTION_FOLLOWS | CONNECTION_HAS_WRITTEN | CONNECTION_SHOWS_DATA | CONNECTION_READS;
     struct quorum_gate *gate = connection->quorum;
-    unsigned flags = connection->flags;
+    /* A command that has just blocked leaves its flags behind. They do not concern a push. */
+    unsigned flags = is_push ? connection->flags & CONNECTION_FOLLOWS : connection->flags;
     /* An invalidation must be neither late nor left out for want of a quorum. */
-    bool is_message = is_push && connection->tracker == NULL;
+    bool shows_data = is_push ? connection->tracker == NULL : (flags & CONNECTION_SHOWS_DATA) != 0;
     struct held_reply mark = {
         .end = reply_mark_here(&connection->reply),
         .position = connection->gate,
-        .members = is_message || (flags & CONNECTION_SHOWS_DATA) != 0 ? members_of(connection) : 1,
-        .readers = !is_push && is_read(flags) ? gate->choice.readers : 1,
+        .members = shows_data ? members_of(connection) : 1,
+        .readers = is_read(flags) ? gate->choice.readers : 1,
         .leased_slot = NOT_LEASED,
         .is_open = (flags & CONNECTION_FOLLOWS) != 0,
         .is_push = is_push,
+        .shows_data = shows_data,
         .has_written = (flags & CONNECTION_HAS_WRITTEN) != 0,
     };
     if (mark.members > 1 && worker->node->log == NULL) {
         mark.position = UINT64_MAX; /* Nothing was recorded, and nobody can hold it. */
     }
-    if ((is_message || (flags & CONNECTION_SHOWS_DATA) != 0) &&
-        read_leases_are_used(worker->node)) {
+    if (shows_data && read_leases_are_used(worker->node)) {
         mark_watermark(worker->node, gate, &mark);
     }
     mark_due(connection, &mark);
@@ -285,9 +313,29 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     connection->flags &= ~of_one;
 }
 
-void quorum_gate_end_request(const struct worker *worker, struct connection *connection) {
+/* The connection entered the gate in the middle of a reply, of EXEC or of a gather. Ends the
+ * earlier output at `begin`, where that reply starts. Later writes of EXEC wait for the quorum. */
+static void split_earlier_output(struct connection *connection, struct reply_mark begin) {
+    struct held_reply *earlier = &connection->quorum->marks[0];
+    earlier->end = begin;
+    if ((connection->flags & CONNECTION_HAS_WRITTEN) != 0) {
+        connection->flags |= CONNECTION_SHOWS_DATA;
+    }
+    if (earlier->has_written) {
+        connection->flags |= CONNECTION_HAS_WRITTEN;
+    }
+    connection->flags |= CONNECTION_FOLLOWS;
+}
+
+void quorum_gate_end_request(const struct worker *worker, struct connection *connection,
+                             struct reply_mark begin) {
+    struct quorum_gate *gate = connection->quorum;
+    if (UNLIKELY(gate->marks_count == 1 && gate->marks[0].is_earlier &&
+                 begin.at < gate->marks[0].end.at)) {
+        split_earlier_output(connection, begin);
+    }
     quorum_gate_mark(worker, connection, false);
-    connection->quorum->leased_slot = NOT_LEASED;
+    gate->leased_slot = NOT_LEASED;
 }
 
 void quorum_gate_settle(const struct worker *worker, struct connection *connection) {
@@ -460,6 +508,44 @@ static void reply_no_quorum(struct connection *connection, const char *text, uin
     buffer_free(&error);
 }
 
+/* Whether the push at `at` is a published message or a line of MONITOR. */
+static bool is_message(const struct reply *pushes, size_t at) {
+    struct span rest = span_of(pushes->buffer.bytes + at, pushes->buffer.length - at);
+    if (rest.bytes[0] == '+') {
+        return true;
+    }
+    const size_t head_bytes = sizeof("*3\r\n") - 1;
+    rest = span_of(rest.bytes + head_bytes, rest.length - head_bytes);
+    return span_starts_with(rest, span_of_string("$7\r\nmessage\r")) ||
+           span_starts_with(rest, span_of_string("$8\r\npmessage\r")) ||
+           span_starts_with(rest, span_of_string("$8\r\nsmessage\r"));
+}
+
+/* Leaves out the messages among pushes that are due. Other pushes show no data, and a client may
+ * wait for them: the confirmation of SUBSCRIBE, for example. */
+static void drop_messages(struct connection *connection, const struct reply *pushes,
+                          struct reply_mark begin, struct reply_mark end) {
+    for (struct reply_mark next; begin.at < end.at; begin = next) {
+        next = reply_skip(pushes, begin);
+        if (is_message(pushes, begin.at)) {
+            atomic_fetch_add(&connection->home->node->quorum_messages_lost, 1);
+        } else {
+            reply_append_part(&connection->reply, pushes, begin, next);
+        }
+    }
+}
+
+/* The log has failed under the earlier output, which ends at `end`. Each of its replies gets the
+ * error of the log's gate. */
+static void deny_earlier_output(struct connection *connection, const struct held_output *output,
+                                struct reply_mark end, int error) {
+    struct reply earlier;
+    reply_init(&earlier, output->reply.protocol);
+    reply_append_part(&earlier, &output->reply, (struct reply_mark){0}, end);
+    gate_deny_each(connection, &earlier, error);
+    reply_free(&earlier);
+}
+
 /* The first held reply is due: in its place comes an error, if what it shows needs the quorum. A
  * read under a lease is redirected, as it would be if it came without one. */
 static void give_up(struct connection *connection, const struct held_output *output,
@@ -472,8 +558,13 @@ static void give_up(struct connection *connection, const struct held_output *out
         reply_append_part(&connection->reply, &output->reply, begin, reply->end);
         return;
     }
+    if (reply->is_earlier) {
+        const int error = oplog_error(node->log); /* 0: the log has recovered just now */
+        deny_earlier_output(connection, output, reply->end, error == 0 ? EIO : error);
+        return;
+    }
     if (reply->is_push) {
-        atomic_fetch_add(&node->quorum_messages_lost, 1);
+        drop_messages(connection, &output->reply, begin, reply->end);
         return;
     }
     if (lacks_no_member && reply->leased_slot != NOT_LEASED) {
@@ -493,11 +584,12 @@ static void give_up(struct connection *connection, const struct held_output *out
     }
 }
 
-/* A write that waits for this node's log alone is due only if that fails, as at the log's gate. */
+/* A write or a read that waits for this node's log alone is due only if the log fails, as at the
+ * log's gate. */
 static bool waits_for_log(struct worker *worker, const struct held_reply *reply) {
     const struct node *node = worker->node;
-    return reply->members <= 1 && reply->has_written && is_confirmed(node, reply) &&
-           !is_held(worker, reply) && oplog_error(node->log) == 0;
+    return reply->members <= 1 && (reply->has_written || reply->shows_data) &&
+           is_confirmed(node, reply) && !is_held(worker, reply) && oplog_error(node->log) == 0;
 }
 
 /* Whether a reply that may not pass is to be given up. A node that is no primary any more has no
@@ -603,10 +695,6 @@ bool quorum_gate_holds(struct worker *worker, struct connection *connection) {
     return false;
 }
 
-void quorum_gate_skip(struct connection *connection) {
-    connection->quorum->passed = reply_mark_here(&connection->reply);
-}
-
 void quorum_gate_emptied(struct connection *connection) {
     connection->quorum->passed = (struct reply_mark){0};
     ASSERT(connection->quorum->marks_count == 0);
@@ -667,19 +755,30 @@ int64_t quorum_gate_next_due_us(const struct worker *worker) {
     return next_us;
 }
 
-static void void_output(struct held_output *output) {
-    for (uint32_t i = output->next; i < output->count; i++) {
-        output->items[i].due_us = 0;
-        output->items[i].watermark =
-            output->items[i].watermark == WATERMARK_NONE ? WATERMARK_NONE : WATERMARK_VOID;
-        output->items[i].position = output->items[i].members > 1 ? UINT64_MAX : 0;
+static void void_reply(struct held_reply *reply) {
+    reply->due_us = 0;
+    reply->watermark = reply->watermark == WATERMARK_NONE ? WATERMARK_NONE : WATERMARK_VOID;
+    reply->position = reply->members > 1 ? UINT64_MAX : 0;
+}
+
+/* Voids the held replies of a connection, and the replies that it has only marked so far. */
+static void void_gate(struct quorum_gate *gate) {
+    LIST_FOR_EACH(link, &gate->outputs) {
+        struct held_output *output = LIST_ENTRY(link, struct held_output, link);
+        for (uint32_t i = output->next; i < output->count; i++) {
+            void_reply(&output->items[i]);
+        }
+    }
+    for (uint32_t i = 0; i < gate->marks_count; i++) {
+        void_reply(&gate->marks[i]);
     }
 }
 
 void quorum_gate_void(struct worker *worker) {
-    LIST_FOR_EACH(link, &worker->quorum_gates) {
-        LIST_FOR_EACH(output, &LIST_ENTRY(link, struct quorum_gate, link)->outputs) {
-            void_output(LIST_ENTRY(output, struct held_output, link));
+    LIST_FOR_EACH(link, &worker->connections) {
+        struct quorum_gate *gate = LIST_ENTRY(link, struct connection, link)->quorum;
+        if (gate != NULL) {
+            void_gate(gate);
         }
     }
     deadlines_add(worker, 0);

@@ -7,8 +7,9 @@
  *
  *  1. A reply waits for the position that gate.h gives it, in this node's log (as there) and in W -
  *     1 replicas' (written; synced where appendfsync is always). Reads wait like writes.
- *  2. What shows no data (errors before a command runs, MULTI, PING, INFO, CONFIG ...) waits for
- *     this node's log only, so that a node without its quorum can still be looked at and mended.
+ *  2. A reply that shows no data (MULTI, PING, INFO, CONFIG, most refusals) waits for this node's
+ *     log only, so that a node without its quorum can still be looked at and mended. A refusal that
+ *     depends on keys, such as ASK, shows data.
  *  3. Replies leave in order. Meanwhile the connection's later requests run; they wait only when
  *     QUORUM_GATE_REPLIES_MAX of its replies are held. What is held counts for its output limit.
  *  4. A reply that is due is replaced by an error: the outcome is unknown, since what it answers
@@ -27,6 +28,8 @@
  *  7. Where replicas read under leases, a reply also waits for the watermark (hot/read_leases.h).
  *     At a primary that wait ends with the leases, so it has no timeout. At a replica it ends with
  *     MOVED if the link to the primary ends, or after QUORUM_GATE_WATERMARK_MS.
+ *  8. Each request gets one reply. When a connection enters the gate, its unsent output may be many
+ *     replies. Their requests ran without a quorum, so these replies wait for this node's log only.
  *
  * A connection has CONNECTION_QUORUM while its W or R is above 1, while read leases are used, or
  * while any of its output is held. Its marks travel with it and belong to whoever runs its
@@ -69,14 +72,14 @@ void quorum_gate_free(struct connection *connection);
 void quorum_gate_note_leased(const struct connection *connection, uint16_t slot);
 /* What was written to the reply since the last mark is one reply, or pushes. */
 void quorum_gate_mark(const struct worker *worker, struct connection *connection, bool is_push);
-/* Marks the reply of the running request, and forgets what was noted of that request. */
-void quorum_gate_end_request(const struct worker *worker, struct connection *connection);
+/* Marks the reply of the running request, which starts at `begin`, and forgets what was noted of
+ * that request. */
+void quorum_gate_end_request(const struct worker *worker, struct connection *connection,
+                             struct reply_mark begin);
 /* The tick has been appended: the marks get their positions. */
 void quorum_gate_settle(const struct worker *worker, struct connection *connection);
 /* Takes what is new, lets go of what may pass. True: there is nothing to write for now. At home. */
 bool quorum_gate_holds(struct worker *worker, struct connection *connection);
-/* All output so far left by the log's gate. */
-void quorum_gate_skip(struct connection *connection);
 /* The reply is empty: what was in it has been written, or put aside to be. */
 void quorum_gate_emptied(struct connection *connection);
 
