@@ -22,7 +22,6 @@
 #include <unistd.h>
 
 /* Room for one word of a bind list: a host name of DNS, and more than any address. */
-#define HOST_BYTES 256
 #define PORT_TEXT_BYTES sizeof("65535")
 
 #define KEEPALIVE_PROBES 3
@@ -66,7 +65,7 @@ static bool resolve(const char *host, uint16_t port, const struct addrinfo *hint
 
 /* One word of a bind list. */
 struct bind_address {
-    char host[HOST_BYTES];
+    char host[NETWORK_HOST_BYTES];
     bool may_be_absent;
 };
 

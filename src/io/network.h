@@ -121,6 +121,8 @@ int network_set_keepalive(int fd, int interval_seconds);
 
 /* Room for any text below: "[" IPv6 with scope "]:" port, or a socket's path and ":0". */
 #define NETWORK_ADDRESS_BYTES 128
+/* Room for an address or a host name, which has up to 253 characters, and a zero. */
+#define NETWORK_HOST_BYTES 256
 
 /* "127.0.0.1:5000", "[::1]:5000", "/path/of/socket:0", as CLIENT LIST writes them; "?:0" if it
  * cannot be told. The peer of a unix socket has no name of its own: both sides are the socket's

@@ -85,10 +85,12 @@ static const char *refusal(struct server *server, const struct failover_words *w
     return find_target(words, links, count);
 }
 
+_Static_assert(FAILOVER_HOST_BYTES >= NETWORK_HOST_BYTES, "a plan has room for a link's address");
+
 static void begin(struct server *server, const struct failover_words *words) {
     struct failover_plan plan = {.port = (uint16_t)words->port, .is_forced = words->is_forced};
     if (words->host.bytes != NULL) {
-        /* It equals a link's address, which is shorter. */
+        /* It equals a link's address, so it fits. */
         memcpy(plan.host, words->host.bytes, words->host.length);
         log_notice("FAILOVER requested to %s:%u.", plan.host, plan.port);
     } else {

@@ -31,7 +31,7 @@ enum replication_role { REPLICATION_PRIMARY, REPLICATION_REPLICA };
 /* A link to a replica, as it was when the replicator last looked. */
 struct replication_link {
     uint32_t number; /* among REPLICATION_LINKS_MAX: no two have the same at one time */
-    char address[NETWORK_ADDRESS_BYTES]; /* where clients find the replica, as it says itself */
+    char address[NETWORK_HOST_BYTES]; /* where clients find the replica, as it says itself */
     uint16_t port;
     bool waits;    /* for a log to begin */
     bool is_redis; /* the replica is a redis-server */

@@ -36,16 +36,18 @@ static void trim(struct connection *connection) {
     }
 }
 
+/* Closes the connection if its client has left, is idle for too long, or is over its output limit. */
 static void sweep_one(struct worker *worker, struct connection *connection) {
     int64_t timeout_ms = worker->node->options->timeout * 1000;
     if (connection->is_away) {
         return;
     }
     /* What it sent behind the held request waits unread, so the loop does not tell of its end. */
-    if (connection_is_kept(connection) && !connection->is_reading &&
-        transport_peer_has_left(&connection->transport)) {
-        connection_close(connection);
-        return;
+    if (connection_is_kept(connection) && !connection->is_reading) {
+        connection_close_if_left(connection);
+        if (connection->closes) {
+            return;
+        }
     }
     connection_check_output_limit(connection);
     if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&

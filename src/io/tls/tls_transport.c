@@ -34,8 +34,10 @@ struct tls_connection {
     size_t receive_budget; /* bytes that this call may still take from the socket */
     bool has_received;
     bool peer_is_plain;
-    bool is_at_end; /* the peer has ended its side */
-    bool has_input; /* OpenSSL has bytes or an end that the owner has not read */
+    bool is_at_end;      /* the peer has ended its side */
+    bool has_input;      /* OpenSSL has bytes or an end that the owner has not read */
+    struct buffer ahead; /* decrypted, and not read by the owner yet, from `ahead_taken` on */
+    size_t ahead_taken;
 
     struct buffer records; /* that the socket has not taken yet, from `sent` on */
     size_t sent;
@@ -173,7 +175,7 @@ static unsigned events_known(const struct tls_connection *tls, unsigned wanted) 
     if (tls->stage == STAGE_FAILED) {
         return wanted;
     }
-    return tls->has_input ? wanted & LOOP_READ : 0;
+    return tls->has_input || tls->ahead.length != 0 ? wanted & LOOP_READ : 0;
 }
 
 /* The socket's events to wait for, if the owner waits for `wanted`. */
@@ -324,11 +326,51 @@ static size_t decrypt(struct tls_connection *tls, char *bytes, size_t room) {
     return length;
 }
 
+size_t tls_transport_ahead_bytes(const struct transport *transport) {
+    const struct tls_connection *tls = transport->tls;
+    return tls == NULL ? 0 : tls->ahead.length - tls->ahead_taken;
+}
+
+void tls_transport_read_ahead(struct transport *transport) {
+    struct tls_connection *tls = transport->tls;
+    if (tls == NULL) {
+        return;
+    }
+    /* Drops the bytes that were read once they are half, so each byte is moved about once. */
+    if (tls->ahead_taken > tls->ahead.length / 2) {
+        buffer_consume(&tls->ahead, tls->ahead_taken);
+        tls->ahead_taken = 0;
+    }
+    char record[RECORD_BYTES];
+    size_t got = sizeof(record);
+    while (got == sizeof(record) && tls->stage == STAGE_OPEN &&
+           tls_transport_ahead_bytes(transport) < TLS_AHEAD_BYTES_MAX) {
+        got = decrypt(tls, record, sizeof(record));
+        buffer_append(&tls->ahead, record, got);
+    }
+    send_records(tls);
+    rewatch(transport);
+}
+
+/* Moves bytes that were read ahead to the owner. Returns how many. */
+static size_t take_ahead(struct tls_connection *tls, char *bytes, size_t room) {
+    const size_t left = tls->ahead.length - tls->ahead_taken;
+    const size_t length = left < room ? left : room;
+    memcpy(bytes, tls->ahead.bytes + tls->ahead_taken, length);
+    tls->ahead_taken += length;
+    if (length == left) {
+        buffer_free(&tls->ahead);
+        tls->ahead_taken = 0;
+    }
+    return length;
+}
+
+/* Gives the owner first what was read ahead, then what can be decrypted now. */
 static struct network_result tls_read(struct transport *transport, void *bytes, size_t length) {
     struct tls_connection *tls = transport->tls;
-    size_t got = 0;
-    if (is_open_now(tls)) {
-        got = decrypt(tls, bytes, length);
+    size_t got = UNLIKELY(tls->ahead.length != 0) ? take_ahead(tls, bytes, length) : 0;
+    if (got < length && is_open_now(tls)) {
+        got += decrypt(tls, (char *)bytes + got, length - got);
         send_records(tls); /* an alert, for example */
     }
     struct network_result result = finish(transport, got);
@@ -431,8 +473,10 @@ static struct network_result tls_write(struct transport *transport, const void *
 
 /* ---- begin and end ---- */
 
+/* A fatal alert, or a damaged record, ends the connection like a close. */
 static bool tls_peer_has_left(const struct transport *transport) {
-    return transport->tls->is_at_end || network_peer_has_left(transport->fd);
+    const struct tls_connection *tls = transport->tls;
+    return tls->is_at_end || tls->stage == STAGE_FAILED || network_peer_has_left(transport->fd);
 }
 
 /* Sends the alert that tells a clean end from a broken one, if the socket has room for it. */
@@ -449,6 +493,7 @@ static void tls_close(struct transport *transport) {
     }
     network_close(tls->fd);
     SSL_free(tls->ssl);
+    buffer_free(&tls->ahead);
     buffer_free(&tls->records);
     memory_free(tls->failure);
     memory_free(tls);

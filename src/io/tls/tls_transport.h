@@ -10,6 +10,8 @@
  *     whole. Bytes count as written once the socket has their records.
  *  4. epoll does not know of bytes that OpenSSL has read ahead. A timer of the connection tells the
  *     owner of them, so no list of such connections can outlive one.
+ *  5. A peer may end with an alert (close_notify), and keep its socket open. The alert shows only
+ *     once all records before it are decrypted: tls_transport_read_ahead().
  */
 #ifndef TARN_IO_TLS_TLS_TRANSPORT_H
 #define TARN_IO_TLS_TLS_TRANSPORT_H
@@ -18,6 +20,9 @@
 #include "io/transport.h"
 
 #define TLS_BATCH_BYTES ((size_t)64 * 1024)
+/* More than Linux lets a socket hold by default. The end of a plain connection is not seen behind
+ * more unread bytes than that, either. */
+#define TLS_AHEAD_BYTES_MAX ((size_t)8 * 1024 * 1024)
 
 /* Whether a connection that begins with this byte speaks TLS: it has a handshake or an alert. */
 static inline bool tls_is_first_byte(unsigned char byte) {
@@ -36,6 +41,13 @@ void tls_transport_expect_host(struct transport *transport, const char *host);
 /* Goes on with the handshake, for an owner that wants its end before it reads or writes. MOVED: the
  * handshake is complete. WOULD_BLOCK: call again when the transport can write. */
 enum network_status tls_transport_shake_hands(struct transport *transport);
+
+/* For an owner that does not read now: decrypts the input that has arrived, up to
+ * TLS_AHEAD_BYTES_MAX, and keeps it for later reads. transport_peer_has_left() then knows of a
+ * close_notify behind that input. Does nothing to a plain transport. */
+void tls_transport_read_ahead(struct transport *transport);
+/* The bytes that were read ahead, and that the owner has not read yet. */
+size_t tls_transport_ahead_bytes(const struct transport *transport);
 
 /* Why TLS has failed on this transport: a sentence without a full stop. NULL if it has not, or the
  * transport is plain, or the socket itself has failed. */

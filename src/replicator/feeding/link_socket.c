@@ -36,12 +36,12 @@ static void take_transport(struct detachment *detachment, struct transport *tran
 }
 
 /* Where clients find the replica: as it has said itself (REPLCONF), or where it comes from. */
-static void address_of(const struct connection *connection, char address[NETWORK_ADDRESS_BYTES],
+static void address_of(const struct connection *connection, char address[NETWORK_HOST_BYTES],
                        uint16_t *port) {
     const struct replica_words *words = connection->replica_words;
     network_peer_host(connection->transport.fd, address, port);
     if (words != NULL && words->address[0] != '\0') {
-        memcpy(address, words->address, NETWORK_ADDRESS_BYTES);
+        memcpy(address, words->address, NETWORK_HOST_BYTES);
     }
     if (words != NULL && words->port != 0) {
         *port = words->port;

@@ -27,7 +27,7 @@ struct link_arrival {
     struct replicator *replicator;
     struct client_link client;
     struct transport transport;
-    char address[NETWORK_ADDRESS_BYTES]; /* as in link_socket */
+    char address[NETWORK_HOST_BYTES]; /* as in link_socket */
     uint16_t port;
     /* Makes the link, which takes the transport. `number` is as in link_socket. */
     void (*begin)(struct link_arrival *arrival, uint32_t number);
@@ -45,7 +45,7 @@ struct link_socket {
     uint64_t client_id;
     struct stream stream;
     /* The replica's address for clients: from its REPLCONF, or else that of the connection. */
-    char address[NETWORK_ADDRESS_BYTES];
+    char address[NETWORK_HOST_BYTES];
     uint16_t port;
     int64_t moved_ms; /* when the socket last took bytes */
     int64_t began_ms;

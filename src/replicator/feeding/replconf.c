@@ -35,9 +35,10 @@ static bool listening_port(struct session *session, uint32_t i) {
     return true;
 }
 
+/* REPLCONF ip-address: notes the address or host name at which clients find the replica. */
 static bool ip_address(struct session *session, uint32_t i) {
     struct span address = session->args[i];
-    if (address.length >= NETWORK_ADDRESS_BYTES) {
+    if (address.length >= NETWORK_HOST_BYTES) {
         reply_error_format(session->reply,
                            "ERR REPLCONF ip-address provided by replica instance is too long: %zu "
                            "bytes",

@@ -40,6 +40,7 @@ static void become_primary(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* REPLICAOF HOST PORT: follows that primary, unless this node already does. */
 static void become_replica(struct session *session) {
     struct server *server = session_server(session);
     const struct span *words = session->args + 1;
@@ -47,8 +48,12 @@ static void become_replica(struct session *session) {
     if (!session_integer(session, 2, &port, "ERR Invalid master port")) {
         return;
     }
-    if (port < 0 || port > UINT16_MAX || words[0].length >= REPLICA_HOST_BYTES) {
+    if (port < 0 || port > UINT16_MAX) {
         reply_error(session->reply, "ERR Invalid master port");
+        return;
+    }
+    if (words[0].length >= REPLICA_HOST_BYTES) {
+        reply_error(session->reply, "ERR Invalid master host: the name is too long");
         return;
     }
     const struct option_list *current = &server->options->server.replicaof;

@@ -1,6 +1,7 @@
 #include "worker/connection/connection.h"
 
 #include "base/memory.h"
+#include "io/tls/tls_transport.h"
 #include "worker/access/login.h"
 #include "worker/blocking.h"
 #include "worker/connection/quorum_gate.h"
@@ -116,8 +117,16 @@ bool connection_is_kept(const struct connection *connection) {
            (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
 }
 
+void connection_close_if_left(struct connection *connection) {
+    tls_transport_read_ahead(&connection->transport);
+    if (transport_peer_has_left(&connection->transport)) {
+        connection_close(connection);
+    }
+}
+
 /* ---- the watch ---- */
 
+/* Takes the loop's events of the socket. A connection with input is queued for the read stage. */
 static void readable(void *context, unsigned events) {
     struct connection *connection = context;
     struct worker *home = connection->home;
@@ -136,10 +145,13 @@ static void readable(void *context, unsigned events) {
     if ((events & LOOP_READ) == 0) {
         return;
     }
-    if (!connection->is_away && connection_is_kept(connection) &&
-        transport_peer_has_left(&connection->transport)) {
-        connection_close(connection); /* The wait may be long, and its place is of use to others. */
-        return;
+    if (!connection->is_away && connection_is_kept(connection)) {
+        connection_close_if_left(connection);
+        /* A part of a TLS record is no request, and may begin the end: the watch stays on. */
+        if (connection->closes || (transport_is_tls(&connection->transport) &&
+                                   tls_transport_ahead_bytes(&connection->transport) == 0)) {
+            return;
+        }
     }
     if (connection->told > 0 && connection->told < CONNECTION_TOLD_MAX) {
         connection->told++;
@@ -176,7 +188,8 @@ size_t connection_memory_bytes(const struct connection *connection) {
                    reply_memory_bytes(&connection->deferred) +
                    reply_memory_bytes(&connection->reply) + connection_pieces_memory(connection) +
                    connection->parser.arguments.capacity * sizeof(struct span) +
-                   quorum_gate_bytes(connection) + pubsub_memory_bytes(connection);
+                   quorum_gate_bytes(connection) + pubsub_memory_bytes(connection) +
+                   tls_transport_ahead_bytes(&connection->transport);
     if (connection->tracker != NULL) {
         bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
     }

@@ -148,12 +148,12 @@ struct detachment {
 
 /* What a replica says of itself before its link begins: REPLCONF. */
 struct replica_words {
-    char address[NETWORK_ADDRESS_BYTES]; /* "": the peer's */
-    uint16_t port;                       /* 0: not told */
-    bool wants_file;                     /* rdb-only: an RDB file, and nothing else */
-    bool without_keys;                   /* rdb-filter-only: of all that is in it, no data */
-    bool is_valkey;                      /* version: 9 or later */
-    unsigned features;                   /* that it knows: store/features.h */
+    char address[NETWORK_HOST_BYTES]; /* "": the peer's */
+    uint16_t port;                    /* 0: not told */
+    bool wants_file;                  /* rdb-only: an RDB file, and nothing else */
+    bool without_keys;                /* rdb-filter-only: of all that is in it, no data */
+    bool is_valkey;                   /* version: 9 or later */
+    unsigned features;                /* that it knows: store/features.h */
     char nonce[33]; /* of a node of the cluster, and this node's: node_proof.h; "": none */
     char own_nonce[33];
 };
@@ -333,6 +333,9 @@ static inline bool connection_in_multi(const struct connection *connection) {
 /* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or
  * the end of CLIENT PAUSE. */
 bool connection_is_kept(const struct connection *connection);
+/* Closes a kept connection whose client has ended its side, even behind requests that wait unread.
+ * The wait may be long, and an element that it took would be lost. At home. */
+void connection_close_if_left(struct connection *connection);
 
 /* Nothing stands behind the request that runs, nor is it one of a transaction. */
 static inline bool connection_is_at_last_request(const struct connection *connection) {
