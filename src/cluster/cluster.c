@@ -32,6 +32,7 @@
 
 /* How often the part gets a step, whatever happens. */
 #define STEP_PERIOD_MS 1000
+#define GRACE_US INT64_C(2000000) /* struct cluster_grace */
 #define LINK_SILENCE_MS_MIN 1000
 /* An empty file in CLUSTER_FOLDER. Without it the log may be of a version that wrote no slots
  * notes, and the shard may have got any slot in the middle of that log. */
@@ -273,8 +274,23 @@ void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before
                          !atomic_load(&node->is_loading));
 }
 
-/* A slot that nobody owns for a moment is on its way to another node, of which one entry of the log
- * takes it and the next one gives it. */
+/* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
+ * become that in a moment: `redis-cli --cluster fix` then moves the keys with MIGRATE. */
+static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
+    const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
+                               cluster_slot_keys(seat->server, slot) > 0;
+    if (has_leftovers && slot_set_has(&seat->grace.slots, slot)) {
+        atomic_store(&seat->grace.until_us, clock_monotonic_us() + GRACE_US);
+        return;
+    }
+    slot_set_remove(&seat->owned, slot);
+    slot_set_remove(&seat->grace.slots, slot);
+    if (has_leftovers) {
+        migrate_keep_leftovers(seat->server->migrate, slot);
+    }
+}
+
+/* A slot without an owner keeps its keys here, since this node may get the slot again. */
 void cluster_keep_leftovers(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
     uint16_t myself = seat->face.myself;
@@ -297,12 +313,30 @@ void cluster_keep_leftovers(struct cluster_seat *seat) {
     for (uint32_t i = 0; !is_open && (i = slot_set_next(&lost, i)) < SLOTS; i++) {
         uint16_t slot = (uint16_t)i;
         if (map->slots[slot].owner == MAP_NOBODY) {
-            continue;
+            slot_set_add(&seat->grace.slots, slot);
+        } else {
+            settle_lost_slot(seat, slot);
         }
-        slot_set_remove(&seat->owned, slot);
-        if (cluster_slot_keys(seat->server, slot) > 0) {
-            migrate_keep_leftovers(seat->server->migrate, slot);
-        }
+    }
+}
+
+/* Under a stop. */
+static void grace_end(void *context) {
+    struct cluster_seat *seat = context;
+    slot_set_clear(&seat->grace.slots);
+    cluster_keep_leftovers(seat);
+    atomic_store(&seat->grace.is_ending, false);
+}
+
+/* Ends the grace period if it is over. On the cluster's thread. */
+static void grace_step(struct cluster_seat *seat) {
+    struct cluster_grace *grace = &seat->grace;
+    const int64_t until_us = atomic_load(&grace->until_us);
+    if (until_us != 0 && until_us <= clock_monotonic_us() &&
+        !atomic_exchange(&grace->is_ending, true)) {
+        atomic_store(&grace->until_us, 0);
+        grace->visit = (struct visit){.run = grace_end, .context = seat};
+        stop_post(&seat->server->node, &grace->visit);
     }
 }
 
@@ -490,6 +524,7 @@ void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, 
 
 /* The step comes behind each iteration. */
 static void timer_is_due(void *context) {
+    grace_step(context);
     (void)context;
 }
 

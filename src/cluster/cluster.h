@@ -111,6 +111,15 @@ struct cluster_publication {
     uint64_t shown;  /* ... and of the last one that the workers see */
 };
 
+/* `redis-cli --cluster fix` gives an uncovered slot to one node, and only then marks it as
+ * importing at the other nodes with keys. So these keys go to a file only after a grace period. */
+struct cluster_grace {
+    struct slot_set slots;         /* that this node had before they were uncovered; under a stop */
+    atomic_int_least64_t until_us; /* monotonic clock; 0: no keys wait */
+    atomic_bool is_ending;         /* the visit is under way */
+    struct visit visit;
+};
+
 struct cluster_seat {
     struct inbox inbox; /* takes messages until cluster_end() */
     struct server *server;
@@ -140,6 +149,7 @@ struct cluster_seat {
     bool has_sought_strays; /* since it became a primary: follow_moves() */
     bool drops_copy;        /* it goes once the node is alone: RESET */
     struct cluster_claims claims;
+    struct cluster_grace grace;
     unsigned char forgotten[CLUSTER_FORGOTTEN_KEPT][MAP_ID_BYTES]; /* changed under a stop */
     uint64_t forgotten_count; /* so far: the last ones are kept */
 
@@ -231,6 +241,8 @@ struct cluster_plan {
     const struct map *map; /* with what the commands before this one change */
     uint16_t myself;
     struct cluster_wish *wish;
+    /* Slots of other nodes that a DELSLOTS of this transaction has named. */
+    struct slot_set *disowned;
     struct buffer *entry;  /* changes are appended */
     struct buffer *error;  /* why it cannot be, with its code word; else it stays empty */
     struct buffer *status; /* what the client gets in place of OK, with its zero */

@@ -87,6 +87,7 @@ static void planning_run(void *context) {
     struct cluster_question *question = seat->current;
     const struct cluster *face = &seat->face;
     struct map *map = map_borrow(face->map);
+    struct slot_set disowned = {.bits = {0}};
     for (uint32_t i = 0; i < question->count; i++) {
         struct step *step = &question->steps[i];
         struct cluster_plan plan = {
@@ -94,6 +95,7 @@ static void planning_run(void *context) {
             .map = map,
             .myself = face->myself,
             .wish = &question->wish,
+            .disowned = &disowned,
             .entry = &question->entry,
             .error = &step->error,
             .status = &step->status,

@@ -1,6 +1,7 @@
 /* Plans about slots. */
 #include "cluster/cluster_plans.h"
 
+#include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "config/parts.h"
@@ -14,21 +15,20 @@ struct selection {
     bool is_for_deletion;
 };
 
-/* A node can delete its own slots and those of shards that are down. Other slots are refused, and
- * the error names their owner: the map is the same everywhere, so there is no view of this node
- * alone to delete them from, as in Redis. */
-static bool may_delete(struct cluster_plan *plan, uint16_t slot) {
+/* A primary can delete its own slots and the slots of shards that are down. */
+static bool may_delete(const struct cluster_plan *plan, uint16_t slot) {
     const struct map *map = plan->map;
     uint16_t owner = map_slot_owner(map, slot);
-    if (owner == plan->myself ||
-        (map->nodes[owner].has_failed && map_is_primary(map, plan->myself))) {
-        return true;
-    }
-    const struct map_node *node = &map->nodes[owner];
-    char id[MAP_ID_TEXT_BYTES];
-    plan_refuse(plan, "Slot %u belongs to node %s at %s:%u", slot, map_id_format(id, node->id),
-                map_facts_host(&node->facts), map_facts_port(&node->facts, false));
-    return false;
+    return owner == plan->myself ||
+           (map->nodes[owner].has_failed && map_is_primary(map, plan->myself));
+}
+
+/* `redis-cli --cluster fix` gives a slot to the node that has most of its keys. The tool sends
+ * DELSLOTS and ADDSLOTS to that node in one transaction. */
+static bool may_take_over(const struct cluster_plan *plan, uint16_t slot) {
+    return slot_set_has(plan->disowned, slot) && map_is_primary(plan->map, plan->myself) &&
+           map_slot_owner(plan->map, slot) != plan->myself &&
+           !slot_set_has(&plan->map->moved, slot) && cluster_slot_keys(plan->server, slot) > 0;
 }
 
 /* Adds the slots to the selection. Returns false, with an error for the client, if a slot is named
@@ -37,7 +37,8 @@ static bool select_range(struct selection *selection, uint16_t first, uint16_t l
     const struct map *map = selection->plan->map;
     for (uint32_t slot = first; slot <= last; slot++) {
         bool is_owned = map->slots[slot].owner != MAP_NOBODY;
-        if (is_owned != selection->is_for_deletion) {
+        if (is_owned != selection->is_for_deletion &&
+            !(is_owned && may_take_over(selection->plan, (uint16_t)slot))) {
             plan_refuse(selection->plan, "Slot %u is already %s", slot,
                         is_owned ? "busy" : "unassigned");
             return false;
@@ -46,18 +47,69 @@ static bool select_range(struct selection *selection, uint16_t first, uint16_t l
             plan_refuse(selection->plan, "Slot %u specified multiple times", slot);
             return false;
         }
-        if (is_owned && !may_delete(selection->plan, (uint16_t)slot)) {
-            return false;
-        }
         slot_set_add(&selection->slots, (uint16_t)slot);
     }
     return true;
 }
 
+/* In Redis, DELSLOTS of another node's slot changes only this node's view. Tarn has one map, so
+ * the slot keeps its owner. The reply is OK because redis-cli depends on it. The log tells an
+ * operator where the command has an effect. */
+static void leave_foreign_slots(struct selection *selection) {
+    struct cluster_plan *plan = selection->plan;
+    bool has_logged = false;
+    for (uint32_t i = 0; (i = slot_set_next(&selection->slots, i)) < SLOTS; i++) {
+        const uint16_t slot = (uint16_t)i;
+        if (may_delete(plan, slot)) {
+            continue;
+        }
+        slot_set_remove(&selection->slots, slot);
+        slot_set_add(plan->disowned, slot);
+        if (!has_logged) {
+            const struct map_node *owner = &plan->map->nodes[map_slot_owner(plan->map, slot)];
+            char id[MAP_ID_TEXT_BYTES];
+            log_notice("CLUSTER DELSLOTS leaves the slots of other nodes assigned. Slot %u belongs "
+                       "to node %s at %s:%u",
+                       slot, map_id_format(id, owner->id), map_facts_host(&owner->facts),
+                       map_facts_port(&owner->facts, false));
+            has_logged = true;
+        }
+    }
+}
+
+/* Makes this node the owner of the selected slots that have an owner. The former owner becomes the
+ * importer in the same entry. So it keeps its keys until the tool has moved them. */
+static void take_over_owned_slots(struct selection *selection) {
+    struct cluster_plan *plan = selection->plan;
+    for (uint32_t i = 0; (i = slot_set_next(&selection->slots, i)) < SLOTS; i++) {
+        const uint16_t slot = (uint16_t)i;
+        const uint16_t former = map_slot_owner(plan->map, slot);
+        if (former == MAP_NOBODY) {
+            continue;
+        }
+        slot_set_remove(&selection->slots, slot);
+        struct map_change *change = plan_change_new(plan, MAP_SLOT_OWNER);
+        change->slot = slot;
+        plan_change(plan, change);
+        change = plan_change_new(plan, MAP_IMPORTING);
+        memcpy(change->node, plan->map->nodes[former].id, MAP_ID_BYTES);
+        change->slot = slot;
+        plan_peer(plan, change, plan->myself);
+        plan_change(plan, change);
+    }
+}
+
+/* Plans the changes that add or delete the selected slots. */
 static void propose_selection(struct selection *selection) {
     struct cluster_plan *plan = selection->plan;
-    if (selection->is_for_deletion && !map_is_primary(plan->map, plan->myself)) {
-        return; /* It owns none. */
+    if (selection->is_for_deletion) {
+        leave_foreign_slots(selection);
+    } else {
+        take_over_owned_slots(selection);
+    }
+    if (slot_set_is_empty(&selection->slots) ||
+        (selection->is_for_deletion && !map_is_primary(plan->map, plan->myself))) {
+        return;
     }
     struct map_change *change =
         plan_change_new(plan, selection->is_for_deletion ? MAP_SLOTS_DELETE : MAP_SLOTS_ADD);
@@ -150,9 +202,7 @@ void plan_flush_slots(struct cluster_plan *plan, const struct span *args, uint32
     uint16_t shard = plan->map->nodes[plan->myself].shard;
     struct selection *selection = selection_new(plan, true);
     map_add_slots(plan->map, shard, &selection->slots);
-    if (!slot_set_is_empty(&selection->slots)) {
-        propose_selection(selection);
-    }
+    propose_selection(selection);
     memory_free(selection);
 }
 
@@ -198,6 +248,19 @@ static bool is_settled(const struct map *map, uint16_t slot, uint16_t node) {
            place->importer != node;
 }
 
+static void plan_stable(struct cluster_plan *plan, uint16_t slot) {
+    const struct map_slot *place = &plan->map->slots[slot];
+    bool is_ours = map_slot_owner(plan->map, slot) == plan->myself;
+    if (is_ours ? place->migrating_to == MAP_NOBODY : place->importer != plan->myself) {
+        return;
+    }
+    struct map_change *change = plan_change_new(plan, MAP_STABLE);
+    change->slot = slot;
+    plan_change(plan, change);
+}
+
+/* SETSLOT NODE. If an importer is told the owner that the slot already has, the import ends:
+ * `redis-cli --cluster fix` sends no STABLE to a former owner (take_over_owned_slots()). */
 static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id) {
     uint16_t node = plan_target(plan, id, "Unknown node");
     if (node == MAP_NOBODY) {
@@ -212,21 +275,11 @@ static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id)
         return;
     }
     if (is_settled(plan->map, slot, node)) {
+        plan_stable(plan, slot);
         return;
     }
     struct map_change *change = plan_change_new(plan, MAP_SLOT_OWNER);
     memcpy(change->node, plan->map->nodes[node].id, MAP_ID_BYTES);
-    change->slot = slot;
-    plan_change(plan, change);
-}
-
-static void plan_stable(struct cluster_plan *plan, uint16_t slot) {
-    const struct map_slot *place = &plan->map->slots[slot];
-    bool is_ours = map_slot_owner(plan->map, slot) == plan->myself;
-    if (is_ours ? place->migrating_to == MAP_NOBODY : place->importer != plan->myself) {
-        return;
-    }
-    struct map_change *change = plan_change_new(plan, MAP_STABLE);
     change->slot = slot;
     plan_change(plan, change);
 }

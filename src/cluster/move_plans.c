@@ -141,10 +141,18 @@ static bool claim_group(struct export_reader *reader) {
     return true;
 }
 
+/* Whether the argument is the keyword. Valkey compares only up to a zero byte, and valkey-cli 9.1
+ * sends one behind SLOTSRANGE. */
+static bool is_keyword(struct span argument, const char *word) {
+    struct span before_zero = argument;
+    span_take_until(&argument, '\0', &before_zero);
+    return span_is(before_zero, word);
+}
+
 /* Reads one keyword. */
 static bool read_word(struct export_reader *reader, const char *word) {
     bool is_there =
-        reader->next + 1 < reader->args_count && span_is(reader->args[reader->next], word);
+        reader->next + 1 < reader->args_count && is_keyword(reader->args[reader->next], word);
     if (!is_there) {
         plan_refuse(reader->plan, "syntax error");
     }

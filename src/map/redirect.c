@@ -1,5 +1,7 @@
 #include "map/redirect.h"
 
+#include "map/map_moves.h"
+
 /* For a slot of that primary. While a shard is held up, a node sends no client elsewhere: its own
  * slots depend on its lease. */
 static bool is_down(const struct redirect_plan *plan, uint16_t owner) {
@@ -57,6 +59,20 @@ static enum redirect_kind across_migrating_slot(const struct redirect_plan *plan
     return keys.missing > 0 ? REDIRECT_TRY_AGAIN : REDIRECT_NONE;
 }
 
+/* Whether this primary has the request's keys, though another shard owns their slot. The map has
+ * one importer for a slot, but `redis-cli --cluster fix` collects keys from several nodes. */
+static bool has_stray_keys(const struct redirect_plan *plan,
+                           const struct redirect_request *request) {
+    const struct map *map = plan->map;
+    if (!map_is_primary(map, plan->myself) || slot_set_has(&map->moved, request->slot) ||
+        map_move_of_slot(map, request->slot) != NULL) {
+        return false; /* Such keys are copies. */
+    }
+    struct redirect_keys keys = {.here = 0};
+    plan->count(plan->context, &keys);
+    return keys.here > 0;
+}
+
 enum redirect_kind redirect_decide(const struct redirect_plan *plan,
                                    const struct redirect_request *request, uint16_t *target) {
     const struct map *map = plan->map;
@@ -86,6 +102,9 @@ enum redirect_kind redirect_decide(const struct redirect_plan *plan,
     bool is_replica = map_primary_of(map, plan->myself) == owner;
     bool suits_replica = request->client_is_readonly || request->is_sharded_pubsub;
     if (owner == plan->myself || (is_replica && suits_replica && !request->writes)) {
+        return REDIRECT_NONE;
+    }
+    if (request->is_migrate && has_stray_keys(plan, request)) {
         return REDIRECT_NONE;
     }
     *target = owner;

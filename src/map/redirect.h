@@ -18,7 +18,7 @@ struct redirect_request {
     uint16_t slot; /* of its first key, and of all unless it crosses slots */
     bool writes;
     bool is_sharded_pubsub;
-    bool is_migrate;         /* MIGRATE runs where the slot comes from and where it goes */
+    bool is_migrate;         /* MIGRATE runs at both ends of a move, and wherever its keys are */
     bool is_asking;          /* ASKING came before, or the command implies it */
     bool client_is_readonly; /* READONLY: it reads from replicas */
     bool has_many_keys;

@@ -213,10 +213,14 @@ static bool names_channels(const struct inquiry *inquiry) {
     return (command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_PUBSUB) != 0;
 }
 
-/* Whether the keys' only slot is on its way: then the answer depends on which keys are here. */
+/* Whether the answer depends on which keys are here: the keys' only slot is on its way, or MIGRATE
+ * names a slot of another node. */
 static bool is_moving(const struct inquiry *inquiry, const struct cluster *cluster) {
     const struct map_slot *slot = &cluster->map->slots[inquiry->slot];
-    return (slot->migrating_to != MAP_NOBODY || slot->importer != MAP_NOBODY) &&
+    const bool may_find_strays =
+        (inquiry->command->command->command->rules & RULE_MOVES_KEYS) != 0 &&
+        map_slot_owner(cluster->map, inquiry->slot) != cluster->myself;
+    return (slot->migrating_to != MAP_NOBODY || slot->importer != MAP_NOBODY || may_find_strays) &&
            !names_channels(inquiry) && !inquiry->crosses_slots;
 }
 

@@ -347,18 +347,17 @@ END_TEST
 
 START_TEST(a_slot_is_not_deleted_at_a_node_that_does_not_own_it) {
     struct move move = move_begin(_i, 2);
-    char refusal[COMMAND_BYTES];
-    snprintf(refusal, sizeof(refusal), "-ERR Slot " SLOT " belongs to node %.*s at 127.0.0.1:%d",
+    char notice[COMMAND_BYTES];
+    snprintf(notice, sizeof(notice), "Slot " SLOT " belongs to node %.*s at 127.0.0.1:%d",
              ID_DIGITS, move.source_id.bytes, move.nodes[0].port);
-    EXPECT(move.target, refusal, "CLUSTER DELSLOTS " SLOT);
-    EXPECT(move.target, refusal, "CLUSTER DELSLOTSRANGE " SLOT " 16383");
-    /* As redis-cli --cluster fix takes a slot over. */
-    char replies[2 * COMMAND_BYTES];
-    snprintf(replies, sizeof(replies), "[%s -ERR Slot " SLOT " is already busy]", refusal);
+    EXPECT(move.target, "+OK", "CLUSTER DELSLOTS " SLOT);
+    server_expect_log(&move.nodes[1], notice);
+    EXPECT(move.target, "+OK", "CLUSTER DELSLOTSRANGE " SLOT " 16383");
+    /* A node without keys of the slot cannot take the slot over. */
     EXPECT(move.target, "+OK", "MULTI");
     EXPECT(move.target, "+QUEUED", "CLUSTER DELSLOTS " SLOT);
     EXPECT(move.target, "+QUEUED", "CLUSTER ADDSLOTS " SLOT);
-    EXPECT(move.target, replies, "EXEC");
+    EXPECT(move.target, "[+OK -ERR Slot " SLOT " is already busy]", "EXEC");
     EXPECT_PART(move.source, "cluster_slots_assigned:16384", "CLUSTER INFO");
     EXPECT(move.source, "+OK", "CLUSTER DELSLOTS " SLOT);
     node_expect_soon(&move.nodes[1], "cluster_slots_assigned:16383", "CLUSTER INFO");
