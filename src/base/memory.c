@@ -129,6 +129,14 @@ void memory_free(void *block) {
     free(block);
 }
 
+size_t memory_page_bytes(void) {
+    return (size_t)sysconf(_SC_PAGESIZE);
+}
+
+static bool is_whole_pages(const void *bytes, size_t size_bytes) {
+    return (((uintptr_t)bytes | size_bytes) & (memory_page_bytes() - 1)) == 0;
+}
+
 static char *map_bytes(size_t size_bytes) {
     void *bytes =
         mmap(NULL, size_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -156,6 +164,7 @@ void *memory_map(size_t size_bytes) {
 }
 
 void memory_unmap(void *bytes, size_t size_bytes) {
+    ASSERT(is_whole_pages(bytes, size_bytes));
     if (UNLIKELY(munmap(bytes, size_bytes) != 0)) {
         /* A hole needs a mapping more, and the system has a limit of them. */
         memory_map_release(bytes, size_bytes);
@@ -168,16 +177,15 @@ void memory_map_huge(void *bytes, size_t size_bytes, bool is_huge) {
 }
 
 void memory_map_populate(void *bytes, size_t size_bytes) {
+    ASSERT(is_whole_pages(bytes, size_bytes));
 #ifdef MADV_POPULATE_WRITE
     /* Linux before 5.14 says no. */
     (void)madvise(bytes, size_bytes, MADV_POPULATE_WRITE);
-#else
-    (void)bytes;
-    (void)size_bytes;
 #endif
 }
 
 void memory_map_release(void *bytes, size_t size_bytes) {
+    ASSERT(is_whole_pages(bytes, size_bytes));
     (void)madvise(bytes, size_bytes, MADV_DONTNEED);
 }
 
@@ -198,7 +206,7 @@ size_t memory_resident_bytes(void) {
     if (field == NULL) {
         return 0;
     }
-    return (size_t)strtoull(field, NULL, 10) * (size_t)sysconf(_SC_PAGESIZE);
+    return (size_t)strtoull(field, NULL, 10) * memory_page_bytes();
 }
 
 #ifdef HAVE_JEMALLOC

@@ -28,6 +28,9 @@ size_t memory_class_bytes(size_t size_bytes);
  * the two need not agree, so a sum keeps to one of them. */
 size_t memory_block_bytes(const void *block);
 
+/* The size of the kernel's pages: 4, 16 or 64 KiB. The functions below take only whole pages, since
+ * the kernel rounds a length up, and would release the bytes behind the end, too. */
+size_t memory_page_bytes(void);
 /* Memory straight from the system, aligned to its size, which is a power of two and whole pages.
  * Never NULL. */
 void *memory_map(size_t size_bytes);

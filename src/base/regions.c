@@ -26,7 +26,9 @@ static void count_taken(const struct regions *regions, ptrdiff_t pieces) {
 }
 
 void regions_init(struct regions *regions) {
-    *regions = (struct regions){.is_apart = memory_is_apart()};
+    size_t page_pieces = (memory_page_bytes() + REGION_PIECE_BYTES - 1) / REGION_PIECE_BYTES;
+    ASSERT(page_pieces <= REGION_PIECES);
+    *regions = (struct regions){.page_pieces = page_pieces, .is_apart = memory_is_apart()};
     list_init(&regions->open);
 }
 
@@ -62,20 +64,47 @@ void regions_free_all(struct regions *regions) {
     ASSERT(regions->count == 0);
 }
 
+/* The pieces that share a page of the kernel with the piece at `index`, as bits. */
+static uint64_t page_of(const struct regions *regions, size_t index) {
+    uint64_t first_page = ALL_PIECES >> (REGION_PIECES - regions->page_pieces);
+    return first_page << (index - index % regions->page_pieces);
+}
+
+static char *first_piece(const struct region *region, uint64_t pieces) {
+    return region->bytes + (size_t)__builtin_ctzll(pieces) * REGION_PIECE_BYTES;
+}
+
+/* Gets memory for the free pieces of one page, which become idle. */
+static void page_populate(struct regions *regions, struct region *region, uint64_t page) {
+    ASSERT((page & ~region->free) == 0);
+    memory_map_populate(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
+    region->idle |= page;
+    regions->idle_pieces += regions->page_pieces;
+    count(&present_bytes, (ptrdiff_t)regions->page_pieces);
+}
+
+/* Returns the memory of one page, whose pieces are all idle, to the system. */
+static void page_release(struct regions *regions, struct region *region, uint64_t page) {
+    if (region->is_huge) {
+        region->is_huge = false;
+        memory_map_huge(region->bytes, REGION_BYTES, false);
+    }
+    memory_map_release(first_piece(region, page), regions->page_pieces * REGION_PIECE_BYTES);
+    region->idle &= ~page;
+    regions->idle_pieces -= regions->page_pieces;
+    count(&present_bytes, -(ptrdiff_t)regions->page_pieces);
+}
+
 void *regions_take(struct regions *regions, struct region **taken_from) {
     struct region *region = list_is_empty(&regions->open)
                                 ? region_new(regions)
                                 : LIST_ENTRY(regions->open.next, struct region, link);
-    int piece = __builtin_ctzll(region->idle != 0 ? region->idle : region->free);
-    uint64_t bit = UINT64_C(1) << piece;
-    char *bytes = region->bytes + (size_t)piece * REGION_PIECE_BYTES;
-    if ((region->idle & bit) != 0) {
-        region->idle &= ~bit;
-        regions->idle_pieces--;
-    } else {
-        count(&present_bytes, 1);
-        memory_map_populate(bytes, REGION_PIECE_BYTES);
+    if (region->idle == 0) {
+        page_populate(regions, region, page_of(regions, (size_t)__builtin_ctzll(region->free)));
     }
+    uint64_t bit = UINT64_C(1) << __builtin_ctzll(region->idle);
+    region->idle &= ~bit;
+    regions->idle_pieces--;
     region->free &= ~bit;
     if (region->free == 0) {
         list_remove(&region->link);
@@ -87,25 +116,13 @@ void *regions_take(struct regions *regions, struct region **taken_from) {
     regions->taken_pieces++;
     count_taken(regions, 1);
     *taken_from = region;
-    return bytes;
-}
-
-/* Takes the memory of an idle piece away. */
-static void piece_release(struct regions *regions, struct region *region, uint64_t bit,
-                          void *piece) {
-    if (region->is_huge) {
-        region->is_huge = false;
-        memory_map_huge(region->bytes, REGION_BYTES, false);
-    }
-    memory_map_release(piece, REGION_PIECE_BYTES);
-    region->idle &= ~bit;
-    regions->idle_pieces--;
-    count(&present_bytes, -1);
+    return first_piece(region, bit);
 }
 
 void regions_give(struct regions *regions, struct region *region, void *piece) {
     size_t index = (size_t)((char *)piece - region->bytes) / REGION_PIECE_BYTES;
     uint64_t bit = UINT64_C(1) << index;
+    uint64_t page = page_of(regions, index);
     ASSERT((region->free & bit) == 0);
     if (region->free == 0) {
         list_push_back(&regions->open, &region->link);
@@ -117,8 +134,9 @@ void regions_give(struct regions *regions, struct region *region, void *piece) {
     count_taken(regions, -1);
     if (region->free == ALL_PIECES && regions->open.next != regions->open.previous) {
         region_free(regions, region);
-    } else if (regions->idle_pieces > REGION_PIECES + regions->taken_pieces / REGION_IDLE_SHARE) {
-        piece_release(regions, region, bit, piece);
+    } else if (regions->idle_pieces > REGION_PIECES + regions->taken_pieces / REGION_IDLE_SHARE &&
+               (page & ~region->idle) == 0) {
+        page_release(regions, region, page);
     }
 }
 

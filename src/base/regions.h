@@ -14,6 +14,8 @@
  *  3. At most REGION_PIECES and an eighth of the taken pieces are idle: what is given back beyond
  *     that loses its memory at once. The system is asked not to make a huge page of its region
  *     again before all its pieces are taken.
+ *  4. Pieces that share a page of the kernel get and lose their memory together. With pages of
+ *     64 KiB, a free piece therefore stays idle while its neighbour is taken, also beyond rule 3.
  *
  * The first region is no huge page: an empty server stays small. One thread at a time.
  */
@@ -44,7 +46,8 @@ struct regions {
     size_t count;
     size_t taken_pieces;
     size_t idle_pieces;
-    bool is_apart; /* made by a thread that allocates apart: memory.h */
+    size_t page_pieces; /* how many pieces share a page of the kernel; at least 1 */
+    bool is_apart;      /* made by a thread that allocates apart: memory.h */
 };
 
 void regions_init(struct regions *regions);
