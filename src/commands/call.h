@@ -58,6 +58,7 @@ struct call_observer {
 /* What the calls of one worker share. Lives as long as the worker. */
 struct call_environment {
     struct keyspace *keyspace;
+    const uint64_t *usable_stores; /* bits: the stores that a call may touch now; NULL: all */
     const struct store_options *options;
     struct random *random; /* for RANDOMKEY, HRANDFIELD and the like */
     struct call_observer observer;

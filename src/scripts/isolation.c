@@ -132,7 +132,20 @@ bool isolation_reaches(struct script_run *run, const struct queued_command *comm
     return true;
 }
 
+/* A script gets no write token on a replica, and begins anew in a stop. Returns whether it does. */
+static bool retries_on_replica(struct script_run *run) {
+    if (LIKELY(!run->worker->node->is_replica)) {
+        return false;
+    }
+    ASSERT(!run->has_token);
+    run->retry = SCRIPT_RETRY_IN_STOP;
+    return true;
+}
+
 bool isolation_may_write(struct script_run *run) {
+    if (retries_on_replica(run)) {
+        return false;
+    }
     if (!run->has_token && !write_token_take(run->worker)) {
         run->retry = SCRIPT_RETRY_LATER;
         return false;
@@ -152,6 +165,9 @@ bool isolation_goes_on(struct script_run *run) {
 
 bool isolation_take_node(struct script_run *run) {
     if (!worker_is_alone(run->worker)) {
+        if (retries_on_replica(run)) {
+            return false;
+        }
         run->has_token = run->has_token || write_token_try(run->worker);
         if (!run->has_token) {
             return false;

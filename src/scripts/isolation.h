@@ -20,6 +20,10 @@
  * A script that runs long stops the others because their clients are to hear of it, as with Redis:
  * long_runs.h.
  *
+ * On a replica, the other stores may have applied more of the log than the script has seen. So a
+ * script there never stops the others where it stands. It begins anew in a stop instead, also
+ * before its first write. EXEC with a script runs in a stop from its start.
+ *
  * With one worker, and in a stop, a script is alone, and all of this costs one comparison.
  */
 #ifndef TARN_SCRIPTS_ISOLATION_H
@@ -66,7 +70,8 @@ bool isolation_reaches(struct script_run *run, const struct queued_command *comm
 bool isolation_may_write(struct script_run *run);
 /* It runs long. False: likewise. */
 bool isolation_goes_on(struct script_run *run);
-/* Stops all others for a script that runs long. False: another script has the token. */
+/* Stops all others for a script that runs long. False: another script has the token, or
+ * run->retry says that the run ends. */
 bool isolation_take_node(struct script_run *run);
 /* The script has ended. */
 void isolation_end(struct session *session, struct script_run *run);

@@ -67,7 +67,7 @@ bool long_run_look_up(struct script_run *run) {
         return true;
     }
     serve_others(run);
-    return atomic_load(state_of(run)) == LONG_RUN_KILLED;
+    return run->retry != SCRIPT_NO_RETRY || atomic_load(state_of(run)) == LONG_RUN_KILLED;
 }
 
 bool long_run_may_write(struct script_run *run) {

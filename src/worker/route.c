@@ -6,6 +6,7 @@
 #include "worker/deadlines.h"
 #include "worker/pubsub/pubsub.h"
 #include "worker/session/transactions.h"
+#include "worker/slots/applying.h"
 #include "worker/steps.h"
 
 #define KEYS_AT_ONCE 64
@@ -54,12 +55,13 @@ static void to_worker(const struct worker *worker, uint32_t index, struct route 
 }
 
 /* EXEC runs with the stores of its keys, and at home if a queued command needs that. Returns
- * whether it does. */
+ * whether it does. On a replica, EXEC with a script runs in a stop: scripts/isolation.h. */
 static bool plan_exec(const struct worker *worker, const struct connection *connection,
                       struct route *route) {
     struct transaction_needs needs = transaction_needs(worker->node, connection);
     route->stores = needs.stores;
-    if (needs.stop) {
+    if (needs.stop ||
+        (worker->node->is_replica && transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
         route->kind = ROUTE_STOP;
     } else if (needs.home || needs.stores == 0) {
         to_worker(worker, connection->home->index, route);
@@ -79,6 +81,17 @@ static void plan_gather(const struct worker *worker, const struct connection *co
         route->target = part;
         route->stores = UINT64_C(1) << part;
     }
+}
+
+/* The stores that SCAN or CLUSTERSCAN needs, as far as the locked stores tell. */
+static uint64_t stores_of_scan(const struct worker *worker, const struct connection *connection,
+                               const struct request *request) {
+    const struct scan_request scan = {
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+        .database = connection->database,
+    };
+    return scan_stores(worker->node->keyspace, &scan, worker->locks.usable);
 }
 
 /* Fills in the route as if no store were busy. Returns whether the request can run on no other
@@ -103,7 +116,8 @@ static bool plan(const struct worker *worker, const struct connection *connectio
     } else if (command->session != NULL && (command->flags & COMMAND_BY_KEYS) == 0) {
         to_worker(worker, connection->home->index, route);
     } else if ((command->flags & COMMAND_BY_CURSOR) != 0) {
-        route->stores = node_store_bit(node, scan_slot(args[1]));
+        route->stores = stores_of_scan(worker, connection, request);
+        route->is_scan = true;
     } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request)) {
         request->tries++;
         route->kind = ROUTE_IN_STEPS;
@@ -156,6 +170,33 @@ static void note_length(struct worker *worker, const struct connection *connecti
     }
 }
 
+/* Locks the stores. On a replica, all of them then show the same moment of the primary. Returns 0,
+ * or the bit of a store that stayed busy. */
+static inline uint64_t take_stores(struct worker *worker, uint64_t stores) {
+    uint64_t busy = (stores & ~worker->locks.usable) == 0 ? 0 : locks_take(worker, stores);
+    if (UNLIKELY(worker->node->is_replica) && busy == 0) {
+        applying_catch_up(worker, stores);
+    }
+    return busy;
+}
+
+/* A scan learns from the stores that it has locked whether it needs the next store, too. Locks one
+ * more until they are enough. Returns as take_stores(). */
+static uint64_t widen_scan(struct worker *worker, const struct connection *connection,
+                           const struct request *request, struct route *route) {
+    for (;;) {
+        uint64_t more = stores_of_scan(worker, connection, request) & ~route->stores;
+        if (more == 0) {
+            return 0;
+        }
+        route->stores |= more;
+        uint64_t busy = take_stores(worker, route->stores);
+        if (busy != 0) {
+            return busy;
+        }
+    }
+}
+
 void route_find(struct worker *worker, const struct connection *connection, struct request *request,
                 struct route *route) {
     *route = (struct route){.kind = ROUTE_HERE};
@@ -171,8 +212,10 @@ void route_find(struct worker *worker, const struct connection *connection, stru
         return;
     }
     note_length(worker, connection, request, route->stores);
-    uint64_t busy =
-        (route->stores & ~worker->locks.usable) == 0 ? 0 : locks_take(worker, route->stores);
+    uint64_t busy = take_stores(worker, route->stores);
+    if (UNLIKELY(route->is_scan) && busy == 0) {
+        busy = widen_scan(worker, connection, request, route);
+    }
     if (UNLIKELY(busy != 0)) {
         avoid(worker, request, busy, needs_home, route);
     }
@@ -196,5 +239,6 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
                                                                                      : ROUTE_STOP;
     }
     uint64_t stores = route_key_stores(node, command, queued->args, queued->args_count);
-    return locks_try(worker, stores) ? ROUTE_HERE : ROUTE_WAIT;
+    return locks_try(worker, stores) && applying_is_in_view(worker, stores) ? ROUTE_HERE
+                                                                            : ROUTE_WAIT;
 }

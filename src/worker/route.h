@@ -33,6 +33,7 @@ struct route {
     enum route_kind kind;
     uint32_t target; /* of a gather that runs here: the number of its part */
     uint64_t stores; /* bits: what it needs, if it runs here */
+    bool is_scan;    /* `stores` depends on the keys in these stores */
 };
 
 /* Finds the route of the connection's next request. If that is here, its stores are locked. */
@@ -40,7 +41,7 @@ void route_find(struct worker *worker, const struct connection *connection, stru
                 struct route *route);
 
 /* For a command of a script: locks its stores, too. Answers ROUTE_HERE if it can run now,
- * ROUTE_WAIT if a store is busy, and ROUTE_STOP if it always needs a stop. */
+ * ROUTE_WAIT if a store is busy or shows another moment than the script has seen, and ROUTE_STOP if it always needs a stop. */
 enum route_kind route_reach(struct worker *worker, const struct queued_command *queued);
 
 /* The stores (bits) of the keys in these arguments. All stores if the call may read other keys,

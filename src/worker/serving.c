@@ -4,6 +4,7 @@
 #include "worker/admission.h"
 #include "worker/cluster.h"
 #include "worker/gate.h"
+#include "worker/slots/applying.h"
 #include "worker/slots/key_holds.h"
 #include "worker/slots/slot_load.h"
 #include "worker/waiter.h"
@@ -135,7 +136,18 @@ static bool is_ready_for(const struct waiter_key *key, const struct entry *entry
     return key->place.minds_removal || (entry != NULL && value_type_of(entry) == key->waiter->type);
 }
 
-/* Serves the key's queue. False: a command in it needs a store that is busy. */
+/* On a replica, XREAD must not get an entry of one stream while an earlier entry of another stream
+ * is still to be applied. Locks the stores of the waiter's keys to find out. */
+static bool sees_one_moment(struct worker *worker, const struct waiter *waiter) {
+    if (LIKELY(!worker->node->is_replica) || (waiter->owners & (waiter->owners - 1)) == 0) {
+        return true;
+    }
+    locks_try(worker, waiter->owners);
+    return (waiter->owners & ~worker->locks.usable) == 0 &&
+           applying_is_caught_up(worker->node, waiter->owners);
+}
+
+/* Serves the key's queue. False: a command in it needs a store that is busy, or behind. */
 static bool serve_key(struct worker *worker, struct worker *owner, const struct watch *watch) {
     for (struct list *link = watch->queue.next; link != &watch->queue;) {
         const struct entry *entry = value_of(worker, owner->store, watch);
@@ -153,7 +165,7 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
             continue;
         }
         locks_try(worker, waiter->others);
-        if ((waiter->others & ~worker->locks.usable) != 0) {
+        if ((waiter->others & ~worker->locks.usable) != 0 || !sees_one_moment(worker, waiter)) {
             return false;
         }
         serve(worker, waiter, key);

@@ -6,6 +6,7 @@
 #include "worker/node.h"
 #include "worker/pubsub/notices.h"
 #include "worker/serving.h"
+#include "worker/slots/applying.h"
 #include "worker/slots/removal.h"
 
 void stop_init(struct stop *stop) {
@@ -133,7 +134,7 @@ static void end_alone(struct worker *executor) {
 }
 
 /* Runs the calls and visits that waited when the stop began. Clients that wait for a ready key come
- * before each call. */
+ * before each call. The stores of a replica are first brought to one moment. */
 static void execute(struct stop *stop, struct worker *worker) {
     struct list calls;
     struct list visits;
@@ -156,6 +157,9 @@ static void execute(struct stop *stop, struct worker *worker) {
 
     locks_begin_alone(worker);
     worker_read_clock(worker);
+    if (worker->node->is_replica) {
+        applying_catch_up(worker, node_all_workers(worker->node));
+    }
     serving_step(worker);
     for (struct list *link; (link = list_pop_front(&calls)) != NULL;) {
         worker_run_stopped(worker, LIST_ENTRY(link, struct connection, run_link));

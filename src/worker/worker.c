@@ -759,6 +759,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     random_seed(&worker->random, seed);
     executor_init(&worker->executor, node->commands, clock_monotonic_us);
     worker->executor.environment = (struct call_environment){
+        .usable_stores = &worker->locks.usable,
         .keyspace = node->keyspace,
         .options = node->store_options,
         .random = &worker->random,

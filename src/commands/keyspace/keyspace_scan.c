@@ -84,12 +84,14 @@ static bool parse_options(struct call *call, bool takes_slot, struct scan_option
 
 /* ---- walking ---- */
 
-/* A walk over neighbouring slots of one store. */
+/* A walk over neighbouring slots. */
 struct walk {
-    uint32_t slot;          /* where it goes on ... */
-    uint64_t position;      /* ... in the slot's table; 0: from its beginning */
-    uint32_t end;           /* behind the last slot; slot == end: all has been walked */
-    struct entry **entries; /* met so far; they belong to the store */
+    uint32_t slot;     /* where it goes on ... */
+    uint64_t position; /* ... in the slot's table; 0: from its beginning */
+    uint32_t end;      /* behind the last slot; slot == end: all has been walked */
+    uint64_t count_wanted;
+    uint64_t buckets_left;
+    struct entry **entries; /* met so far; they belong to the stores */
     size_t count;
     size_t capacity;
 };
@@ -103,11 +105,17 @@ static void add_entry(void *element, void *context) {
     walk->entries[walk->count++] = element;
 }
 
-/* Goes to the next slot that has keys, or to the end. */
+static uint32_t end_of_store(const struct store *store) {
+    return store->slot_first + store->slot_count;
+}
+
+/* Goes to the store's next slot that has keys. Without such a slot, goes to the end of the store or
+ * of the walk. */
 static void enter_slot(struct walk *walk, const struct store *store, uint32_t database,
                        uint32_t from) {
+    uint32_t end = walk->end < end_of_store(store) ? walk->end : end_of_store(store);
     uint32_t next = store_next_visible_slot(store, database, from);
-    walk->slot = next < walk->end ? next : walk->end;
+    walk->slot = next < end ? next : end;
 }
 
 uint64_t scan_buckets_max(uint64_t count) {
@@ -118,25 +126,43 @@ uint64_t scan_buckets_max(uint64_t count) {
     return buckets < SCAN_BUCKETS_MIN ? SCAN_BUCKETS_MIN : buckets;
 }
 
-/* Walks on until count entries have been met, or the end is reached, or too many buckets were
- * nearly empty. */
-static void walk_on(struct walk *walk, const struct call *call, uint64_t count) {
+static bool wants_more(const struct walk *walk) {
+    return walk->slot < walk->end && walk->count < walk->count_wanted && walk->buckets_left > 0;
+}
+
+/* The part of walk_on() in the store of the walk's slot. */
+static void walk_in_store(struct walk *walk, const struct call *call) {
     const struct store *store = call_store(call, (uint16_t)walk->slot);
-    uint64_t buckets_left = scan_buckets_max(count);
     if (walk->position == 0 || store_hides(store, walk->slot)) {
         walk->position = 0;
         enter_slot(walk, store, call->database, walk->slot);
     }
     struct table_elements elements = store_elements(store);
-    while (walk->slot < walk->end && walk->count < count && buckets_left > 0) {
+    while (wants_more(walk) && walk->slot < end_of_store(store)) {
         const struct table *table = store_table(store, call->database, (uint16_t)walk->slot);
         /* Without a table, the database was flushed since. */
         walk->position =
             table == NULL ? 0 : table_scan_piece(table, walk->position, &elements, add_entry, walk);
-        buckets_left--;
+        walk->buckets_left--;
         if (walk->position == 0) {
             enter_slot(walk, store, call->database, walk->slot + 1);
         }
+    }
+}
+
+/* False only if keys were evicted or popped after scan_stores() had counted them. */
+static bool may_enter(const struct call *call, uint32_t slot) {
+    const uint64_t *usable = call->environment->usable_stores;
+    return usable == NULL || (*usable >> call->environment->keyspace->owners[slot] & 1) != 0;
+}
+
+/* Walks on until `count` entries have been met, or the end is reached, or too many buckets were
+ * nearly empty. */
+static void walk_on(struct walk *walk, const struct call *call, uint64_t count) {
+    walk->count_wanted = count;
+    walk->buckets_left = scan_buckets_max(count);
+    while (wants_more(walk) && may_enter(call, walk->slot)) {
+        walk_in_store(walk, call);
     }
 }
 
@@ -218,12 +244,10 @@ static void scan(struct call *call) {
     if (!parse_options(call, false, &options)) {
         return;
     }
-    uint16_t slot = cursor & (SLOTS - 1);
-    const struct store *store = call_store(call, slot);
     struct walk walk = {
-        .slot = slot,
+        .slot = cursor & (SLOTS - 1),
         .position = reverse_place(cursor >> SCAN_SLOT_BITS),
-        .end = store->slot_first + store->slot_count,
+        .end = SLOTS,
     };
     walk_on(&walk, call, options.count);
     cursor = walk.slot == SLOTS ? 0 : reverse_place(walk.position) << SCAN_SLOT_BITS | walk.slot;
@@ -312,9 +336,50 @@ static void reply_cluster_cursor(struct call *call, const struct cluster_cursor 
     reply_bulk_string(call->reply, text);
 }
 
-uint16_t scan_slot(struct span cursor) {
-    uint64_t number;
-    return scan_cursor_parse(cursor, &number) ? number & (SLOTS - 1) : slot_of_key(cursor);
+/* ---- the stores of a request ---- */
+
+/* The request's COUNT. A request with a bad one is refused later, so any number will do then. */
+static uint64_t count_of(const struct scan_request *request) {
+    int64_t count = SCAN_COUNT_DEFAULT;
+    for (uint32_t i = 2; i + 1 < request->args_count; i += 2) {
+        if (span_is(request->args[i], "count") && !number_parse(request->args[i + 1], &count)) {
+            return 0;
+        }
+    }
+    return count < 0 ? 0 : (uint64_t)count;
+}
+
+/* Counts the store's visible keys from the slot `from` on, but no further than `count_max`. */
+static uint64_t keys_from(const struct store *store, uint32_t database, uint32_t from,
+                          uint64_t count_max) {
+    uint64_t count = 0;
+    for (uint32_t slot = store_next_visible_slot(store, database, from);
+         slot < SLOTS && count < count_max;
+         slot = store_next_visible_slot(store, database, slot + 1)) {
+        count += store_table(store, database, (uint16_t)slot)->element_count;
+    }
+    return count < count_max ? count : count_max;
+}
+
+uint64_t scan_stores(const struct keyspace *keyspace, const struct scan_request *request,
+                     uint64_t usable) {
+    uint64_t cursor;
+    struct span text = request->args[1];
+    uint16_t slot = scan_cursor_parse(text, &cursor) ? cursor & (SLOTS - 1) : slot_of_key(text);
+    uint32_t index = keyspace->owners[slot];
+    uint64_t stores = UINT64_C(1) << index;
+    uint64_t missing = count_of(request);
+    /* The cursor may stand behind the last key of its own slot. */
+    uint32_t from = slot + UINT32_C(1);
+    while ((stores & ~usable) == 0 && index + 1 < keyspace->store_count) {
+        missing -= keys_from(keyspace->stores[index], request->database, from, missing);
+        if (missing == 0) {
+            break;
+        }
+        from = end_of_store(keyspace->stores[index]);
+        stores |= UINT64_C(1) << ++index;
+    }
+    return stores;
 }
 
 /* ---- CLUSTERSCAN ---- */
@@ -322,13 +387,8 @@ uint16_t scan_slot(struct span cursor) {
 /* Where the run of slots ends that a call may walk from this one on. */
 static uint32_t end_of_run(const struct call *call, const struct cluster_cursor *cursor,
                            const struct scan_options *options) {
-    const struct store *store = call_store(call, cursor->slot);
     const struct slot_set *whole = call->environment->keyspace->whole_slots;
-    uint32_t end = store->slot_first + store->slot_count;
-    if (whole != NULL) {
-        uint32_t missing = slot_set_next_missing(whole, cursor->slot);
-        end = missing < end ? missing : end;
-    }
+    uint32_t end = whole == NULL ? SLOTS : slot_set_next_missing(whole, cursor->slot);
     bool is_one_slot = options->slot != NO_SLOT || cursor->is_at_importer || end == cursor->slot;
     return is_one_slot ? cursor->slot + UINT32_C(1) : end;
 }

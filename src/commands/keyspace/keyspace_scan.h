@@ -1,15 +1,15 @@
 /* Scans over the keys of a database: SCAN, and CLUSTERSCAN over a whole cluster.
  *
  * Both walk the slots in their order, and each slot's table in the order of table_scan(). A call
- * looks at the slots of one worker alone. So a reply may hold fewer keys than asked for, or none,
- * before the end.
+ * goes on into the next store until it has met COUNT keys. scan_stores() tells which stores the
+ * caller must lock for that.
  *
  * The cursor of SCAN stays below 2^53 for tables of any size, since clients read it as a double:
  *
  *   bits 0-13   slot
  *   bits 14-61  place in the table's scan order, its bits reversed; 0: the slot's beginning
  *
- * Where a worker's slots end, it is the first slot behind them; 0 when there is none.
+ * The cursor is 0 behind the last slot.
  *
  * The cursor of CLUSTERSCAN is routed like a key, by its hash tag:
  *
@@ -56,9 +56,18 @@ struct cluster_cursor {
 /* A cursor of CLUSTERSCAN from a client. False: it is none. */
 bool cluster_cursor_parse(struct span text, struct cluster_cursor *cursor);
 
-/* The slot whose worker runs a scan with this cursor, of either command. Any slot will do for what
- * is no cursor. */
-uint16_t scan_slot(struct span cursor);
+/* A request for SCAN or CLUSTERSCAN, whose arguments are not checked yet. */
+struct scan_request {
+    const struct span *args;
+    uint32_t args_count;
+    uint32_t database;
+};
+
+/* The stores (bits) that the request needs: the cursor's store, and the following ones until they
+ * have COUNT keys. Keys are counted only in the `usable` stores. If the answer has another store,
+ * the caller locks that one, too, and asks again. */
+uint64_t scan_stores(const struct keyspace *keyspace, const struct scan_request *request,
+                     uint64_t usable);
 
 extern const struct command keyspace_scan_commands[];
 

@@ -8,6 +8,7 @@
 #include "structures/table.h"
 #include "worker/pubsub/field_events.h"
 #include "worker/pubsub/notices.h"
+#include "worker/slots/applying.h"
 
 /* Something that somebody listens to. */
 struct topic {
@@ -543,6 +544,7 @@ void pubsub_notify_configure(struct worker *worker) {
     /* Without one of these there is no channel to tell. */
     observer->event_classes =
         (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT | EVENT_SUBKEYS)) != 0 ? classes : 0;
+    applying_note_events(worker);
 }
 
 /* A channel that begins so, or a pattern that does not begin otherwise. */

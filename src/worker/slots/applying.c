@@ -26,6 +26,7 @@ struct part {
     bool needs_stop;       /* it is joint, and has effects of node scope */
     atomic_uint remaining; /* workers that have not taken it yet */
     uint64_t workers;      /* bits: whom it concerns */
+    uint64_t number;       /* in the order of handing over, from 1 */
     uint64_t end;          /* position behind its frames */
     struct buffer bytes;   /* frames, an image chunk, a set of slots, message_slots, or one
                             * and its image */
@@ -40,10 +41,12 @@ struct lane {
     struct part *parts[LANE_PARTS];
     uint64_t position;     /* of the data, the worker's */
     uint64_t end;          /* of the frame that is being applied */
+    uint64_t number;       /* of the last part with frames that the store has taken */
     struct worker *worker; /* the store's */
     struct worker *taker;  /* the worker whose thread applies the part, or one that stands still */
     struct slot_set kept;  /* applying_keep() */
     bool keeps;            /* some */
+    uint64_t view; /* the frontier for the request that `worker` runs; only that thread uses it */
 };
 
 struct applying {
@@ -54,7 +57,10 @@ struct applying {
     struct lane *lanes;
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
-    pthread_mutex_t handing_over; /* a part goes into all its lanes, or into none */
+    atomic_bool has_events;         /* keyspace events are switched on */
+    pthread_mutex_t handing_over;   /* a part goes into all its lanes, or into none */
+    atomic_uint_least64_t released; /* the number of the last part that is in all its lanes */
+    atomic_uint_least64_t frontier;
 
     /* The link's thread. */
     struct list parts; /* handed over, oldest first */
@@ -113,6 +119,16 @@ static void effect_applied(void *context, const struct effect_record *record) {
 
 static void run_joint(void *context);
 
+static bool has_events(const struct worker *worker) {
+    return worker->executor.environment.observer.event_classes != 0;
+}
+
+void applying_note_events(const struct worker *worker) {
+    if (worker->node->applying != NULL) {
+        atomic_store(&worker->node->applying->has_events, has_events(worker));
+    }
+}
+
 struct applying *applying_new(struct node *node, void (*progress)(void *context), void *context) {
     struct applying *applying = memory_alloc_zeroed(sizeof(*applying));
     applying->node = node;
@@ -120,6 +136,7 @@ struct applying *applying_new(struct node *node, void (*progress)(void *context)
     applying->context = context;
     applying->visit.run = run_joint;
     applying->visit.context = applying;
+    atomic_init(&applying->has_events, has_events(node->workers[0]));
     list_init(&applying->parts);
     pthread_mutex_init(&applying->handing_over, NULL);
     pthread_mutex_init(&applying->mutex, NULL);
@@ -191,7 +208,7 @@ static void hand_over(struct applying *applying, struct part *part) {
     atomic_init(&part->remaining, concerned);
     list_push_back(&applying->parts, &part->link);
     applying->parts_count++;
-    applying->parts_handed_over++;
+    part->number = ++applying->parts_handed_over;
     applying->bytes += part->bytes.length;
     uint64_t workers = part->workers;
     uint64_t woken = part->is_joint ? 1 : workers;
@@ -204,6 +221,7 @@ static void hand_over(struct applying *applying, struct part *part) {
             lane_put(applying, i, part);
         }
     }
+    atomic_store_explicit(&applying->released, applying->parts_handed_over, memory_order_release);
     pthread_mutex_unlock(&applying->handing_over);
     for (; woken != 0; woken &= woken - 1) {
         worker_ask_chores(applying->node->workers[locks_first(woken)]);
@@ -326,6 +344,13 @@ static bool frame_concerns(const struct node *node, struct span content, struct 
     return status == EFFECT_READ_END;
 }
 
+/* Whether a client may be listening to the keyspace events of several stores. */
+static bool events_need_order(const struct applying *applying) {
+    const struct node *node = applying->node;
+    return node->worker_count > 1 && atomic_load(&applying->has_events) &&
+           atomic_load(&node->subscriber_workers) != 0;
+}
+
 bool applying_frame(struct applying *applying, const struct message_frame *frame,
                     struct buffer *report) {
     struct concern concern = {0};
@@ -341,7 +366,7 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
         applying->open = part;
     }
     part->workers |= concern.workers;
-    part->is_joint = part->is_joint || concern.is_joint;
+    part->is_joint = part->is_joint || concern.is_joint || events_need_order(applying);
     part->needs_stop |= concern.is_joint && concern.is_of_node;
     char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);
     bytes_store_u64(head, frame->position);
@@ -437,13 +462,23 @@ bool applying_take_failure(struct applying *applying, struct slot_set *suspects,
 
 /* ---- taking ---- */
 
-/* Applies the part's frames to the stores of so many lanes: of one, or of all in one pass. */
+static void raise_frontier(struct applying *applying, uint64_t number) {
+    uint64_t frontier = atomic_load(&applying->frontier);
+    while (frontier < number &&
+           !atomic_compare_exchange_weak(&applying->frontier, &frontier, number)) {
+    }
+}
+
+/* Applies the part's frames to the stores of so many lanes: of one, or of all in one pass. The
+ * frontier moves first, so it is there before a client can see an effect. */
 static void take_frames(struct applying *applying, struct lane *lanes, uint32_t count,
                         const struct part *part) {
     const uint8_t *owners = count == 1 ? NULL : applying->node->keyspace->owners;
     struct replay *replays[KEYSPACE_STORES_MAX];
+    raise_frontier(applying, part->number);
     for (uint32_t i = 0; i < count; i++) {
         replays[i] = applier_replay(lanes[i].applier);
+        lanes[i].number = part->number;
     }
     struct span rest = buffer_span(&part->bytes);
     while (rest.length > 0) {
@@ -573,11 +608,17 @@ static void take(struct applying *applying, struct lane *lane, struct part *part
     pass(applying, lane, part);
 }
 
-/* NULL: the lane is empty. */
+/* The lane's first part, or NULL if the lane is empty. A part counts once it is in all its lanes,
+ * because the other stores must be able to catch up with it. */
 static struct part *lane_next(const struct lane *lane) {
     size_t taken = atomic_load_explicit(&lane->taken, memory_order_relaxed);
     size_t put = atomic_load_explicit(&lane->put, memory_order_acquire);
-    return taken == put ? NULL : lane->parts[taken % LANE_PARTS];
+    if (taken == put) {
+        return NULL;
+    }
+    struct part *part = lane->parts[taken % LANE_PARTS];
+    const atomic_uint_least64_t *released = &lane->worker->node->applying->released;
+    return part->number <= atomic_load_explicit(released, memory_order_acquire) ? part : NULL;
 }
 
 /* Whether the worker, whose store is usable, has a part to apply. */
@@ -589,6 +630,56 @@ static bool has_work(const struct worker *worker) {
     const struct part *part = lane_next(&applying->lanes[worker->index]);
     return part != NULL &&
            (!part->is_joint || (worker->index == 0 && !atomic_load(&applying->is_visiting)));
+}
+
+/* ---- what requests see ---- */
+
+/* The lane's first part if its number is at most `number`, or else NULL. */
+static struct part *lane_next_up_to(const struct lane *lane, uint64_t number) {
+    struct part *part = lane_next(lane);
+    return part != NULL && part->number <= number ? part : NULL;
+}
+
+void applying_catch_up(struct worker *worker, uint64_t stores) {
+    struct applying *applying = worker->node->applying;
+    ASSERT((stores & ~worker->locks.usable) == 0);
+    if (applying == NULL) {
+        return;
+    }
+    const uint64_t frontier = atomic_load(&applying->frontier);
+    if (applying->lanes[worker->index].view != frontier) {
+        applying->lanes[worker->index].view = frontier;
+    }
+    for (; stores != 0; stores &= stores - 1) {
+        struct lane *lane = &applying->lanes[locks_first(stores)];
+        for (struct part *part; (part = lane_next_up_to(lane, frontier)) != NULL;) {
+            ASSERT(!part->is_joint); /* No store passes a joint part before the others. */
+            lane->taker = worker;
+            take(applying, lane, part);
+        }
+    }
+}
+
+/* Whether each of the stores has taken its parts up to this number, and no later frames. */
+static bool stores_are_at(const struct applying *applying, uint64_t stores, uint64_t number) {
+    for (; stores != 0; stores &= stores - 1) {
+        const struct lane *lane = &applying->lanes[locks_first(stores)];
+        if (lane->number > number || lane_next_up_to(lane, number) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool applying_is_in_view(const struct worker *worker, uint64_t stores) {
+    const struct applying *applying = worker->node->applying;
+    return LIKELY(!worker->node->is_replica) || applying == NULL ||
+           stores_are_at(applying, stores, applying->lanes[worker->index].view);
+}
+
+bool applying_is_caught_up(const struct node *node, uint64_t stores) {
+    const struct applying *applying = node->applying;
+    return applying == NULL || stores_are_at(applying, stores, atomic_load(&applying->frontier));
 }
 
 /* ---- all lanes together ---- */

@@ -8,6 +8,12 @@
  * goes no further. Worker 0 locks all stores, and applies what stands before it in all lanes, then
  * the part in one pass. A stop does that if a store stays busy, or for effects of node scope.
  *
+ * Clients still see only states that the primary had, and never an earlier one after a later one.
+ * Parts are numbered, and the frontier is the last part with frames that any store has begun. A
+ * request that has locked its stores first applies what these lack up to the frontier. So workers
+ * apply in parallel and wait for nobody, and only a reader pays for the order. Keyspace events
+ * cannot be put in order later, so all frames are joint while a client may listen to them.
+ *
  * Small frames that come together are one part: applying_flush() hands it over.
  *
  * A frame or image that does not fit the data is left half done, and its slots are suspect: who has
@@ -94,6 +100,15 @@ bool applying_take_failure(struct applying *applying, struct slot_set *suspects,
 
 /* Applies the next parts. The worker has locked its own store, and may lock all. */
 void applying_step(struct worker *worker);
+/* On a replica, before a request: brings these stores (bits), which are usable, to the frontier.
+ * That frontier becomes the worker's view. */
+void applying_catch_up(struct worker *worker, uint64_t stores);
+/* Whether these usable stores show the moment of the worker's view. Always true on a primary. */
+bool applying_is_in_view(const struct worker *worker, uint64_t stores);
+/* On a replica: whether these usable stores are at the frontier. */
+bool applying_is_caught_up(const struct node *node, uint64_t stores);
+/* Under a stop: the worker's keyspace events were switched on or off. */
+void applying_note_events(const struct worker *worker);
 /* Under a stop of all: everything that has been handed over is applied; answers the position. */
 uint64_t applying_drain(struct node *node);
 /* On a replica: the data of this worker's slots is what the log holds before this position. */
