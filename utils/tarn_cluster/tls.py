@@ -7,16 +7,24 @@ import socket
 import ssl
 from typing import NamedTuple
 
+from . import revocation
+
 
 class Tls(NamedTuple):
     """How connections are encrypted, and which servers are trusted."""
 
     context: ssl.SSLContext
     server_name: str            # that certificates must have; empty: see load()
+    revoked: frozenset[revocation.Identity] = frozenset()
 
     def wrap(self, connection: socket.socket, host: str) -> socket.socket:
-        """Shakes hands. Failures are OSErrors."""
-        return self.context.wrap_socket(connection, server_hostname=self.server_name or host)
+        """Shakes hands, and sends the server's name (SNI). Failures are OSErrors."""
+        secure = self.context.wrap_socket(connection, server_hostname=self.server_name or host)
+        certificate = secure.getpeercert(binary_form=True) if self.revoked else None
+        if certificate and revocation.identity_of(certificate) in self.revoked:
+            secure.close()
+            raise ssl.SSLError(ssl.SSL_ERROR_SSL, "certificate verify failed: certificate revoked")
+        return secure
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -56,4 +64,4 @@ def load(args: argparse.Namespace) -> Tls:
             context.load_cert_chain(args.cert, args.key)
     except OSError as error:
         raise ValueError(f"cannot load {files}: {error.strerror or error}") from None
-    return Tls(context, args.sni or "")
+    return Tls(context, args.sni or "", revocation.load(args.cacert, args.cacertdir))

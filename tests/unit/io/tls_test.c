@@ -401,6 +401,24 @@ START_TEST(changed_files_are_loaded_once_they_stand_still_and_fit_together) {
 }
 END_TEST
 
+START_TEST(a_certificate_that_is_not_valid_yet_is_loaded_once_it_is) {
+    begin();
+    struct tls *tls = configured();
+    ck_assert_int_eq(rename("early.crt", "good.crt"), 0);
+    ck_assert_int_eq(rename("early.key", "good.key"), 0);
+    check_files(tls, 5);
+    expect_serial(tls, "10");
+    ck_assert_uint_eq(count_in_log("not yet valid. The files are tried again in"), 1);
+    for (int i = 0; i < 5; i++) {
+        tls_check_files(tls, clock_wall_ms() + CERTIFICATES_DAY_SECONDS * 1000);
+    }
+    expect_serial(tls, "01");
+    ck_assert_uint_eq(count_in_log("were loaded again"), 1);
+    tls_free(tls);
+    end();
+}
+END_TEST
+
 START_TEST(the_log_warns_once_a_day_from_30_days_before_the_expiry) {
     begin();
     certificates_add(&all,
@@ -430,6 +448,7 @@ int main(void) {
         a_wrong_option_is_refused_with_its_value_and_the_reason,
         files_that_were_saved_on_windows_load,
         changed_files_are_loaded_once_they_stand_still_and_fit_together,
+        a_certificate_that_is_not_valid_yet_is_loaded_once_it_is,
         the_log_warns_once_a_day_from_30_days_before_the_expiry,
     };
     return unit_run(unit_suite("tls", tests, UNIT_COUNT(tests)));
