@@ -160,21 +160,20 @@ class Servers(WithCertificates):
         wait_until("the redis-server follows", lambda: redis.ask_each([("GET", "new")]) == [b"2"])
 
     def test_tarn_cluster_refuses_only_the_server_that_a_list_revokes(self) -> None:
-        """The list first has the client's certificate, and then the server's, too."""
+        """The list first has the client's certificate: the server's own answer comes. Then it has the server's."""
         node = self.start(TARN_SERVER).address
         with open(self.path("ca.conf"), "w", encoding="utf-8") as file:
             file.write("[ca]\ndefault_ca=own\n[own]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=1\n")
         with open(self.path("index"), "w", encoding="utf-8"):
             pass
         authority = ["openssl", "ca", "-config", "ca.conf", "-cert", "ca.crt", "-keyfile", "ca.key"]
-        for name in "client", "server":
+        for name, reason in ("client", "needs appendonly yes"), ("server", "certificate revoked"):
             subprocess.run([*authority, "-revoke", f"{name}.crt"], cwd=self.folder, check=True, capture_output=True)
             crl = subprocess.run([*authority, "-gencrl"], cwd=self.folder, check=True, capture_output=True).stdout
             with open(shutil.copy(self.path("ca.crt"), self.path("trust.crt")), "ab") as trust:
                 trust.write(crl)
-            output = self.run_tool("tarn-cluster", "history", "--node", node, *self.tool_options, "--cacert", trust.name,
-                                   status=69 if name == "server" else 0)
-            self.assertEqual("certificate revoked" in output, name == "server", output)
+            self.assertIn(reason, self.run_tool("tarn-cluster", "history", "--node", node, *self.tool_options,
+                                                "--cacert", trust.name, status=69))
 
     def test_tarn_cluster_says_why_it_does_not_connect(self) -> None:
         """A server that is not trusted, one for another name, a missing file, and a forgotten --tls."""
