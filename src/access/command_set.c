@@ -1,5 +1,6 @@
 #include "access/command_set.h"
 
+#include "access/absent_names.h"
 #include "access/categories.h"
 
 #define UNKNOWN_NAME "Unknown command or category name in ACL"
@@ -43,8 +44,7 @@ static void set_command(struct command_set *set, const struct command_table *com
                         const struct command_entry *entry, bool is_allowed) {
     size_t i = entry->number;
     do {
-        uint64_t bit = UINT64_C(1) << i % 64;
-        set->bits[i / 64] = is_allowed ? set->bits[i / 64] | bit : set->bits[i / 64] & ~bit;
+        command_set_put(set, command_table_at(commands, i), is_allowed);
         i++;
     } while (i < command_table_count(commands) && command_table_at(commands, i)->parent == entry);
     drop_rules(&set->first_arguments, span_of_string(entry->full_name));
@@ -117,6 +117,9 @@ const char *command_set_apply(struct command_set *set, const struct command_tabl
     const char *refusal = NULL;
     if (entry != NULL) {
         set_command(set, commands, entry, is_allowed);
+    } else if (absent_names_have_rule(rule)) {
+        bool fits = set->rules.length + rule.length <= COMMAND_SET_RULES_BYTES_MAX;
+        refusal = fits ? NULL : "The rules for commands are too long";
     } else if (rule_begins_with(name, '@')) {
         refusal = set_category(set, commands, rule_behind(name, 1), is_allowed);
     } else {

@@ -1,5 +1,6 @@
 #include "access/selector.h"
 
+#include "access/counterparts.h"
 #include "base/glob.h"
 #include "base/memory.h"
 
@@ -154,7 +155,8 @@ const char *selector_apply(struct selector *selector, const struct command_table
     return RULE_SYNTAX_ERROR;
 }
 
-void selector_settle(struct selector *selector) {
+void selector_settle(struct selector *selector, const struct command_table *commands) {
+    counterparts_settle(&selector->commands, commands);
     patterns_settle(&selector->keys);
     patterns_settle(&selector->channels);
 }

@@ -23,7 +23,8 @@ struct selector {
 struct selector selector_new(bool has_all_channels);
 const char *selector_apply(struct selector *selector, const struct command_table *commands,
                            struct span rule);
-void selector_settle(struct selector *selector);
+/* Prepares the selector for questions, once all rules are applied. */
+void selector_settle(struct selector *selector, const struct command_table *commands);
 struct selector selector_copy(const struct selector *selector);
 void selector_free(struct selector *selector);
 

@@ -223,7 +223,7 @@ bool user_apply(struct user *user, const struct rule_setting *setting, const str
     }
     changed->is_unrestricted = false;
     for (size_t i = 0; i < changed->selectors_count; i++) {
-        selector_settle(&changed->selectors[i]);
+        selector_settle(&changed->selectors[i], setting->commands);
         changed->is_unrestricted |= selector_allows_all(&changed->selectors[i]);
     }
     user_exchange(user, changed);

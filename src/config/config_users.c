@@ -1,5 +1,6 @@
 #include "config/config_users.h"
 
+#include "access/absent_names.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "config/config_loading.h"
@@ -125,6 +126,32 @@ bool config_users_parse(struct users *users, const struct rule_setting *setting,
     return errors == 0;
 }
 
+/* Logs one line if rules of USERS name commands or categories that this server lacks. */
+static void log_absent_names(const struct users *users, const struct command_table *commands) {
+    struct buffer text = BUFFER_EMPTY;
+    struct buffer first = BUFFER_EMPTY;
+    size_t count = 0;
+    users_describe(users, &text);
+    struct config_lines lines = config_lines_of(buffer_span(&text));
+    for (struct span line; config_lines_next(&lines, &line);) {
+        while (line.length != 0) {
+            struct span rule = rule_take_word(&line);
+            rule.length -= rule_ends_with(rule, ')');
+            if (absent_names_have_rule(rule) &&
+                command_table_named(commands, rule_behind(rule, 1)) == NULL && count++ == 0) {
+                append_shown(&first, rule);
+            }
+        }
+    }
+    if (count != 0) {
+        log_notice("ACL rules for commands or categories that this server lacks are kept, without "
+                   "effect. The users have %zu, such as %.*s",
+                   count, (int)first.length, first.bytes);
+    }
+    buffer_free(&first);
+    buffer_free(&text);
+}
+
 bool config_users_load(const struct config *config, struct users *users, struct buffer *error) {
     const struct server_options *options = &config->options->server;
     struct buffer text = BUFFER_EMPTY;
@@ -142,6 +169,9 @@ bool config_users_load(const struct config *config, struct users *users, struct 
     bool is_done = status == FILE_DONE &&
                    config_users_parse(users, &setting, options->aclfile, buffer_span(&text), error);
     buffer_free(&text);
+    if (is_done) {
+        log_absent_names(users, config->commands);
+    }
     if (users->default_user->has_no_password) {
         user_set_password(users->default_user, span_of_string(options->requirepass));
     } else if (is_done && options->aclfile[0] != '\0' && options->requirepass[0] != '\0' &&
