@@ -33,6 +33,9 @@ enum handed_on handed_on_kind(const struct span *args, uint32_t args_count, unsi
 }
 
 const char *left_out_text(unsigned bit) {
+    if (bit == LEFT_OUT_MODULE_RECORDS) {
+        return "Left out: empty records of modules. They hold no data.";
+    }
     ASSERT(bit == LEFT_OUT_SLOT_MOVES);
     return "Left out: reports on slots that move (CLUSTER SYNCSLOTS). The keys are taken.";
 }

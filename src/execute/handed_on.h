@@ -30,6 +30,7 @@ enum handed_on {
  * of bits. */
 enum left_out {
     LEFT_OUT_SLOT_MOVES = 1 << 0,
+    LEFT_OUT_MODULE_RECORDS = 1 << 1, /* empty ones, in an RDB file */
 };
 
 /* Tells how to treat a command from the log or stream of a redis-server. If the command is left

@@ -20,6 +20,10 @@ static void functions_seen(void *context, struct span code) {
     importer_library(&((struct import *)context)->importer, code);
 }
 
+static void empty_module_record_seen(void *context) {
+    ((struct import *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
+}
+
 static bool command_seen(void *context, const struct aof_command *command) {
     struct import *import = context;
     return importer_command(&import->importer, command, import->report);
@@ -30,6 +34,7 @@ static struct rdb_observer observer_of(struct import *import) {
         .context = import,
         .key = key_seen,
         .functions = functions_seen,
+        .empty_module_record = empty_module_record_seen,
     };
 }
 

@@ -11,7 +11,7 @@
  *   0xF4        length, 3 times      a slot of a cluster, its keys, and those that expire
  *   0xF5        string               the code of a library of functions
  *   0xF6        ...                  the same in a release candidate of Redis 7.0: refused
- *   0xF7        ...                  data of a module: refused
+ *   0xF7        ...                  a record of a module (rdb_module.h): refused unless empty
  *   0xF8        length               the next key was used so many seconds ago last
  *   0xF9        1 byte               access counter of the next key
  *   0xFA        string, string       name and value of what is good to know: "redis-ver" ...

@@ -4,6 +4,7 @@
 #include "base/hash/crc64.h"
 #include "base/memory.h"
 #include "snapshot/rdb_format.h"
+#include "snapshot/rdb_module.h"
 
 /* Bytes that are copied and parsed at once. */
 #define PIECE_BYTES ((size_t)1024 * 1024)
@@ -400,9 +401,19 @@ static enum rdb_status read_expiry_seconds(struct rdb_reader *reader, struct spa
     return status;
 }
 
-static enum rdb_read_status refuse_module(struct rdb_reader *reader, struct span left) {
-    if (left.length < RDB_MODULE_NUMBER_BYTES) {
-        return RDB_READ_MORE;
+/* Skips the auxiliary record of a module if it is empty, and refuses the file otherwise. */
+static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct span left) {
+    struct span behind = left;
+    bool is_empty = false;
+    enum rdb_status status = rdb_module_record_read(&behind, &is_empty);
+    if (status != RDB_DONE) {
+        return waits_or_failed(reader, status, "a record of a module");
+    }
+    if (is_empty) {
+        if (reader->observer.empty_module_record != NULL) {
+            reader->observer.empty_module_record(reader->observer.context);
+        }
+        return consume_to(reader, behind);
     }
     report_place(reader);
     buffer_append_string(reader->report, "data of the module \"");
@@ -479,7 +490,7 @@ static enum rdb_read_status read_item(struct rdb_reader *reader) {
         status = read_database(reader, &left);
         break;
     case RDB_OPCODE_MODULE:
-        return refuse_module(reader, left);
+        return read_module_record(reader, left);
     case RDB_OPCODE_FUNCTIONS_OLD:
         return refuse_old_functions(reader);
     case RDB_OPCODE_KEY_OR_IMPORT:

@@ -7,7 +7,8 @@
  * value_decode() checks.
  *
  * What is refused, since it cannot be skipped without losing data: types of values that this
- * version does not have, data of modules, and files of a later version.
+ * version does not have, data of modules, and files of a later version. An empty record of a
+ * module is skipped.
  *
  * Lifecycle: rdb_reader_new(), rdb_reader_feed() while it wants more, rdb_reader_end() if the bytes
  * end before, rdb_reader_free(). One thread at a time.
@@ -50,6 +51,7 @@ struct rdb_observer {
     void (*field)(void *context, struct span name, struct span value); /* "redis-ver", "7.0.15" */
     void (*sizes)(void *context, uint32_t database, uint64_t keys, uint64_t volatile_keys);
     void (*functions)(void *context, struct span code);
+    void (*empty_module_record)(void *context);
 };
 
 struct rdb_reader;

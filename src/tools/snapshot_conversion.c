@@ -60,6 +60,9 @@ static void print_import(const struct import_result *result) {
            " expired keys, %" PRIu64 " empty ones, %" PRIu64 " libraries of functions\n",
            result->keys, result->commands, result->failed_commands, result->expired_keys,
            result->empty_keys, result->libraries);
+    if ((result->left_out & LEFT_OUT_MODULE_RECORDS) != 0) {
+        puts(left_out_text(LEFT_OUT_MODULE_RECORDS));
+    }
 }
 
 static enum import_status import_file(const struct conversion_plan *plan, struct buffer *report) {

@@ -215,10 +215,18 @@ static void functions_seen(void *context, struct span code) {
     importer_library(&((struct redis_primary *)context)->importer, code);
 }
 
+static void empty_module_record_seen(void *context) {
+    ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
+}
+
 static bool target_file_end(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
     const struct rdb_observer observer = {
-        .context = redis, .key = key_seen, .functions = functions_seen};
+        .context = redis,
+        .key = key_seen,
+        .functions = functions_seen,
+        .empty_module_record = empty_module_record_seen,
+    };
     redis->reader = rdb_reader_new("from the primary", &observer, &redis->reason);
     redis->report = report;
     redis->loaded_bytes = 0;

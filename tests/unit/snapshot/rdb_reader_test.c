@@ -223,7 +223,7 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
         {"REDIS0010", SPAN_LITERAL("\x08\x01k\x01x"), RDB_READ_DAMAGED,
          "RDB file \"test.rdb\" at byte 9: expected an opcode or a type of value, found 08 01 6b "
          "01 78 ff "},
-        {"REDIS0010", SPAN_LITERAL("\xf7\x81\x00\x10\x83\x10\x51\x87\x20\x92\x03\x02\x00"),
+        {"REDIS0010", SPAN_LITERAL("\xf7\x81\x00\x10\x83\x10\x51\x87\x20\x92\x02\x01\x02\x03\x00"),
          RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 9: data of the module \"ABCDEFGHI\""},
         {"REDIS0010", SPAN_LITERAL("\xf6"), RDB_READ_REFUSED,
          "RDB file \"test.rdb\" at byte 9: functions in the form of a release candidate"},
@@ -245,6 +245,47 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
         ck_assert_msg(strncmp(report, files[i].report, strlen(files[i].report)) == 0,
                       "file %zu: %s", i, report);
         rdb_collector_free(&collector);
+        buffer_free(&file);
+    }
+}
+END_TEST
+
+/* A record of the module "ABCDEFGHI" that stands before the keys, up to its own items. */
+#define MODULE_RECORD "\xf7\x81\x00\x10\x83\x10\x51\x87\x20\x92\x02\x01"
+#define FOUR_ZEROS "\x02\x00\x02\x00\x02\x00\x02\x00"
+#define THE_KEY "\x00\x01k\x01v"
+
+START_TEST(rdb_reader_skips_a_record_of_a_module_only_if_it_is_empty) {
+    static const struct {
+        struct span items;
+        enum rdb_read_status status;
+    } files[] = {
+        {SPAN_LITERAL(MODULE_RECORD "\x00" THE_KEY), RDB_READ_DONE},
+        {SPAN_LITERAL(THE_KEY MODULE_RECORD "\x02\x00\x00"), RDB_READ_DONE},
+        {SPAN_LITERAL(MODULE_RECORD "\x01\x00\x05\x00\x03\x00\x00\x00\x00\x00" THE_KEY),
+         RDB_READ_DONE},
+        {SPAN_LITERAL(MODULE_RECORD "\x02\x01\x00" THE_KEY), RDB_READ_REFUSED},
+        {SPAN_LITERAL(MODULE_RECORD "\x02\x00\x05\x01x\x00" THE_KEY), RDB_READ_REFUSED},
+        {SPAN_LITERAL(MODULE_RECORD "\x05\xc0\x00\x00" THE_KEY), RDB_READ_REFUSED},
+        {SPAN_LITERAL(MODULE_RECORD "\x04\x00\x00\x00\x00\x00\x00\xf0\x3f\x00"), RDB_READ_REFUSED},
+        {SPAN_LITERAL(MODULE_RECORD FOUR_ZEROS FOUR_ZEROS FOUR_ZEROS FOUR_ZEROS FOUR_ZEROS "\x00"),
+         RDB_READ_REFUSED},
+        {SPAN_LITERAL(MODULE_RECORD "\x06\x00" THE_KEY), RDB_READ_DAMAGED},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(files); i++) {
+        struct buffer file = file_of("REDIS0010", files[i].items);
+        for (size_t step = 1; step <= file.length; step++) {
+            struct rdb_collector collector = {0};
+            size_t behind;
+            enum rdb_read_status status =
+                rdb_collector_read(&collector, buffer_span(&file), step, &behind);
+            ck_assert_msg(status == files[i].status, "file %zu: %d", i, (int)status);
+            if (status == RDB_READ_DONE) {
+                ck_assert_str_eq(rdb_collector_text(&collector.lines),
+                                 "0 k: type 0, 3 bytes, expiry -1, idle -1, frequency -1\n");
+            }
+            rdb_collector_free(&collector);
+        }
         buffer_free(&file);
     }
 }
@@ -298,6 +339,7 @@ int main(void) {
         rdb_reader_takes_the_values_of_later_servers,
         rdb_reader_stops_when_it_is_told_to,
         rdb_reader_names_what_it_cannot_take,
+        rdb_reader_skips_a_record_of_a_module_only_if_it_is_empty,
         rdb_reader_reports_a_file_that_is_cut_off,
         rdb_reader_finds_every_changed_byte,
     };
