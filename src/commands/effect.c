@@ -521,6 +521,13 @@ static unsigned touch_of(const struct effect *effect, bool is_new) {
            (effect->kind == EFFECT_KEY_EXPIRE_AT ? 0 : WATCH_READIES);
 }
 
+/* Resets the idle time of a key that EFFECT has changed, for the LRM policies. */
+static void note_modification(struct place *place, const struct effect *effect) {
+    if (place->cell != NULL && !effect_keeps_value(effect) && effect->event != EVENT_RESTORE_ID) {
+        entry_set_access(table_cell_element(*place->cell), store_access_new(place->store));
+    }
+}
+
 int64_t effect_apply(struct place *place, const struct effect *effect) {
     store_charge(place->store, place->slot);
     store_raise_version(place->store, place->slot);
@@ -529,6 +536,9 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
     bool is_new = place->cell == NULL;
     int64_t outcome = apply(place, effect);
     place->change_count = place->store->change_count;
+    if (UNLIKELY(maxmemory_policy_is_lrm(place->store->options->maxmemory_policy)) && !is_new) {
+        note_modification(place, effect);
+    }
     if (UNLIKELY(watch_table_is_used(&place->store->watches)) && !effect_keeps_value(effect)) {
         watch_touch(&place->store->watches, place->database, place->key, touch_of(effect, is_new));
     }

@@ -75,6 +75,19 @@ static bool settle_ip(const struct option *row, void *place, struct buffer *erro
            (fits(*host, DNS_NAME_BYTES, error) && settle_host_name(row, place, error));
 }
 
+/* Valkey takes any text. The map holds its beginning, which tools print: so no control bytes. */
+static bool settle_zone(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    char *const *name = place;
+    for (const char *byte = *name; *byte != '\0'; byte++) {
+        if ((unsigned char)*byte < ' ' || *byte == '\x7f') {
+            buffer_append_string(error, "It must not contain control characters");
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool settle_secret(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     char *const *secret = place;
@@ -143,8 +156,8 @@ static const struct option rows[] = {
         "its address."),
     STRING("cluster-announce-human-nodename", announce_human_nodename, settle_word,
            "Name for people that a node gives of itself."),
-    STRING("availability-zone", availability_zone, settle_word,
-           "Where the node stands: what fails together has one name."),
+    STRING("availability-zone", availability_zone, settle_zone,
+           "Where the node stands: what fails together has one name. Its first 63 bytes count."),
     {ROW("cluster-preferred-endpoint-type", preferred_endpoint_type, 0, "ip",
          "What clients are sent to."),
      .type = OPTION_ENUM, .words = endpoint_words},

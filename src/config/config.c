@@ -1,6 +1,7 @@
 #include "config/config_entries.h"
 
 #include "base/glob.h"
+#include "base/logger.h"
 #include "base/memory.h"
 #include "config/parts.h"
 
@@ -9,7 +10,7 @@
 
 const struct option_table *const config_tables[CONFIG_TABLE_COUNT] = {
     &server_option_table,  &worker_option_table, &store_option_table,  &replication_option_table,
-    &cluster_option_table, &tls_option_table,    &unused_option_table,
+    &cluster_option_table, &tls_option_table,    &unused_option_table, &later_option_table,
 };
 
 static void entries_add(struct config *config, const struct option_table *table, void *options) {
@@ -55,6 +56,7 @@ struct config *config_new(struct options *options, const struct command *const *
     entries_add(config, &cluster_option_table, &options->cluster);
     entries_add(config, &tls_option_table, &options->tls);
     entries_add(config, &unused_option_table, NULL);
+    entries_add(config, &later_option_table, NULL);
     return config;
 }
 
@@ -83,6 +85,7 @@ void config_free(struct config *config) {
     memory_free(config->file);
     buffer_free(&config->renames);
     buffer_free(&config->user_lines);
+    buffer_free(&config->noted_lines);
     buffer_free(&config->standard_input);
     memory_free(config);
 }
@@ -338,6 +341,17 @@ static void set_failed(struct span name, struct span reason, struct buffer *erro
     error_append(error, reason);
 }
 
+/* Logs each option without meaning, the first time that anybody sets it. */
+static void log_meaningless(const struct assignment *assignments, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        struct config_entry *entry = assignments[i].entry;
+        if ((entry->row->flags & OPTION_NO_MEANING) != 0 && !entry->noted) {
+            entry->noted = true;
+            log_notice(CONFIG_NO_MEANING_NOTE, entry->row->name);
+        }
+    }
+}
+
 bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
                 struct buffer *error) {
     ASSERT(count != 0);
@@ -364,7 +378,9 @@ bool config_set(struct config *config, const struct span *pairs, size_t count, b
     }
     size_t failed = assignments_run(assignments, count, &reason);
     done = failed == count;
-    if (!done) {
+    if (done) {
+        log_meaningless(assignments, count);
+    } else {
         set_failed(assignments[failed].name, buffer_span(&reason), error);
     }
 out:
@@ -382,6 +398,7 @@ static struct config *sources_load(const struct config *config, struct buffer *n
     struct options *options = memory_alloc_zeroed(sizeof(*options));
     struct config *fresh = config_new_as(config, options);
     buffer_append_span(&fresh->standard_input, buffer_span(&config->standard_input));
+    buffer_append_span(&fresh->noted_lines, buffer_span(&config->noted_lines));
     fresh->arguments = memory_alloc_zeroed((config->argument_count + 1) * sizeof(char *));
     fresh->argument_count = config->argument_count;
     for (size_t i = 0; i < config->argument_count; i++) {
@@ -475,6 +492,8 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
     size_t failed = assignments_run(news, count, &reason);
     if (failed == count) {
         buffer_append_span(notes, buffer_span(&news_notes));
+        buffer_clear(&config->noted_lines);
+        buffer_append_span(&config->noted_lines, buffer_span(&fresh->noted_lines));
         if (!span_equal(buffer_span(&config->renames), buffer_span(&fresh->renames))) {
             buffer_clear(&config->renames);
             buffer_append_span(&config->renames, buffer_span(&fresh->renames));

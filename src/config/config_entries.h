@@ -37,10 +37,11 @@ struct config {
     size_t argument_count;
     struct buffer renames;        /* the lines of rename-command */
     struct buffer user_lines;     /* the lines `user`: config_user_lines.c */
+    struct buffer noted_lines;    /* what loading_note() has said: the log gets each line once */
     struct buffer standard_input; /* what "-" has read, kept for config_reload() */
 };
 
-#define CONFIG_TABLE_COUNT 7
+#define CONFIG_TABLE_COUNT 8
 /* The tables of all layers, in the order of the manual; the unused rows last. */
 extern const struct option_table *const config_tables[CONFIG_TABLE_COUNT];
 
@@ -49,6 +50,9 @@ struct config_entry *config_find(const struct config *config, struct span name);
 
 /* The option has this value, as CONFIG GET shows it. */
 bool config_entry_is(const struct config_entry *entry, struct span text);
+
+/* The sentence for the log about an option without meaning; %s is its name. */
+#define CONFIG_NO_MEANING_NOTE "The option '%s' has no meaning here: it is accepted, without effect"
 
 /* As config_new(), for sources with relative paths that begin where those of another one do. */
 struct config *config_new_as(const struct config *config, struct options *options);

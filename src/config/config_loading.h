@@ -5,6 +5,7 @@
  *   config_text.c       files: lines of words, and the files that they include
  *   config_words.c      what the words of a line or a group set
  *   config_user_lines.c the lines that define users
+ *   config_modules.c    the lines about modules
  *
  * A function that answers false has said why: in `reason` if it was given one and it is not empty
  * afterwards, else in the error of the whole run.
@@ -31,6 +32,18 @@ bool loading_words(struct loading *loading, const struct span *words, size_t cou
 bool loading_include(struct loading *loading, struct span pattern, struct buffer *reason);
 bool loading_text(struct loading *loading, const char *name, struct span text);
 bool loading_file(struct loading *loading, const char *path);
+
+/* Adds the note "BEFORE 'NAME' AFTER", unless this configuration has given it already. */
+void loading_note(struct loading *loading, const char *before, struct span name, const char *after);
+
+/* Takes the arguments of a line `loadmodule`. */
+bool loading_module(struct loading *loading, const struct span *arguments, size_t count,
+                    struct buffer *reason);
+/* Whether NAME is an option of a module of the official images. */
+bool config_is_module_option(struct span name);
+/* Takes the words of a line that sets such an option. */
+bool loading_module_option(struct loading *loading, const struct span *words, size_t count,
+                           struct buffer *reason);
 
 /* Takes the arguments of a line `user`. */
 bool loading_user(struct loading *loading, const struct span *arguments, size_t count,

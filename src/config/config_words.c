@@ -1,40 +1,64 @@
 /* What the words of a line set: options, and the few lines that are none. */
 #include "config/config_loading.h"
 
+#include "access/absent_names.h"
+#include "base/numbers.h"
 #include "commands/command.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-/* Options without a row: those that redis-server accepts and has forgotten, and those of versions
- * after 7.2, so that their config files can be used as they are. */
+#define NOTED_NAME_BYTES_MAX 64
+/* A file with thousands of made-up names must not make loading slow. */
+#define NOTED_LINES_BYTES_MAX ((size_t)64 * 1024)
+
+/* Options that Redis and Valkey have dropped: their files may have them, CONFIG does not. */
 static const char *const without_row[] = {
-    "aof-load-corrupt-tail-max-size",
-    "array-slice-size",
-    "array-sparse-kmax",
-    "array-sparse-kmin",
-    "cluster-compatibility-sample-ratio",
-    "cluster-slot-migration-handoff-max-lag-bytes",
-    "cluster-slot-migration-write-pause-timeout",
-    "cluster-slot-stats-enabled",
-    "hide-user-data-from-log",
-    "key-memory-histograms",
+    "events-per-io-thread",
     "list-max-ziplist-entries",
     "list-max-ziplist-value",
-    "lookahead",
     "lua-replicate-commands",
-    "max-new-connections-per-cycle",
-    "max-new-tls-connections-per-cycle",
-    "replica-full-sync-buffer-limit",
-    "slowlog-entry-max-argc",
-    "slowlog-entry-max-string-len",
 };
 
-static void note(struct loading *loading, struct config_entry *entry) {
-    if ((entry->row->flags & OPTION_NO_MEANING) != 0 && !entry->noted) {
+/* Whether TEXT has the line WANTED, which ends with its newline. */
+static bool has_line(struct span text, struct span wanted) {
+    struct config_lines lines = config_lines_of(text);
+    for (struct span line; config_lines_next(&lines, &line);) {
+        if (span_equal(line, span_of(wanted.bytes, wanted.length - 1))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void loading_note(struct loading *loading, const char *before, struct span name,
+                  const char *after) {
+    struct buffer line = BUFFER_EMPTY;
+    buffer_format(&line, "%s '", before);
+    for (size_t i = 0; i < name.length && i < NOTED_NAME_BYTES_MAX; i++) {
+        char byte = name.bytes[i];
+        buffer_append_byte(&line, byte >= ' ' && byte <= '~' ? byte : '?');
+    }
+    buffer_format(&line, "' %s\n", after);
+    struct buffer *noted = &loading->config->noted_lines;
+    if (noted->length < NOTED_LINES_BYTES_MAX &&
+        !has_line(buffer_span(noted), buffer_span(&line))) {
+        buffer_append_span(noted, buffer_span(&line));
+        buffer_append_span(loading->notes, buffer_span(&line));
+    }
+    buffer_free(&line);
+}
+
+/* Notes that the option has no meaning, or that its number, given as FIRST, was lowered. */
+static void note(struct loading *loading, struct config_entry *entry, struct span first) {
+    const struct option *row = entry->row;
+    int64_t given = 0;
+    if ((row->flags & OPTION_NO_MEANING) != 0 && !entry->noted) {
         entry->noted = true;
-        buffer_format(loading->notes,
-                      "The option '%s' has no meaning here: it is accepted, without effect\n",
-                      entry->row->name);
+        buffer_format(loading->notes, CONFIG_NO_MEANING_NOTE "\n", row->name);
+    } else if (row->type == OPTION_INTEGER && number_parse(first, &given) &&
+               given > *(const int64_t *)entry->place) {
+        loading_note(loading, "The option", span_of_string(row->name),
+                     "is lowered to the maximum of this server");
     }
 }
 
@@ -87,6 +111,7 @@ static bool entry_load(struct loading *loading, struct config_entry *entry,
     const struct option *row = entry->row;
     struct buffer path = BUFFER_EMPTY;
     struct span absolute;
+    struct span first = count == 0 ? span_of_string("") : arguments[0];
     if ((row->flags & OPTION_PATH) != 0 && count == 1 && arguments[0].length != 0 &&
         arguments[0].bytes[0] != '/') {
         buffer_append_string(&path, loading->config->start_dir);
@@ -108,7 +133,7 @@ static bool entry_load(struct loading *loading, struct config_entry *entry,
         return false;
     }
     entry->seen = true;
-    note(loading, entry);
+    note(loading, entry, first);
     return true;
 }
 
@@ -121,30 +146,43 @@ static bool is_among(struct span word, const char *const *words, size_t count) {
     return false;
 }
 
+/* Obeys rename-command. A command of Redis or Valkey that this server lacks needs no new name. */
+static bool rename_load(struct loading *loading, struct span name, struct span new_name,
+                        struct buffer *reason) {
+    struct config *config = loading->config;
+    if (command_table_find(config->commands, name) == NULL && absent_names_have_command(name)) {
+        loading_note(loading, "The command", name, "is not renamed: this server does not have it");
+    } else {
+        const char *error = command_table_rename(config->commands, name, new_name);
+        if (error != NULL) {
+            buffer_append_string(reason, error);
+            return false;
+        }
+    }
+    buffer_append_string(&config->renames, "rename-command ");
+    option_quote(name, &config->renames);
+    buffer_append_byte(&config->renames, ' ');
+    option_quote(new_name, &config->renames);
+    buffer_append_byte(&config->renames, '\n');
+    return true;
+}
+
 /* Obeys one line of words, but for `include`. False: `reason` says why not. */
 bool loading_words(struct loading *loading, const struct span *words, size_t count,
                    struct buffer *reason) {
     ASSERT(count != 0);
     if (span_is(words[0], "loadmodule")) {
-        buffer_append_string(reason, "modules are not supported by this server");
-        return false;
+        return loading_module(loading, words + 1, count - 1, reason);
+    }
+    if (config_is_module_option(words[0])) {
+        return loading_module_option(loading, words, count, reason);
     }
     if (is_among(words[0], without_row, COUNT_OF(without_row)) && count == 2) {
-        buffer_format(loading->notes, "The option '%.*s' is accepted, without effect\n",
-                      (int)words[0].length, words[0].bytes);
+        loading_note(loading, "The option", words[0], "is accepted, without effect");
         return true;
     }
     if (span_is(words[0], "rename-command") && count == 3) {
-        const char *error = command_table_rename(loading->config->commands, words[1], words[2]);
-        buffer_append_string(reason, error == NULL ? "" : error);
-        struct buffer *renames = &loading->config->renames;
-        buffer_append_string(renames, "rename-command");
-        for (size_t i = 1; i < count; i++) {
-            buffer_append_byte(renames, ' ');
-            option_quote(words[i], renames);
-        }
-        buffer_append_byte(renames, '\n');
-        return error == NULL;
+        return rename_load(loading, words[1], words[2], reason);
     }
     struct config_entry *entry = config_find(loading->config, words[0]);
     if (entry == NULL) {

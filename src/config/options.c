@@ -7,10 +7,12 @@
 #include "io/address_range.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define SAVE_WORDS 2 /* seconds, changes */
+#define SAVE_WORDS 2                             /* seconds, changes */
+#define GROUP_RECORD_BYTES ((size_t)1024 * 1024) /* with the names of all members */
 
 _Static_assert(sizeof(struct save_points) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
 
@@ -43,6 +45,8 @@ static const struct option_word shutdown_words[] = {
     {"nosave", SHUTDOWN_FLAG_NOSAVE},
     {"now", SHUTDOWN_FLAG_NOW},
     {"force", SHUTDOWN_FLAG_FORCE},
+    {"safe", SHUTDOWN_FLAG_SAFE},
+    {"failover", SHUTDOWN_FLAG_FAILOVER},
     {NULL, 0},
 };
 
@@ -111,7 +115,37 @@ static bool settle_dir(const struct option *row, void *place, struct buffer *err
     return true;
 }
 
-/* Each {word} of a title must be one that the server fills in. */
+bool options_find_group(const char *name, gid_t *group) {
+    char *bytes = memory_alloc(GROUP_RECORD_BYTES);
+    struct group record;
+    struct group *found = NULL;
+    getgrnam_r(name, &record, bytes, GROUP_RECORD_BYTES, &found);
+    if (found != NULL) {
+        *group = found->gr_gid;
+    }
+    memory_free(bytes);
+    return found != NULL;
+}
+
+/* Redis takes any number of databases. SELECT and an import refuse those beyond our maximum. */
+static bool settle_databases(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    (void)error;
+    int64_t *count = place;
+    *count = *count < OPTIONS_DATABASES_MAX ? *count : OPTIONS_DATABASES_MAX;
+    return true;
+}
+
+/* Cuts a time to 68 years, so that it can be counted in microseconds. */
+static bool settle_seconds(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    (void)error;
+    int64_t *seconds = place;
+    *seconds = *seconds < INT32_MAX ? *seconds : INT32_MAX;
+    return true;
+}
+
+/* Each {word} of a title must be one that the server fills in. {{ stands for a brace. */
 static bool settle_title(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     static const char *const words[] = {
@@ -121,6 +155,10 @@ static bool settle_title(const struct option *row, void *place, struct buffer *e
     char *const *title = place;
     const char *open = strchr(*title, '{');
     while (open != NULL) {
+        if (open[1] == '{') {
+            open = strchr(open + 2, '{');
+            continue;
+        }
         size_t i = 0;
         size_t count = sizeof(words) / sizeof(words[0]);
         while (i < count && strncmp(open, words[i], strlen(words[i])) != 0) {
@@ -172,7 +210,7 @@ static bool save_parse(const struct option *row, void *place, const struct span 
         parsed.count++;
         valid = number_parse(arguments[i], &point->seconds) &&
                 number_parse(arguments[i + 1], &point->changes) && point->seconds >= 1 &&
-                point->seconds <= INT32_MAX && point->changes >= 0 && point->changes <= INT32_MAX;
+                point->changes >= 0;
     }
     if (!valid) {
         buffer_append_string(error, "Invalid save parameters");
@@ -313,6 +351,14 @@ static const struct option rows[] = {
         .help = "Permissions of the Unix socket; 0 leaves them to the umask.",
     },
     {
+        .name = "unixsocketgroup",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, unixsocketgroup),
+        .default_text = "",
+        .help = "Group that owns the Unix socket; empty for the group of the process.",
+    },
+    {
         .name = "tcp-backlog",
         .type = OPTION_INTEGER,
         .flags = OPTION_IMMUTABLE,
@@ -412,9 +458,10 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, databases),
         .min = 1,
-        .max = OPTIONS_DATABASES_MAX,
+        .max = INT32_MAX,
+        .settle = settle_databases,
         .default_text = "16",
-        .help = "Databases to choose from with SELECT.",
+        .help = "Databases to choose from with SELECT. A number above 65536 counts as 65536.",
     },
     {
         .name = "dir",
@@ -516,7 +563,7 @@ static const struct option rows[] = {
         .words = shutdown_words,
         .settle = settle_shutdown,
         .default_text = "default",
-        .help = "How the server stops on SIGINT.",
+        .help = "How the server stops on SIGINT. See shutdown-on-sigterm.",
     },
     {
         .name = "shutdown-on-sigterm",
@@ -526,7 +573,10 @@ static const struct option rows[] = {
         .words = shutdown_words,
         .settle = settle_shutdown,
         .default_text = "default",
-        .help = "How the server stops on SIGTERM.",
+        .help =
+            "How the server stops on SIGTERM, as by the words of SHUTDOWN. With safe, a primary "
+            "of a cluster goes on if no replica has taken its slots. failover changes nothing: "
+            "a primary always tries to hand over, except with now.",
     },
     {.name = NULL, .help = "Log"},
     {
@@ -768,7 +818,8 @@ static const struct option rows[] = {
         .type = OPTION_INTEGER,
         .offset = offsetof(struct server_options, repl_backlog_ttl),
         .min = 0,
-        .max = INT32_MAX,
+        .max = INT64_MAX,
+        .settle = settle_seconds,
         .default_text = "3600",
         .help = "Seconds for which they are kept, and without appendonly a log at all, when no "
                 "replica is connected; 0 is for ever.",

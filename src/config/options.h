@@ -2,7 +2,8 @@
  *
  * Plain fields; strings are owned by the struct and never NULL. Written before the workers start,
  * and afterwards only under a stop of all workers; see base/option.h. The rows are in options.c;
- * the rows that Redis knows and that have no meaning here are in unused_options.c, without fields.
+ * the rows that Redis knows and that have no meaning here are in unused_options.c and
+ * later_options.c, without fields.
  */
 #ifndef TARN_CONFIG_OPTIONS_H
 #define TARN_CONFIG_OPTIONS_H
@@ -12,6 +13,8 @@
 #include "store/keyspace.h"
 #include "store/store_options.h"
 #include "worker/worker_options.h"
+
+#include <sys/types.h>
 
 #define OPTIONS_WORKERS_MAX 64
 _Static_assert(OPTIONS_WORKERS_MAX <= KEYSPACE_STORES_MAX, "each worker has a store");
@@ -32,6 +35,9 @@ enum shutdown_flag {
     SHUTDOWN_FLAG_NOSAVE = 1 << 1,
     SHUTDOWN_FLAG_NOW = 1 << 2,
     SHUTDOWN_FLAG_FORCE = 1 << 3,
+    SHUTDOWN_FLAG_SAFE = 1 << 5, /* a primary that still has slots does not end */
+    SHUTDOWN_FLAG_FAILOVER =
+        1 << 6, /* Valkey's word for the hand-over, which is the default here */
 };
 
 struct save_points {
@@ -49,6 +55,7 @@ struct server_options {
     int64_t tcp_backlog;
     char *unixsocket;       /* "" is none */
     int64_t unixsocketperm; /* file mode; 0 leaves it to umask */
+    char *unixsocketgroup;  /* "" leaves the group as it is */
     bool protected_mode;
     int64_t socket_mark_id;           /* SO_MARK of listening sockets; 0 is none */
     int64_t metrics_port;             /* 0 is none */
@@ -129,9 +136,13 @@ struct server_options {
 extern const struct option_table server_option_table;
 extern const struct option_table replication_option_table; /* likewise of server_options */
 extern const struct option_table unused_option_table;
+extern const struct option_table later_option_table;
 
 /* False: the log file would take the place of data in dir, and `error` says of which. */
 bool server_options_check_log_file(const struct server_options *options, struct buffer *error);
+
+/* Looks the group with this name up. False: the system has none. */
+bool options_find_group(const char *name, gid_t *group);
 
 /* The options of all layers. */
 struct options {

@@ -140,7 +140,9 @@ void process_title_set(const struct process_title *title, const struct options *
     struct buffer text = BUFFER_EMPTY;
     const char *at = options->server.proc_title_template;
     while (*at != '\0') {
-        const char *end = *at == '{' ? strchr(at, '}') : NULL;
+        bool is_brace = at[0] == '{' && at[1] == '{';
+        at += is_brace;
+        const char *end = *at == '{' && !is_brace ? strchr(at, '}') : NULL;
         if (end == NULL) {
             buffer_append_byte(&text, *at++);
             continue;

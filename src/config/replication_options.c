@@ -32,6 +32,7 @@ static const struct option rows[] = {
     },
     {
         .name = "masterauth",
+        .alias = "primaryauth",
         .type = OPTION_STRING,
         .flags = OPTION_SENSITIVE,
         .offset = offsetof(struct server_options, masterauth),
@@ -40,6 +41,7 @@ static const struct option rows[] = {
     },
     {
         .name = "masteruser",
+        .alias = "primaryuser",
         .type = OPTION_STRING,
         .flags = OPTION_SENSITIVE,
         .offset = offsetof(struct server_options, masteruser),

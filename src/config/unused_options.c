@@ -4,6 +4,7 @@
  */
 #include "base/numbers.h"
 #include "config/options.h"
+#include "config/unused_rows.h"
 
 static const struct option_word oom_words[] = {
     {"no", 0}, {"yes", 1}, {"relative", 2}, {"absolute", 3}, {NULL, 0},
@@ -17,10 +18,8 @@ static const struct option_word sanitize_words[] = {
 };
 
 static const struct option_word diskless_words[] = {
-    {"disabled", 0},
-    {"on-empty-db", 1},
-    {"swapdb", 2},
-    {NULL, 0},
+    {"disabled", 0}, {"on-empty-db", 1},       {"swapdb", 2},
+    {"flushdb", 3},  {"flush-before-load", 4}, {NULL, 0},
 };
 
 static const struct option_word propagation_words[] = {
@@ -52,23 +51,6 @@ static bool settle_oom_values(const struct option *row, void *place, struct buff
     }
     return true;
 }
-
-/* Rows of one kind, without a field. */
-#define ROW(row_name, row_alias, row_flags, row_default, row_help)                                 \
-    .name = (row_name), .alias = (row_alias), .flags = (row_flags), .offset = OPTION_NO_FIELD,     \
-    .default_text = (row_default), .help = (row_help)
-#define BOOL(name, alias, flags, normal, help)                                                     \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_BOOL }
-#define INTEGER(name, alias, flags, normal, least, most, help)                                     \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_INTEGER, .min = (least), .max = (most) }
-#define MEMORY(name, alias, flags, normal, least, most, help)                                      \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_MEMORY, .min = (least), .max = (most) }
-#define ENUM(name, alias, flags, normal, known, help)                                              \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_ENUM, .words = (known) }
-#define STRING(name, alias, flags, normal, settler, help)                                          \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_STRING, .settle = (settler) }
-#define LIST(name, alias, flags, normal, settler, help)                                            \
-    { ROW(name, alias, flags, normal, help), .type = OPTION_LIST, .settle = (settler) }
 
 static const struct option rows[] = {
     {.name = NULL, .help = "Options of Redis that have no meaning here"},
@@ -102,7 +84,7 @@ static const struct option rows[] = {
     INTEGER("active-defrag-cycle-max", NULL, OPTION_NO_MEANING, "25", 1, 99, "Of activedefrag."),
     INTEGER("active-defrag-max-scan-fields", NULL, OPTION_NO_MEANING, "1000", 1, INT64_MAX,
             "Of activedefrag."),
-    INTEGER("io-threads", NULL, OPTION_NO_MEANING | OPTION_IMMUTABLE, "1", 1, 128,
+    INTEGER("io-threads", NULL, OPTION_NO_MEANING, "1", 1, 256,
             "Helper threads for sockets; see workers."),
     BOOL("io-threads-do-reads", NULL, OPTION_NO_MEANING | OPTION_IMMUTABLE, "no",
          "Helper threads for sockets; see workers."),

@@ -303,19 +303,45 @@ static bool load_tls(struct server *server) {
     return is_done;
 }
 
+/* Gives the Unix socket to unixsocketgroup, and only then lets the group in. */
+static bool set_socket_group(const struct server_options *options) {
+    gid_t group = 0;
+    if (!options_find_group(options->unixsocketgroup, &group)) {
+        log_warning("Failed opening Unix socket: unixsocketgroup '%s' is no group of this system",
+                    options->unixsocketgroup);
+        return false;
+    }
+    if (lchown(options->unixsocket, (uid_t)-1, group) != 0 ||
+        (options->unixsocketperm != 0 &&
+         chmod(options->unixsocket, (mode_t)options->unixsocketperm) != 0)) {
+        log_warning("Failed opening Unix socket: cannot give it to unixsocketgroup '%s': %s",
+                    options->unixsocketgroup, strerror(errno));
+        return false;
+    }
+    return true;
+}
+
+/* Listens at unixsocket, if the option names one. False: the log says why not. */
 static bool listen_unix(struct server *server) {
     const struct server_options *options = &server->options->server;
     if (options->unixsocket[0] == '\0') {
         return true;
     }
     struct stat status;
-    int fd = network_listen_unix(options->unixsocket, (mode_t)options->unixsocketperm,
-                                 (int)options->tcp_backlog);
+    bool has_group = options->unixsocketgroup[0] != '\0';
+    mode_t mode =
+        has_group && options->unixsocketperm != 0 ? S_IRWXU : (mode_t)options->unixsocketperm;
+    int fd = network_listen_unix(options->unixsocket, mode, (int)options->tcp_backlog);
     if (fd < 0) {
         const char *reason = strerror(errno);
         bool is_file = lstat(options->unixsocket, &status) == 0 && !S_ISSOCK(status.st_mode);
         log_warning("Failed opening Unix socket: bind: %s",
                     is_file ? "a file that is no socket has its path" : reason);
+        return false;
+    }
+    if (has_group && !set_socket_group(options)) {
+        close(fd);
+        unlink(options->unixsocket);
         return false;
     }
     server->unix_inode = stat(options->unixsocket, &status) == 0 ? status.st_ino : 0;

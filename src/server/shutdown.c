@@ -137,6 +137,25 @@ static bool make_way(struct server *server, uint64_t *asked) {
     return end_wait(server);
 }
 
+struct slots_question {
+    const struct node *node;
+    bool serves_slots;
+};
+
+static void answer_slots_question(void *context) {
+    struct slots_question *question = context;
+    const struct cluster *cluster = question->node->cluster;
+    question->serves_slots =
+        cluster != NULL && cluster->is_primary && slot_set_count(&cluster->whole) != 0;
+}
+
+/* Whether the node is a primary of a cluster, with slots that its end would take down. */
+static bool serves_slots(struct server *server) {
+    struct slots_question question = {.node = &server->node};
+    stop_visit(&server->node, answer_slots_question, &question);
+    return question.serves_slots;
+}
+
 /* Writes are held. False: SHUTDOWN ABORT. */
 static bool wait_for_replicas(struct server *server, uint64_t *asked) {
     struct census census = {.server = server};
@@ -251,6 +270,9 @@ static bool end(struct server *server, const struct shutdown_step *step,
     }
     if (action == SHUTDOWN_ABORT) {
         log_notice("Shutdown manually aborted.");
+    } else if (step->keeps_slots) {
+        log_warning("A safe shutdown is refused: this primary still has slots, and no replica has "
+                    "taken over.");
     } else {
         log_warning("Error trying to save the DB, can't exit.");
     }
@@ -270,6 +292,8 @@ static enum shutdown_result carry_out(struct server *server, enum shutdown_actio
     switch (action) {
     case SHUTDOWN_HAND_OVER:
         return make_way(server, asked) ? SHUTDOWN_IS_DONE : SHUTDOWN_IS_CALLED_OFF;
+    case SHUTDOWN_CHECK_SLOTS:
+        return serves_slots(server) ? SHUTDOWN_HAS_FAILED : SHUTDOWN_IS_DONE;
     case SHUTDOWN_HOLD_WRITES:
         stop_visit(&server->node, begin_pause, server);
         return SHUTDOWN_IS_DONE;

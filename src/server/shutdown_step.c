@@ -13,6 +13,7 @@ void shutdown_step_init(struct shutdown_step *step, const struct shutdown_wish *
         .saves = (flags & SHUTDOWN_FLAG_SAVE) != 0 ||
                  (wish->has_save_rules && (flags & SHUTDOWN_FLAG_NOSAVE) == 0),
         .waits = (flags & SHUTDOWN_FLAG_NOW) == 0 && wish->has_timeout,
+        .checks_slots = (flags & (SHUTDOWN_FLAG_SAFE | SHUTDOWN_FLAG_FORCE)) == SHUTDOWN_FLAG_SAFE,
         .tries = wish->may_follow ? SAVES_MAX : 1,
     };
 }
@@ -23,6 +24,9 @@ enum shutdown_action shutdown_step_next(const struct shutdown_step *step) {
     }
     if (step->waits && !step->has_handed_over) {
         return SHUTDOWN_HAND_OVER;
+    }
+    if (step->checks_slots || step->keeps_slots) {
+        return step->keeps_slots ? SHUTDOWN_REFUSE : SHUTDOWN_CHECK_SLOTS;
     }
     if ((step->saves || step->waits) && !step->holds_writes) {
         return SHUTDOWN_HOLD_WRITES;
@@ -50,6 +54,10 @@ void shutdown_step_done(struct shutdown_step *step, enum shutdown_action action,
     step->has_handed_over = step->has_handed_over || action == SHUTDOWN_HAND_OVER;
     step->holds_writes = step->holds_writes || action == SHUTDOWN_HOLD_WRITES;
     step->has_awaited = step->has_awaited || action == SHUTDOWN_AWAIT_REPLICAS;
+    if (action == SHUTDOWN_CHECK_SLOTS) {
+        step->checks_slots = false;
+        step->keeps_slots = result == SHUTDOWN_HAS_FAILED;
+    }
     if (action == SHUTDOWN_SAVE) {
         step->is_saved = is_enough(step, result);
         step->lacks_rdb = result == SHUTDOWN_LACKS_RDB;

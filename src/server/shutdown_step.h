@@ -2,8 +2,9 @@
  * carries the actions out and tells what came of them.
  *
  *   hand over -> hold writes -> await replicas -> save -> end
- *                                    |              \-> refuse: it could not be saved
- *                                    \-> abort: SHUTDOWN ABORT, or a signal
+ *       |                            |              \-> refuse: it could not be saved
+ *       \-> refuse: SAFE, and        \-> abort: SHUTDOWN ABORT, or a signal
+ *           slots are left
  *
  * Invariants
  *  1. Writes are held before the last snapshot begins, until the process ends or goes on. So what
@@ -22,6 +23,7 @@
 
 enum shutdown_action {
     SHUTDOWN_HAND_OVER,      /* in a cluster a replica takes over */
+    SHUTDOWN_CHECK_SLOTS,    /* SAFE: fails if the node still is a primary with slots */
     SHUTDOWN_HOLD_WRITES,    /* cannot fail */
     SHUTDOWN_AWAIT_REPLICAS, /* until they have all, or the time is over */
     SHUTDOWN_SAVE,           /* a snapshot, in place of one that is under way */
@@ -45,6 +47,8 @@ struct shutdown_step {
     bool waits;     /* for replicas */
     uint32_t tries; /* of snapshots that are left */
     bool has_handed_over;
+    bool checks_slots; /* that is still to be done */
+    bool keeps_slots;
     bool holds_writes;
     bool has_awaited;
     bool is_called_off;

@@ -634,7 +634,10 @@ void store_touch(struct store *store, struct entry *entry) {
         entry_set_access(entry, lfu_pack(lfu_minutes(store), counter));
         return;
     }
-    entry_set_access(entry, store->lru_clock);
+    /* Under LRM only effect_apply() sets the time. */
+    if (LIKELY(!maxmemory_policy_is_lrm(store->options->maxmemory_policy))) {
+        entry_set_access(entry, store->lru_clock);
+    }
 }
 
 uint64_t store_idle_seconds(const struct store *store, const struct entry *entry) {

@@ -8,9 +8,11 @@ static const struct option_word policies[] = {
     {"volatile-lfu", MAXMEMORY_VOLATILE_LFU},
     {"volatile-random", MAXMEMORY_VOLATILE_RANDOM},
     {"volatile-ttl", MAXMEMORY_VOLATILE_TTL},
+    {"volatile-lrm", MAXMEMORY_VOLATILE_LRM},
     {"allkeys-lru", MAXMEMORY_ALLKEYS_LRU},
     {"allkeys-lfu", MAXMEMORY_ALLKEYS_LFU},
     {"allkeys-random", MAXMEMORY_ALLKEYS_RANDOM},
+    {"allkeys-lrm", MAXMEMORY_ALLKEYS_LRM},
     {"noeviction", MAXMEMORY_NO_EVICTION},
     {NULL, 0},
 };
@@ -34,9 +36,9 @@ static const struct option rows[] = {
         .words = policies,
         .default_text = "noeviction",
         .help = "Which keys go when memory is full: the least recently used (lru), the least "
-                "frequently used (lfu), random ones, or those that expire soonest (ttl), among "
-                "all keys or among those with an expiry (volatile). noeviction refuses writes "
-                "instead.",
+                "frequently used (lfu), the least recently modified (lrm), random ones, or those "
+                "that expire soonest (ttl), among all keys or among those with an expiry "
+                "(volatile). noeviction refuses writes instead.",
     },
     {
         .name = "maxmemory-samples",

@@ -14,6 +14,8 @@ enum maxmemory_policy {
     MAXMEMORY_VOLATILE_LFU,
     MAXMEMORY_VOLATILE_RANDOM,
     MAXMEMORY_VOLATILE_TTL,
+    MAXMEMORY_VOLATILE_LRM,
+    MAXMEMORY_ALLKEYS_LRM,
     MAXMEMORY_ALLKEYS_LRU,
     MAXMEMORY_ALLKEYS_LFU,
     MAXMEMORY_ALLKEYS_RANDOM,
@@ -23,8 +25,15 @@ static inline bool maxmemory_policy_is_lfu(enum maxmemory_policy policy) {
     return policy == MAXMEMORY_VOLATILE_LFU || policy == MAXMEMORY_ALLKEYS_LFU;
 }
 
+/* Least recently modified: only a change of a key counts as its use. */
+static inline bool maxmemory_policy_is_lrm(enum maxmemory_policy policy) {
+    return policy == MAXMEMORY_VOLATILE_LRM || policy == MAXMEMORY_ALLKEYS_LRM;
+}
+
+/* The key with the longest idle time is evicted. That holds for the LRM policies, too. */
 static inline bool maxmemory_policy_is_lru(enum maxmemory_policy policy) {
-    return policy == MAXMEMORY_VOLATILE_LRU || policy == MAXMEMORY_ALLKEYS_LRU;
+    return policy == MAXMEMORY_VOLATILE_LRU || policy == MAXMEMORY_ALLKEYS_LRU ||
+           maxmemory_policy_is_lrm(policy);
 }
 
 static inline bool maxmemory_policy_is_random(enum maxmemory_policy policy) {
@@ -33,7 +42,7 @@ static inline bool maxmemory_policy_is_random(enum maxmemory_policy policy) {
 
 /* Only keys with an expiry may be evicted. */
 static inline bool maxmemory_policy_is_volatile(enum maxmemory_policy policy) {
-    return policy >= MAXMEMORY_VOLATILE_LRU && policy <= MAXMEMORY_VOLATILE_TTL;
+    return policy >= MAXMEMORY_VOLATILE_LRU && policy <= MAXMEMORY_VOLATILE_LRM;
 }
 
 #define MAXMEMORY_SAMPLES_MAX 64

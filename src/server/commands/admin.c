@@ -84,9 +84,10 @@ static bool shutdown_flags(const struct session *session, int *flags) {
         const char *word;
         int flag;
     } words[] = {
-        {"nosave", SHUTDOWN_FLAG_NOSAVE}, {"save", SHUTDOWN_FLAG_SAVE},
-        {"now", SHUTDOWN_FLAG_NOW},       {"force", SHUTDOWN_FLAG_FORCE},
-        {"abort", SHUTDOWN_FLAG_ABORT},
+        {"nosave", SHUTDOWN_FLAG_NOSAVE},     {"save", SHUTDOWN_FLAG_SAVE},
+        {"now", SHUTDOWN_FLAG_NOW},           {"force", SHUTDOWN_FLAG_FORCE},
+        {"abort", SHUTDOWN_FLAG_ABORT},       {"safe", SHUTDOWN_FLAG_SAFE},
+        {"failover", SHUTDOWN_FLAG_FAILOVER},
     };
     for (uint32_t i = 1; i < session->args_count; i++) {
         size_t j = 0;

@@ -304,11 +304,11 @@ END_TEST
 
 START_TEST(options_without_a_row_are_accepted) {
     ck_assert(
-        loads("list-max-ziplist-entries 5\nlua-replicate-commands yes\narray-slice-size 4096\n"));
+        loads("list-max-ziplist-entries 5\nlua-replicate-commands yes\nevents-per-io-thread 2\n"));
     ck_assert_str_eq(text(&notes),
                      "The option 'list-max-ziplist-entries' is accepted, without effect\n"
                      "The option 'lua-replicate-commands' is accepted, without effect\n"
-                     "The option 'array-slice-size' is accepted, without effect\n");
+                     "The option 'events-per-io-thread' is accepted, without effect\n");
 }
 END_TEST
 
