@@ -184,14 +184,6 @@ bool permit_all_keys(const struct user *user, const struct command_attempt *atte
     return has_every_key(user, attempt, PATTERN_READ_WRITE, true);
 }
 
-bool permit_reading(const struct user *user, struct span key) {
-    bool is_allowed = user->is_unrestricted;
-    for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {
-        is_allowed = patterns_match(&user->selectors[i].keys, key, PATTERN_READ);
-    }
-    return is_allowed;
-}
-
 bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut) {
     bool is_allowed = user->is_unrestricted;
     for (size_t i = 0; i < user->selectors_count && !is_allowed; i++) {

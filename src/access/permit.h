@@ -39,10 +39,9 @@ bool permit_unnamed_keys(const struct user *user, const struct command_attempt *
 /* Whether a selector that allows the command may also read and write every key of every database.
  * UNDO needs this. */
 bool permit_all_keys(const struct user *user, const struct command_attempt *attempt);
-/* Whether any selector lets the user read KEY, with whatever command. */
-bool permit_reading(const struct user *user, struct span key);
-/* The same for a key of this database. A pattern that matches a shortened name need not match the
- * key, so with is_cut the selector must allow all keys. */
+/* Whether any selector lets the user read this key of this database, with whatever command. A
+ * pattern that matches a shortened name need not match the key, so with is_cut the selector must
+ * allow all keys. */
 bool permit_key_name(const struct user *user, uint32_t database, struct span name, bool is_cut);
 /* Whether the user may stay subscribed to a channel, or to a pattern of PSUBSCRIBE. */
 bool permit_subscription(const struct user *user, struct span name, bool is_pattern);

@@ -140,12 +140,13 @@ void call_notify(struct call *call, enum event event, struct span key) {
     }
 }
 
-/* Tells clients that cache the key. A run of effects on one key tells them once. */
+/* Tells clients that cache the key. A run of effects on one key of one database tells them once. */
 static void invalidate(struct call *call, const struct place *place, const struct effect *effect) {
     const struct call_observer *observer = &call->environment->observer;
+    const uint64_t hash = place->hash + place->database;
     if (effect_invalidates(effect) &&
-        (place->hash != call->changed_hash || effect->kind == EFFECT_KEY_MOVE)) {
-        call->changed_hash = place->hash;
+        (hash != call->changed_hash || effect->kind == EFFECT_KEY_MOVE)) {
+        call->changed_hash = hash;
         observer->changed(observer->context, call, place, effect);
     }
 }

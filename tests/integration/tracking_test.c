@@ -258,6 +258,56 @@ START_TEST(broadcast_names_only_keys_that_the_user_may_read) {
 }
 END_TEST
 
+START_TEST(broadcast_names_only_keys_of_databases_that_the_user_may_read) {
+    struct server server = server_start(server_worker_options[_i], NULL);
+    redisContext *admin = server_connect(&server);
+    EXPECT(admin, "+OK", "ACL SETUSER ada on nopass +@all ~* db=1 (%R~shared db=2)");
+    redisContext *listener = tracking_connect(&server, "CLIENT TRACKING on BCAST");
+    EXPECT(listener, "+OK", "AUTH ada any");
+    EXPECT(admin, "+OK", "MSET secret 1 moved 1 copied 1");
+    EXPECT(admin, "+OK", "RENAME secret hidden");
+    EXPECT(admin, ":1", "MOVE hidden 2");
+    expect_no_invalidation(listener);
+    EXPECT(admin, ":1", "MOVE moved 1");
+    EXPECT_NEXT(listener, ">[invalidate [moved]]");
+    EXPECT(admin, ":1", "COPY copied copied DB 1");
+    EXPECT_NEXT(listener, ">[invalidate [copied]]");
+    /* One name changes in three databases at once. */
+    EXPECT(admin, "nil",
+           "EVAL for\ti=0,2\tdo\tredis.call('select',i)redis.call('set','shared',1)end 0");
+    EXPECT_NEXT(listener, ">[invalidate [shared]]");
+    expect_no_invalidation(listener);
+    redisFree(listener);
+    redisFree(admin);
+    server_stop(&server);
+}
+END_TEST
+
+START_TEST(broadcast_of_a_replica_names_only_keys_of_databases_that_the_user_may_read) {
+    struct server primary = server_start(server_worker_options[_i], NULL);
+    struct server replica = server_start(server_worker_options[_i], NULL);
+    redisContext *writer = server_connect(&primary);
+    redisContext *listener = server_connect(&replica);
+    EXPECT(writer, "+OK", "SET copied 1");
+    follow(listener, primary.port);
+    expect_soon(listener, "1", "GET copied");
+    wait_for_link(listener, true);
+    EXPECT(listener, "+OK", "ACL SETUSER ada on nopass +@all ~* db=1");
+    EXPECT_PART(listener, "proto :3", "HELLO 3 AUTH ada any");
+    EXPECT(listener, "+OK", "CLIENT TRACKING on BCAST");
+    EXPECT(writer, "+OK", "MSET secret 1 moved 1");
+    EXPECT(writer, ":1", "MOVE moved 1");
+    EXPECT_NEXT(listener, ">[invalidate [moved]]");
+    EXPECT(writer, "+OK", "SELECT 1");
+    EXPECT(writer, "+OK", "SET own 1");
+    EXPECT_NEXT(listener, ">[invalidate [own]]");
+    redisFree(listener);
+    redisFree(writer);
+    server_stop(&replica);
+    server_stop(&primary);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         each_read_is_followed_by_one_invalidation_and_then_by_a_newer_value,
@@ -269,6 +319,8 @@ int main(void) {
         a_replica_invalidates_what_its_copy_and_its_log_change,
         invalidations_need_no_quorum,
         broadcast_names_only_keys_that_the_user_may_read,
+        broadcast_names_only_keys_of_databases_that_the_user_may_read,
+        broadcast_of_a_replica_names_only_keys_of_databases_that_the_user_may_read,
     };
     return unit_run(server_suite("tracking", tests, UNIT_COUNT(tests)));
 }

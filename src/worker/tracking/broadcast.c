@@ -9,10 +9,10 @@
 /* A changed key. In tracking_home.changes, the key's bytes follow it, and key.bytes is not set. */
 struct change {
     struct span key;
-    uint64_t author;
+    struct broadcast_origin origin;
 };
 
-/* The changes of one flush, sorted by key, each key once. */
+/* The changes of one flush, sorted by key. A key is there once for each of its databases. */
 struct batch {
     struct buffer memory; /* of `changes` */
     const struct change *changes;
@@ -36,20 +36,20 @@ void broadcast_enlist(struct tracker *tracker) {
     }
 }
 
-void broadcast_collect(const struct worker *worker, struct span key, struct span author) {
+void broadcast_collect(const struct worker *worker, struct span key, struct span origin) {
     struct buffer *changes = &tracking_home_of(worker)->changes;
     struct change change = {.key.length = key.length};
-    memcpy(&change.author, author.bytes, sizeof(change.author));
+    memcpy(&change.origin, origin.bytes, sizeof(change.origin));
     buffer_append(changes, &change, sizeof(change));
     buffer_append_span(changes, key);
 }
 
-void broadcast_send(struct worker *worker, struct span key, uint64_t author) {
+void broadcast_send(struct worker *worker, struct span key, struct broadcast_origin origin) {
     const uint64_t workers = atomic_load(&worker->node->trackers->broadcast_workers);
     if ((workers >> worker->index & 1) != 0) {
-        broadcast_collect(worker, key, span_of(&author, sizeof(author)));
+        broadcast_collect(worker, key, span_of(&origin, sizeof(origin)));
     }
-    notices_add(worker, workers, NOTICE_BROADCAST, key, span_of(&author, sizeof(author)));
+    notices_add(worker, workers, NOTICE_BROADCAST, key, span_of(&origin, sizeof(origin)));
 }
 
 void broadcast_send_all(const struct node *node, uint64_t workers) {
@@ -64,8 +64,14 @@ void broadcast_send_all(const struct node *node, uint64_t workers) {
 
 /* ---- a batch ---- */
 
+/* Orders changes by the key's name, then by its database. */
 static int compare_changes(const void *a, const void *b) {
-    return span_compare(((const struct change *)a)->key, ((const struct change *)b)->key);
+    const struct change *first = a;
+    const struct change *second = b;
+    const int order = span_compare(first->key, second->key);
+    return order != 0 ? order
+                      : (first->origin.database > second->origin.database) -
+                            (first->origin.database < second->origin.database);
 }
 
 /* The batch points into `collected`, which is not empty. A key that several clients have changed
@@ -83,10 +89,10 @@ static struct batch batch_of(struct span collected) {
     const size_t count = batch.memory.length / sizeof(*changes);
     qsort(changes, count, sizeof(*changes), compare_changes);
     for (size_t i = 0; i < count; i++) {
-        if (batch.count == 0 || !span_equal(changes[batch.count - 1].key, changes[i].key)) {
+        if (batch.count == 0 || compare_changes(&changes[batch.count - 1], &changes[i]) != 0) {
             changes[batch.count++] = changes[i];
-        } else if (changes[batch.count - 1].author != changes[i].author) {
-            changes[batch.count - 1].author = 0;
+        } else if (changes[batch.count - 1].origin.author != changes[i].origin.author) {
+            changes[batch.count - 1].origin.author = 0;
         }
     }
     batch.changes = changes;
@@ -109,8 +115,9 @@ static size_t first_from(const struct batch *batch, struct span prefix) {
     return low;
 }
 
-/* Pushes the batch's keys with this prefix to one client, as far as it may read them. If its
- * REDIRECT target has closed, another worker may have to tell it so. */
+/* Pushes the batch's keys with this prefix to one client, each name once. The client's user must be
+ * allowed to read the key in the database where it changed. If the client's REDIRECT target has
+ * closed, another worker may have to tell the client so. */
 static void push_prefix(struct worker *worker, const struct batch *batch,
                         const struct tracker *tracker, struct span prefix) {
     const struct user *user = atomic_load(&tracker->user);
@@ -118,7 +125,9 @@ static void push_prefix(struct worker *worker, const struct batch *batch,
     for (size_t i = first_from(batch, prefix);
          i < batch->count && span_starts_with(batch->changes[i].key, prefix); i++) {
         const struct change *change = &batch->changes[i];
-        if (change->author != tracker->id && permit_reading(user, change->key)) {
+        const bool is_named = count > 0 && span_equal(batch->message[count - 1], change->key);
+        if (!is_named && change->origin.author != tracker->id &&
+            permit_key_name(user, (uint32_t)change->origin.database, change->key, false)) {
             batch->message[count++] = change->key;
         }
     }

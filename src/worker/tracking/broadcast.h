@@ -1,5 +1,5 @@
 /* Broadcast: tracking with BCAST. The server remembers no reads. A client hears of each changed key
- * that has one of its prefixes, and that its user may read.
+ * that has one of its prefixes, and that its user may read in the key's database.
  *
  * A changed key goes to every worker that has such clients. The worker collects the keys, and
  * before it writes replies, each client gets one message per prefix, with the keys in order.
@@ -13,10 +13,16 @@
  * stop of all workers. */
 void broadcast_enlist(struct tracker *tracker);
 
-/* Invalidates the key for BCAST clients. `author`: the id of a NOLOOP writer to skip, or 0. */
-void broadcast_send(struct worker *worker, struct span key, uint64_t author);
-/* The same for this worker's clients alone: a NOTICE_BROADCAST. `author` holds the id. */
-void broadcast_collect(const struct worker *worker, struct span key, struct span author);
+/* Who changed a key, and where. It is copied as bytes, so it has no padding. */
+struct broadcast_origin {
+    uint64_t author; /* the id of a NOLOOP writer to skip, or 0 */
+    uint64_t database;
+};
+
+/* Invalidates the key for BCAST clients. */
+void broadcast_send(struct worker *worker, struct span key, struct broadcast_origin origin);
+/* The same for this worker's clients alone: a NOTICE_BROADCAST. `origin` holds the struct. */
+void broadcast_collect(const struct worker *worker, struct span key, struct span origin);
 /* Unknown keys have changed: the clients of these workers (bits) are to drop everything. */
 void broadcast_send_all(const struct node *node, uint64_t workers);
 

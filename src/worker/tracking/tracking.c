@@ -32,17 +32,19 @@ static void key_changed(struct worker *worker, const struct place *place, uint64
         invalidate(worker, place->store, key, author);
     }
     if (place->store->tracked.is_broadcast) {
-        broadcast_send(worker, place->key, author);
+        broadcast_send(worker, place->key,
+                       (struct broadcast_origin){.author = author, .database = place->database});
     }
 }
 
-/* An effect has changed the key at `place`. One that moves it has changed its new name, too. */
+/* An effect has changed the key at `place`. RENAME and MOVE change their target key, too. */
 static void effect_changed(struct worker *worker, const struct place *place,
                            const struct effect *effect, uint64_t author) {
     key_changed(worker, place, author);
     if (effect->kind == EFFECT_KEY_MOVE) {
         struct place target = *place;
         target.key = effect->field;
+        target.database = (uint32_t)effect->number;
         target.hash = store_hash(target.store, target.key);
         key_changed(worker, &target, author);
     }
@@ -157,7 +159,8 @@ void tracking_applied(struct worker *worker, struct store *store,
     if (store_hides(store, record->slot)) {
         return; /* Clients have dropped its keys already, or cannot have read them. */
     }
-    struct place place = {.store = store, .key = record->key, .slot = record->slot};
+    struct place place = {
+        .store = store, .key = record->key, .database = record->database, .slot = record->slot};
     place.hash = store_hash(store, place.key);
     effect_changed(worker, &place, effect, 0);
 }

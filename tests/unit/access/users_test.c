@@ -78,7 +78,7 @@ START_TEST(a_faulty_rule_changes_nothing) {
     struct user *ann = add(&users, "ann", "on >secret ~a*");
     ck_assert(!apply(ann, "reset +nosuch"));
     ck_assert_ptr_eq(enter("ann", "secret"), ann);
-    ck_assert(permit_reading(ann, span_of_string("a1")));
+    ck_assert(permit_key_name(ann, 0, span_of_string("a1"), false));
 }
 END_TEST
 
@@ -95,11 +95,11 @@ END_TEST
 
 START_TEST(reading_a_key_needs_a_pattern_for_reading_in_any_selector) {
     const struct user *ann = add(&users, "ann", "%W~w* %R~r* (~s*)");
-    ck_assert(permit_reading(ann, span_of_string("r1")));
-    ck_assert(permit_reading(ann, span_of_string("s1")));
-    ck_assert(!permit_reading(ann, span_of_string("w1")));
-    ck_assert(permit_reading(&user_superuser, span_of_string("w1")));
-    ck_assert(!permit_reading(&user_deleted, span_of_string("r1")));
+    ck_assert(permit_key_name(ann, 0, span_of_string("r1"), false));
+    ck_assert(permit_key_name(ann, 0, span_of_string("s1"), false));
+    ck_assert(!permit_key_name(ann, 0, span_of_string("w1"), false));
+    ck_assert(permit_key_name(&user_superuser, 0, span_of_string("w1"), false));
+    ck_assert(!permit_key_name(&user_deleted, 0, span_of_string("r1"), false));
     const struct user *bob = add(&users, "bob", "~* db=1 (~s* db=2)");
     ck_assert(permit_key_name(bob, 1, span_of_string("s1"), true));
     ck_assert(permit_key_name(bob, 2, span_of_string("s1"), false));
