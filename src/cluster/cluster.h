@@ -247,7 +247,8 @@ struct cluster_plan {
     struct buffer *error;  /* why it cannot be, with its code word; else it stays empty */
     struct buffer *status; /* what the client gets in place of OK, with its zero */
     enum cluster_reply_form form;
-    int64_t count; /* the reply, in that form */
+    int64_t count;            /* the reply, in that form */
+    bool is_refused_for_keys; /* the error tells that this node has keys: it shows data */
 };
 /* What a command wants. Under a stop of all workers. */
 typedef void (*cluster_planner)(struct cluster_plan *plan, const struct span *args,

@@ -148,6 +148,7 @@ void plan_replicate(struct cluster_plan *plan, const struct span *args, uint32_t
     }
     uint16_t shard = plan->map->nodes[plan->myself].shard;
     if (is_primary(plan) && (plan->map->shards[shard].slots > 0 || plan_keys(plan) > 0)) {
+        plan->is_refused_for_keys = plan->map->shards[shard].slots == 0;
         plan_refuse(plan, "To set a master the node must be empty and without assigned slots.");
         return;
     }
@@ -192,6 +193,7 @@ void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t arg
     }
     struct cluster_seat *seat = plan->server->seat;
     if (is_primary(plan) && plan_keys(plan) > 0 && !seat->has_copy) {
+        plan->is_refused_for_keys = true;
         plan_refuse(plan, "CLUSTER RESET can't be called with master nodes containing keys");
         return;
     }

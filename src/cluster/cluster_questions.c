@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "config/parts.h"
 #include "worker/blocking.h"
+#include "worker/gate.h"
 #include "worker/session/transactions.h"
 
 /* One command of a question. */
@@ -16,6 +17,7 @@ struct step {
     struct buffer status; /* with its zero; empty: OK */
     enum cluster_reply_form form;
     int64_t count;
+    bool is_refused_for_keys;
 };
 
 /* A CLUSTER command, or those of one EXEC, waiting for the cluster. The seat has a reference until
@@ -104,6 +106,7 @@ static void planning_run(void *context) {
         step->planner(&plan, step->args, step->args_count);
         step->form = plan.form;
         step->count = plan.count;
+        step->is_refused_for_keys = plan.is_refused_for_keys;
         if (question->count > 1 && question->wish.kind != CLUSTER_WISH_NOTHING) {
             question->wish.kind = CLUSTER_WISH_NOTHING;
             buffer_append_string(&step->error, "ERR Not in a transaction with other changes of the "
@@ -222,7 +225,12 @@ static bool is_answered(const struct connection *connection, const struct blocke
     return atomic_load(&question_of(blocked)->holders) == 1; /* The seat has let go of it. */
 }
 
+/* Answers a command outside of EXEC. A refusal for keys waits at the gates, as EXEC always does. */
 static void answer(struct connection *connection, const struct blocked *blocked) {
+    if (question_of(blocked)->steps[0].is_refused_for_keys) {
+        gate_follow(connection->home);
+        gate_note_data(connection);
+    }
     reply_next(question_of(blocked), &connection->reply);
 }
 

@@ -268,6 +268,7 @@ static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id)
     }
     bool is_given_away = map_slot_owner(plan->map, slot) == plan->myself && node != plan->myself;
     if (is_given_away && cluster_slot_keys(plan->server, slot) > 0) {
+        plan->is_refused_for_keys = true;
         plan_refuse(plan,
                     "Can't assign hashslot %u to a different node while I still hold keys for this "
                     "hash slot.",

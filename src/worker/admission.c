@@ -7,6 +7,7 @@
 #include "worker/access/permission.h"
 #include "worker/cluster.h"
 #include "worker/connection/redirection.h"
+#include "worker/gate.h"
 #include "worker/pubsub/pubsub.h"
 #include "worker/session/transactions.h"
 #include "worker/slots/key_holds.h"
@@ -435,6 +436,40 @@ static enum admission for_moves(struct worker *worker, struct connection *connec
     return held_for(worker, WAIT_FOR_MOVE);
 }
 
+/* A refusal for missing keys, such as ASK, shows data. So the node must be fit to answer a read,
+ * and the refusal waits at the gates like the reply to a read. GRANTED: the refusal may be sent. */
+static enum admission for_keyed_refusal(struct worker *worker, struct connection *connection,
+                                        const struct request *request) {
+    const struct node *node = worker->node;
+    const struct command_entry *entry = request->command;
+    const bool is_loading = atomic_load(&node->is_loading);
+    if (node->busy_error != NULL) {
+        admission_reject(worker, connection, entry, node->busy_error);
+        return ADMISSION_REFUSED;
+    }
+    if (is_loading && clock_monotonic_us() < node->loading_refuses_from_us) {
+        return held_for(worker, WAIT_FOR_LOADING);
+    }
+    if (is_loading) {
+        admission_reject(worker, connection, entry, LOADING);
+        return ADMISSION_REFUSED;
+    }
+    if (worker->lacks_lease) {
+        const enum admission admission = without_lease(worker, connection, entry);
+        if (admission != ADMISSION_GRANTED) {
+            return admission;
+        }
+    } else if (node->cluster->is_primary) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    if (request_has_one_key(request)) {
+        gate_note_slot(worker, connection, request->first_slot);
+    } else {
+        gate_note_data(connection);
+    }
+    return ADMISSION_GRANTED;
+}
+
 /* Refuses a request that another node has to serve, or that none can. As in Redis, the error is
  * EXEC's whole answer. */
 static enum admission for_slots(struct worker *worker, struct connection *connection,
@@ -448,8 +483,15 @@ static enum admission for_slots(struct worker *worker, struct connection *connec
     }
     struct buffer error = BUFFER_EMPTY;
     const enum cluster_admission admission = cluster_admit(worker, connection, request, &error);
-    if (LIKELY(admission != CLUSTER_REFUSED)) {
+    if (LIKELY(admission == CLUSTER_SERVED || admission == CLUSTER_HELD)) {
         return admission == CLUSTER_HELD ? held_for(worker, WAIT_FOR_MOVE) : ADMISSION_GRANTED;
+    }
+    const enum admission of_refusal = admission == CLUSTER_REFUSED_FOR_KEYS
+                                          ? for_keyed_refusal(worker, connection, request)
+                                          : ADMISSION_GRANTED;
+    if (of_refusal != ADMISSION_GRANTED) {
+        buffer_free(&error);
+        return of_refusal;
     }
     buffer_append_byte(&error, '\0');
     if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {

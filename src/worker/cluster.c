@@ -374,7 +374,7 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
     redirect_format(&view, kind, inquiry.slot, target, error);
-    return CLUSTER_REFUSED;
+    return inquiry.is_counting ? CLUSTER_REFUSED_FOR_KEYS : CLUSTER_REFUSED;
 }
 
 uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,

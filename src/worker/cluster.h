@@ -115,9 +115,10 @@ void cluster_each_slot(const struct queued_command *command,
                        void (*visit)(void *context, uint16_t slot), void *context);
 
 enum cluster_admission {
-    CLUSTER_SERVED,  /* here, or it has no keys */
-    CLUSTER_REFUSED, /* the error is appended */
-    CLUSTER_HELD,    /* ask again: replicas with a read lease do not know yet that its slot moves */
+    CLUSTER_SERVED,           /* here, or it has no keys */
+    CLUSTER_REFUSED,          /* the error is appended */
+    CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
+    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
 };
 
 /* The request of a connection, whose arguments fit. If the answer depends on a store that the

@@ -142,11 +142,20 @@ void gate_append(struct worker *worker) {
     }
 }
 
-void gate_note_data(struct connection *connection) {
-    connection->flags |= CONNECTION_FOLLOWS;
+static void note_for_quorum(struct connection *connection) {
     if ((connection->flags & CONNECTION_QUORUM) != 0) {
         connection->flags |= CONNECTION_SHOWS_DATA;
     }
+}
+
+void gate_note_data(struct connection *connection) {
+    connection->flags |= CONNECTION_FOLLOWS;
+    note_for_quorum(connection);
+}
+
+void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot) {
+    gate_look(worker, connection, slot);
+    note_for_quorum(connection);
 }
 
 void gate_await_begin(struct node *node) {

@@ -106,6 +106,8 @@ static inline void gate_carry(const struct worker *worker, struct connection *co
 /* Makes the running request's reply wait like a read of several keys. For a reply that shows data,
  * although the command's row does not say so. */
 void gate_note_data(struct connection *connection);
+/* The same for a reply that shows only one slot, whose store the worker has locked. */
+void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot);
 
 /* Something is there for whoever reads the log, or asks replicas. */
 void gate_tell_reader(struct node *node);
