@@ -365,27 +365,34 @@ void cluster_drop_copy(struct cluster_seat *seat) {
 }
 
 /* Tells clients to drop cached keys that another node may change from now on: those of slots that
- * begin to move or are not served here, and all keys if this node was the primary and is no longer.
- * `whole` and `was_primary` are from the map before. */
+ * begin to move or are not served here. All keys are dropped if this node has left its place, as a
+ * primary or as a replica of another shard. `whole` is from the map before. */
 static void caches_follow(const struct cluster_seat *seat, const struct slot_set *whole,
-                          bool was_primary) {
+                          bool has_left_place) {
     const struct node *node = &seat->server->node;
     const struct cluster *face = &seat->face;
     if (node->trackers == NULL) {
         return;
     }
-    if (was_primary && !face->is_primary) {
+    if (has_left_place) {
         tracking_role_lost(node);
         return;
     }
     struct slot_set lost = *whole;
-    slot_set_remove_all(&lost, &face->whole);
+    /* A move commits without this replica once its lease has told the primary of this map. */
+    slot_set_remove_all(&lost, cluster_reads_under_lease(face) ? &face->staying : &face->whole);
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         if (!is_our_slot(face, slot) && face->map->slots[slot].importer != face->myself) {
             slot_set_add(&lost, slot);
         }
     }
     tracking_slots_lost(node, &lost);
+}
+
+/* Whether the new map has the node in another shard. */
+static bool changes_shard(const struct cluster *face, const struct map *map, uint16_t myself) {
+    return face->map != NULL && memcmp(face->map->shards[face->map->nodes[face->myself].shard].id,
+                                       map->shards[map->nodes[myself].shard].id, MAP_ID_BYTES) != 0;
 }
 
 static void show(struct cluster_seat *seat, struct map *map, const unsigned char *id) {
@@ -398,14 +405,15 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     memcpy(seat->id, id, MAP_ID_BYTES);
     replication_set_cluster_id(seat->server->replication, id);
     const struct slot_set whole = seat->face.whole;
-    const bool was_primary = seat->face.is_primary;
+    const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
+                                                      : changes_shard(&seat->face, map, myself);
     cluster_set_map(&seat->face, map, myself);
     if (!is_first) {
         cluster_note_slots(seat, &whole);
     } else if (seat->has_notes_mark) {
         seat->face.noted = seat->face.whole;
     }
-    caches_follow(seat, &whole, was_primary);
+    caches_follow(seat, &whole, has_left_place);
     forget_loads(seat);
     cluster_keep_leftovers(seat);
     cluster_drop_copy(seat);

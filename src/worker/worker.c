@@ -26,6 +26,7 @@
 #include "worker/slots/loading.h"
 #include "worker/slots/removal.h"
 #include "worker/slots/replica_expiry.h"
+#include "worker/tracking/freshness.h"
 #include "worker/tracking/tracking.h"
 
 /* ---- connections come and go ---- */
@@ -652,7 +653,10 @@ void worker_tick(struct worker *worker) {
     }
     read_stage(worker);
     tracking_deliver(worker);
-    run_stage(worker);
+    if (LIKELY(freshness_check(worker))) {
+        run_stage(worker);
+        freshness_check(worker); /* The node may have begun to answer reads meanwhile. */
+    }
     gate_append(worker);
     stop_stage(worker);
     if (UNLIKELY(worker->node->cluster != NULL)) {

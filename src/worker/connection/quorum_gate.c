@@ -6,6 +6,7 @@
 #include "worker/deadlines.h"
 #include "worker/gate.h"
 #include "worker/hot/read_leases.h"
+#include "worker/tracking/freshness.h"
 
 #include <errno.h>
 
@@ -262,6 +263,7 @@ static void mark_due(const struct connection *connection, struct held_reply *mar
 
 void quorum_gate_note_leased(const struct connection *connection, uint16_t slot) {
     connection->quorum->leased_slot = slot;
+    freshness_note_reads(connection->home->node); /* The lease may begin and end within a tick. */
 }
 
 /* Sets the watermark for a reply that shows data. A replica appends nothing itself, so a read of

@@ -568,8 +568,12 @@ static void take_replace(struct applying *applying, struct lane *lane, const str
     buffer_free(&report);
 }
 
-/* The lane is done with its first part, which may be freed from here on. */
+/* The lane is done with its first part, which may be freed from here on. The part's invalidations
+ * leave first, because the primary may confirm its writes as soon as they count as applied. */
 static void pass(struct applying *applying, struct lane *lane, struct part *part) {
+    if (lane->taker->has_leaving && applying->node->trackers != NULL) {
+        notices_send(lane->taker);
+    }
     atomic_fetch_add_explicit(&lane->taken, 1, memory_order_release);
     if (atomic_fetch_sub_explicit(&part->remaining, 1, memory_order_acq_rel) == 1) {
         applying->progress(applying->context);

@@ -54,6 +54,10 @@ struct trackers {
     uint64_t secret;
     atomic_size_t open_count;                /* trackers that have their connection */
     atomic_uint_least64_t broadcast_workers; /* bits of the workers that have broadcasters */
+    /* freshness.h */
+    atomic_bool may_be_cached; /* the node has answered reads since it invalidated all caches */
+    atomic_bool is_visiting;   /* `visit` waits for its stop */
+    struct visit visit;
     struct tracking_home homes[KEYSPACE_STORES_MAX];
 };
 
