@@ -15,6 +15,18 @@ static const struct released {
     {"0.1.0/replica", "--appendonly yes"},
     {"0.1.0/divergence", "--appendonly yes"},
     {"0.1.0/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"e1a56f1/log", "--appendonly yes"},
+    {"e1a56f1/log_old", "--appendonly no"},
+    {"e1a56f1/flushed", "--appendonly yes"},
+    {"e1a56f1/replica", "--appendonly yes"},
+    {"e1a56f1/divergence", "--appendonly yes"},
+    {"e1a56f1/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"0709e27/log", "--appendonly yes"},
+    {"0709e27/log_old", "--appendonly no"},
+    {"0709e27/flushed", "--appendonly yes"},
+    {"0709e27/replica", "--appendonly yes"},
+    {"0709e27/divergence", "--appendonly yes"},
+    {"0709e27/cluster", "--appendonly yes --cluster-enabled yes"},
 };
 
 /* The program runs in the build's folder, which may be anywhere. */
