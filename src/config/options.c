@@ -96,6 +96,29 @@ static bool settle_ranges(const struct option *row, void *place, struct buffer *
     return true;
 }
 
+/* Takes host names, with or without "*." before them, and IP addresses. */
+static bool settle_hosts(const struct option *row, void *place, struct buffer *error) {
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
+    (void)row;
+    const struct option_list *hosts = place;
+    for (size_t i = 0; i < hosts->count; i++) {
+        const char *host = hosts->items[i];
+        const char *name = strncmp(host, "*.", 2) == 0 ? host + 2 : host;
+        const size_t length = strspn(name, allowed);
+        const bool is_name = length > 0 && name[0] != '.' && name[length] == '\0';
+        struct address_range address;
+        const bool is_address = strchr(host, '/') == NULL && address_range_parse(host, &address);
+        if (!is_name && !is_address) {
+            option_quote(span_of_string(host), error);
+            buffer_append_string(error, " is no host name such as tarn.example.com or "
+                                        "*.example.com. Leave out the scheme and the port");
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Absolute, so that it still means the same after the server has gone there. */
 static bool settle_dir(const struct option *row, void *place, struct buffer *error) {
     (void)row;
@@ -398,6 +421,17 @@ static const struct option rows[] = {
         .default_text = "",
         .help = "Addresses and networks, such as 10.0.0.0/8, that may also get /metrics by HTTP "
                 "at the clients' ports.",
+    },
+    {
+        .name = "metrics-hosts",
+        .type = OPTION_LIST,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, metrics_hosts),
+        .settle = settle_hosts,
+        .default_text = "",
+        .help = "Host names, such as tarn.example.com or *.example.com, under which the page and "
+                "/metrics answer; empty is any. IP addresses, localhost and this machine's name "
+                "always work. It keeps web sites from reading an open page by DNS rebinding.",
     },
     {
         .name = "protected-mode",

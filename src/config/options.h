@@ -60,6 +60,7 @@ struct server_options {
     int64_t socket_mark_id;           /* SO_MARK of listening sockets; 0 is none */
     int64_t metrics_port;             /* 0 is none */
     struct option_list metrics_allow; /* io/address_range.h */
+    struct option_list metrics_hosts; /* empty allows any name: server/web/web_login.h */
     char *requirepass;                /* "" is none */
     char *user;             /* the lines `user`, in the form of an ACL file: config_users.h */
     char *aclfile;          /* "" is none */

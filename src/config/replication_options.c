@@ -1,6 +1,8 @@
 /* The options of replication: a part of struct server_options, as options.c. */
 #include "config/options.h"
 
+#include "io/network.h"
+
 #include <stddef.h>
 
 /* "no one" is how Redis spells the default. */
@@ -11,6 +13,9 @@ static bool settle_replicaof(const struct option *row, void *place, struct buffe
         option_clear(row, place);
     } else if (words->count != 0 && words->count != 2) {
         buffer_append_string(error, "wrong number of arguments");
+        return false;
+    } else if (words->count == 2 && strlen(words->items[0]) >= NETWORK_HOST_BYTES) {
+        buffer_append_string(error, "the host name is too long");
         return false;
     }
     return true;

@@ -245,6 +245,7 @@ void option_changes_register(struct server *server) {
         {"bind", change_listeners},
         {"metrics-port", change_web},
         {"metrics-allow", change_web},
+        {"metrics-hosts", change_web},
         {"acllog-max-len", change_web},
         {"masteruser", change_identity},
         {"masterauth", change_identity},

@@ -374,6 +374,56 @@ START_TEST(protected_mode_refuses_the_name_of_a_stranger) {
 }
 END_TEST
 
+/* The status of each route under this host name, which must be the same for all. */
+static long ask_under(int port, const char *host) {
+    static const char *const paths[] = {"/", "/data", "/metrics"};
+    long statuses[UNIT_COUNT(paths)];
+    for (size_t i = 0; i < UNIT_COUNT(paths); i++) {
+        statuses[i] =
+            ask(port, tls_format("GET %s HTTP/1.1\r\nHost: %s\r\n\r\n", paths[i], host).text);
+        ck_assert_msg((statuses[i] == 403) == (statuses[0] == 403), "%s differs", paths[i]);
+    }
+    return statuses[0];
+}
+
+START_TEST(metrics_hosts_limits_the_names_of_all_routes) {
+    static const char *const taken[] = {"tarn.example:80", "TARN.Example.", "a.b.nodes.example",
+                                        "localhost",       "10.1.2.3:9",    "[::1]"};
+    static const char *const refused[] = {"stranger.example", "tarn.example.stranger.example",
+                                          "xtarn.example",    "nodes.example",
+                                          "xnodes.example",   "10.1.2.3.stranger.example"};
+    struct watched watched = watched_start(_i, "--protected-mode no");
+    server_expect_log(&watched.server, "Set metrics-hosts");
+    ck_assert_int_eq(ask_under(watched.port, refused[0]), 200);
+    freeReplyObject(redisCommand(watched.client, "CONFIG SET metrics-hosts %s",
+                                 "tarn.example *.nodes.example"));
+    for (size_t i = 0; i < UNIT_COUNT(taken); i++) {
+        ck_assert_msg(ask_under(watched.port, taken[i]) == 200, "%s is refused", taken[i]);
+        ck_assert_msg(ask_under(watched.port, refused[i]) == 403, "%s is taken", refused[i]);
+    }
+    ck_assert_ptr_nonnull(strstr(response, "is not in the option metrics-hosts"));
+    EXPECT(watched.client, "+OK", "CONFIG SET protected-mode yes");
+    ck_assert_int_eq(ask_under(watched.port, taken[0]), 200);
+    ck_assert_int_eq(ask_under(watched.port, refused[0]), 403);
+    EXPECT_PART(watched.client, "is no host name", "CONFIG SET metrics-hosts tarn.example:80");
+    EXPECT_PART(watched.client, "is no host name", "CONFIG SET metrics-hosts *");
+    watched_stop(&watched);
+}
+END_TEST
+
+START_TEST(the_log_advises_metrics_hosts_when_the_password_goes) {
+    struct watched watched = watched_start(_i, NULL);
+    EXPECT(watched.client, "+OK", "CONFIG SET requirepass secret");
+    EXPECT(watched.client, "+OK", "CONFIG SET protected-mode no");
+    char *log = server_log(&watched.server);
+    ck_assert_ptr_null(strstr(log, "metrics-hosts"));
+    free(log);
+    EXPECT(watched.client, "+OK", "ACL SETUSER default nopass");
+    server_expect_log(&watched.server, "Set metrics-hosts");
+    watched_stop(&watched);
+}
+END_TEST
+
 /* Returns -1 if the connection is refused. */
 static long ask_from_outside(int port, const char *text) {
     redisContext *client = redisConnect("10.123.0.1", port);
@@ -552,6 +602,8 @@ int main(void) {
         a_scraper_logs_in_as_a_user_who_may_run_info,
         a_hot_key_is_named_as_text_and_only_to_its_readers,
         protected_mode_refuses_the_name_of_a_stranger,
+        metrics_hosts_limits_the_names_of_all_routes,
+        the_log_advises_metrics_hosts_when_the_password_goes,
         bind_and_protected_mode_hold_as_for_clients,
         tls_is_spoken_at_the_same_port_and_needed_if_clients_need_it,
         only_a_first_line_from_an_allowed_address_is_a_scrape,

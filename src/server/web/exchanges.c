@@ -244,10 +244,12 @@ void exchanges_free(struct exchanges *exchanges) {
     for (struct list *link; (link = list_pop_front(&exchanges->list)) != NULL;) {
         close_exchange(LIST_ENTRY(link, struct exchange, link));
     }
+    web_policy_free(&exchanges->policy);
     memory_free(exchanges);
 }
 
 void exchanges_configure(struct exchanges *exchanges, const struct options *options) {
+    web_policy_free(&exchanges->policy);
     exchanges->policy = web_policy_of(exchanges->server, options);
 }
 

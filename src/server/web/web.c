@@ -9,6 +9,7 @@
 #include "server/metrics/disk_trend.h"
 #include "server/page/page.h"
 #include "server/web/exchanges.h"
+#include "server/web/web_login.h"
 
 #include <errno.h>
 #include <sys/prctl.h>
@@ -42,6 +43,8 @@ struct web {
     int64_t port;        /* of the listeners */
     struct buffer bind;  /* likewise */
     int64_t denials_max; /* acllog-max-len */
+    bool takes_any_host; /* neither protected mode nor metrics-hosts limits the header Host */
+    bool has_advised;    /* the log has told of that, and no password was set since */
     struct loop_timer period;
     bool is_survey_due;
     int64_t survey_began_ms;
@@ -63,13 +66,26 @@ static void acceptable(void *context, unsigned events) {
     }
 }
 
-/* Listens again, asks for a survey, and samples the room on the disk. */
+/* Logs a warning when the page becomes open to DNS rebinding. ACL SETUSER may cause that, too. */
+static void advise_on_hosts(struct web *web) {
+    const bool is_exposed = web->port != 0 && web->takes_any_host && web_is_open(web->server);
+    if (is_exposed && !web->has_advised) {
+        log_warning("The page at metrics-port needs no password, and answers under any host name. "
+                    "So a web site can read keys and values through the browser of a visitor who "
+                    "reaches this port (DNS rebinding). Set metrics-hosts to the names that you "
+                    "use, or set a password.");
+    }
+    web->has_advised = is_exposed;
+}
+
+/* Listens again, asks for a survey, samples the room on the disk, and looks at the password. */
 static void period_is_over(void *context) {
     struct web *web = context;
     for (int i = 0; i < web->listeners_count; i++) {
         loop_watch_change(web->loop, &web->listeners[i].watch, LOOP_READ);
     }
     web->is_survey_due |= web->port != 0;
+    advise_on_hosts(web);
     disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
                    saving_free_bytes(atomic_load(&web->server->saving)));
 }
@@ -275,6 +291,7 @@ static bool is_wanted(const struct server_options *options) {
     return options->metrics_port != 0 || options->metrics_allow.count != 0;
 }
 
+/* Ends the thread, gives it the options and their sockets, and starts it again. */
 static bool configure(struct web *web, const struct options *options) {
     if (web->has_ended || (web->loop == NULL && !is_wanted(&options->server))) {
         return true;
@@ -286,6 +303,9 @@ static bool configure(struct web *web, const struct options *options) {
     web->denials_max = options->worker.acllog_max_len;
     exchanges_configure(web->exchanges, options);
     const bool listens = follow_listeners(web, &options->server);
+    web->takes_any_host =
+        !options->server.protected_mode && options->server.metrics_hosts.count == 0;
+    advise_on_hosts(web);
     return start_thread(web) && listens;
 }
 

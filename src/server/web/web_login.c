@@ -9,13 +9,28 @@
 #include <unistd.h>
 
 struct web_policy web_policy_of(struct server *server, const struct options *options) {
-    return (struct web_policy){
+    struct web_policy policy = {
         .server = server,
         .is_protected = options->server.protected_mode,
         .has_tls = tls_options_are_on(&options->tls),
         .needs_tls = options->tls.port != 0 && options->server.port == 0,
         .user_field = options->tls.auth_clients_user,
     };
+    for (size_t i = 0; i < options->server.metrics_hosts.count; i++) {
+        buffer_format(&policy.hosts, "%s ", options->server.metrics_hosts.items[i]);
+    }
+    return policy;
+}
+
+void web_policy_free(struct web_policy *policy) {
+    buffer_free(&policy->hosts);
+}
+
+bool web_is_open(struct server *server) {
+    pthread_mutex_lock(&server->users_mutex);
+    const bool needs_login = users_need_login(&server->node.users);
+    pthread_mutex_unlock(&server->users_mutex);
+    return !needs_login;
 }
 
 struct user *web_copy_user(struct server *server, struct span name) {
@@ -61,22 +76,48 @@ static bool names_this_machine(struct span host) {
     return address_range_parse(text, &address);
 }
 
-/* Why protected mode refuses the request, or NULL. */
-static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
-    pthread_mutex_lock(&policy->server->users_mutex);
-    const bool needs_login = users_need_login(&policy->server->node.users);
-    pthread_mutex_unlock(&policy->server->users_mutex);
-    if (!policy->is_protected || needs_login) {
-        return NULL;
+/* A name means the same with and without a dot at its end. */
+static struct span without_last_dot(struct span name) {
+    name.length -= name.length > 1 && name.bytes[name.length - 1] == '.';
+    return name;
+}
+
+/* Whether metrics-hosts has the name. "*.example.com" stands for all names below example.com. */
+static bool is_listed(const struct web_policy *policy, struct span host) {
+    struct span rest = buffer_span(&policy->hosts);
+    host = without_last_dot(host);
+    for (struct span name; rest.length != 0 && span_take_until(&rest, ' ', &name);) {
+        struct span compared = host;
+        name = without_last_dot(name);
+        if (span_starts_with(name, span_of_string("*.")) && host.length >= name.length) {
+            name = span_of(name.bytes + 1, name.length - 1);
+            compared = span_of(host.bytes + host.length - name.length, name.length);
+        }
+        if (span_equal_nocase(name, compared)) {
+            return true;
+        }
     }
-    if (!network_peer_is_local(fd)) {
+    return false;
+}
+
+/* Why protected mode or metrics-hosts refuses the request, or NULL. */
+static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
+    const bool is_protected = policy->is_protected && web_is_open(policy->server);
+    if (is_protected && !network_peer_is_local(fd)) {
         return "Protected mode: no password is set, so only this machine may ask. Set a password "
                "(requirepass), or switch protected-mode off.";
     }
-    if (!names_this_machine(host)) {
+    if (names_this_machine(host) || is_listed(policy, host)) {
+        return NULL;
+    }
+    if (policy->hosts.length != 0) {
+        return "The host name of this URL is not in the option metrics-hosts. Add it there, or use "
+               "an IP address.";
+    }
+    if (is_protected) {
         return "Protected mode: no password is set, so the URL must have an IP address, localhost "
-               "or this machine's name. Set a password (requirepass), or switch protected-mode "
-               "off.";
+               "or this machine's name. Set a password (requirepass), or add the name to "
+               "metrics-hosts.";
     }
     return NULL;
 }

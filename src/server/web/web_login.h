@@ -2,9 +2,11 @@
  *
  *  1. If the clients have only a TLS port, HTTP needs TLS, too.
  *  2. In protected mode, and while the default user needs no password, only this machine may ask.
- *  3. The user is the one of the header Authorization, else the one of the client's certificate,
+ *  3. With metrics-hosts, or under rule 2, the header Host must have a listed name, or one that no
+ *     stranger controls. This holds for every route: /metrics has names of keys, too.
+ *  4. The user is the one of the header Authorization, else the one of the client's certificate,
  *     else the default user if that needs no password.
- *  4. The user must be allowed to run INFO.
+ *  5. The user must be allowed to run INFO.
  *
  * Thread: any.
  */
@@ -22,8 +24,11 @@ struct web_policy {
     bool has_tls;
     bool needs_tls;
     enum tls_user_field user_field;
+    struct buffer hosts; /* metrics-hosts, with a blank behind each name */
 };
 struct web_policy web_policy_of(struct server *server, const struct options *options);
+/* A zeroed policy may be freed. */
+void web_policy_free(struct web_policy *policy);
 
 /* A zeroed login may be freed. */
 struct web_login {
@@ -36,6 +41,8 @@ enum http_status web_login(struct web_login *login, const struct web_policy *pol
                            const struct transport *transport, struct http_request *request);
 void web_login_free(struct web_login *login);
 
+/* Whether the default user needs no password. */
+bool web_is_open(struct server *server);
 /* A copy of the enabled user with this name, or NULL. The caller frees it with user_free(). */
 struct user *web_copy_user(struct server *server, struct span name);
 /* Whether the user's rules allow the command with this full name, such as "slowlog|get". A user
