@@ -263,13 +263,16 @@ static uint64_t workers_seen_ms(const struct cluster_role *role) {
     return seen_ms;
 }
 
-static size_t read_followers(struct cluster_role *role) {
+/* Fills role->followers with the replicas that follow the log, and returns their number. Sets
+ * *is_copying if another replica gets its copy, or waits for one. */
+static size_t read_followers(struct cluster_role *role, bool *is_copying) {
     uint32_t count = replication_links_read(role->server->replication, role->links);
     int64_t ago_ms = (int64_t)now_ms(role) - clock_monotonic_us() / 1000;
     size_t found = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct feed_figures *figures = &role->links[i].figures;
         if (role->links[i].is_redis || role->links[i].waits || !figures->follows) {
+            *is_copying |= !role->links[i].is_redis;
             continue;
         }
         struct member_follower *follower = &role->followers[found++];
@@ -303,7 +306,7 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
     disk_measure(role);
     state->is_disk_low = role->is_disk_low;
     state->followers = role->followers;
-    state->follower_count = read_followers(role);
+    state->follower_count = read_followers(role, &state->is_copying);
 }
 
 /* What the part waits for is looked at whenever something may have moved, else with its

@@ -231,6 +231,7 @@ struct member_replication {
     bool is_disk_low;                        /* weakness_disk_is_low(): only people act on it */
     const struct member_follower *followers; /* linked, following the log, without missing images */
     size_t follower_count;
+    bool is_copying; /* a replica is linked, and still lacks images */
 };
 void member_replication_set(struct member *member, const struct member_replication *replication,
                             uint64_t now_ms);
@@ -274,7 +275,8 @@ enum member_failover {
 void member_fail_over(struct member *member, uint64_t ticket, enum member_failover how,
                       uint64_t now_ms);
 /* Before this node stops: its shard goes to a replica, its leadership to another voter, and most of
- * the voters stay. Answered when that is done, or cannot be, at the latest after so long. */
+ * the voters stay. A primary first waits for a replica that is on its way into the in-sync set.
+ * Answered when that is done, or cannot be, at the latest after so long. */
 void member_leave(struct member *member, uint64_t ticket, uint64_t timeout_ms, uint64_t now_ms);
 /* It does not stop after all. A wish to leave ends. */
 void member_stay(struct member *member, uint64_t now_ms);

@@ -7,6 +7,11 @@
 #define RELIEF_MS 2000
 #define RELIEF_RETRY_MS 30000
 #define DISK_TRUSTED_MS 30000
+/* A primary that is to stop waits so long for a replica without progress: a replica dials again
+ * within this time. */
+#define COMING_PATIENCE_MS 2000
+/* The end of the time to stop is kept for the hand-over itself, and for the votes. */
+#define LEAVE_RESERVE_MS 2000
 
 /* CLUSTER FAILOVER, SIGTERM and a disk that takes no writes: a primary makes way
  *
@@ -353,6 +358,62 @@ static bool nobody_leads(const struct member *member) {
             member->now_ms - member->lost_ms >= 2 * member->timing.election_ms);
 }
 
+/* Whether the replica could succeed this primary once it is in sync. The last pulse of a silent
+ * replica may be of an earlier process, so then only its link to the log counts. */
+static bool may_come(struct member *member, uint16_t place) {
+    const struct member_node *node = member_node_at(member, place);
+    if (map_of(member)->nodes[place].no_failover) {
+        return false;
+    }
+    if (member_is_silent(member, node, member->timing.silent_ms)) {
+        return node->is_follower || member->replication.is_copying;
+    }
+    return node->stops_ms == 0 && member_disk_of(node) == MEMBER_DISK_WRITES;
+}
+
+/* When the replica was last seen to load its data, to get its copy, or to catch up. 0: never. */
+static uint64_t progress_ms(const struct member *member, const struct member_node *node) {
+    if (member_is_silent(member, node, member->timing.silent_ms)) {
+        return 0;
+    }
+    if (node->is_follower) {
+        bool is_behind = node->position < node->mark ||
+                         (node->heir_reading != 0 && node->position < node->heir_mark);
+        /* After a full copy, a replica reports no position until its snapshot is on disk. */
+        return !is_behind ? 0 : node->position == 0 ? member->now_ms : node->moved_ms;
+    }
+    bool loads = (node->pulse.flags & MEMBER_PULSE_LOADING) != 0;
+    return loads || member->replication.is_copying ? member->now_ms : 0;
+}
+
+/* Notes the progress of replicas on their way into the in-sync set. Returns true if this primary is
+ * to serve on and wait for one of them. */
+static bool await_successor(struct member *member) {
+    uint64_t began_ms = member_self(member)->stops_ms;
+    uint64_t reserve_ms = (member->leave.deadline_ms - began_ms) / 4;
+    reserve_ms = reserve_ms < LEAVE_RESERVE_MS ? reserve_ms : LEAVE_RESERVE_MS;
+    bool is_any_coming = false;
+    uint64_t last_ms = member->coming_ms != 0 ? member->coming_ms : member->now_ms;
+    MEMBER_FOR_MATES(member, i) {
+        if (may_come(member, i)) {
+            uint64_t ms = progress_ms(member, member_node_at(member, i));
+            last_ms = ms > last_ms ? ms : last_ms;
+            is_any_coming = true;
+        }
+    }
+    if (!is_any_coming || member->now_ms + reserve_ms >= member->leave.deadline_ms) {
+        return false;
+    }
+    if (member->coming_ms == 0) {
+        member_say(member, MEMBER_NOTICE,
+                   "No replica can take over yet. This primary serves on while one catches up.");
+    }
+    member->coming_ms = last_ms;
+    /* A replica needs a heartbeat to promise, and another one to be seen in the set. */
+    return member->now_ms - last_ms < COMING_PATIENCE_MS + 2 * member->timing.heartbeat_ms;
+}
+
+/* Takes the next step before the node stops: a successor for its shard, then its vote. */
 static bool leave_settle(struct member *member) {
     if (!member->leave.is_active) {
         return false;
@@ -377,7 +438,7 @@ static bool leave_settle(struct member *member) {
         hand_begin(member, &to->id);
         return true;
     }
-    if (leave_vote(member)) {
+    if ((member->role == MEMBER_PRIMARY && await_successor(member)) || leave_vote(member)) {
         return false;
     }
     member_answer(member, &member->leave, NULL);
@@ -388,6 +449,7 @@ void member_leave(struct member *member, uint64_t ticket, uint64_t timeout_ms, u
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
     member_wish_begin(member, &member->leave, ticket, timeout_ms);
     member->is_spared = false;
+    member->coming_ms = 0;
     member_self(member)->stops_ms = member->now_ms;
     member->is_beating = true;
     member_settle(member);

@@ -261,6 +261,28 @@ START_TEST(a_primary_that_is_to_end_makes_way_first) {
 }
 END_TEST
 
+/* The new replica has its link, and joins the in-sync set only some heartbeats later. */
+START_TEST(a_primary_that_is_to_end_waits_for_a_replica_that_is_about_to_be_in_sync) {
+    struct server nodes[SHARD_NODES];
+    for (size_t i = 0; i < SHARD_NODES; i++) {
+        nodes[i] = node_start("--shutdown-timeout 100" CALM);
+    }
+    nodes_meet(nodes, SHARD_NODES);
+    nodes_expect_voters(nodes, SHARD_NODES);
+    redisContext *client = server_connect(&nodes[0]);
+    EXPECT(client, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    expect_soon(client, "+OK", "SET key value");
+    replicate(&nodes[1], &nodes[0]);
+    node_expect_soon(&nodes[0], "connected_slaves:1", "INFO replication");
+    node_expect_soon(&nodes[0], " slave ", "CLUSTER NODES");
+    client_send(client, "SHUTDOWN");
+    server_expect_end(&nodes[0]);
+    redisFree(client);
+    node_expect_soon(&nodes[1], "value", "GET key");
+    nodes_stop(nodes + 1, SHARD_NODES - 1);
+}
+END_TEST
+
 START_TEST(replicas_that_end_soon_after_each_other_leave_the_primary_serving) {
     struct server nodes[SHARD_NODES];
     shard_start(nodes, 2, NULL);
@@ -505,6 +527,11 @@ int main(void) {
     tcase_add_test(tcase, a_replica_that_is_reset_drops_what_it_copied);
     tcase_add_test(tcase, a_command_that_outlasts_the_lease_is_answered);
     suite_add_tcase(suite, tcase);
+    TCase *coming = tcase_create("coming");
+    tcase_set_timeout(coming, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(coming,
+                   a_primary_that_is_to_end_waits_for_a_replica_that_is_about_to_be_in_sync);
+    suite_add_tcase(suite, coming);
     TCase *damaged = tcase_create("damaged");
     tcase_set_timeout(damaged, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(damaged, a_node_that_cannot_read_its_log_is_not_chosen);

@@ -249,6 +249,70 @@ START_TEST(two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_d
 }
 END_TEST
 
+/* Node 1 has started again, and has missed so much that it is not in sync. */
+static void restart_replica_out_of_sync(void) {
+    form_shard_of(NODES, 2, 1);
+    pass_ms(1000);
+    world_stop(&world->nodes[1], false);
+    AWAIT(!in_sync(&world->nodes[0], &world->nodes[1]));
+    pass_ms(1000);
+    world_start(&world->nodes[1]);
+}
+
+/* Time passes, in which node 1 stays at this position of the log, and node 0 serves. */
+static void pass_at_position_ms(size_t position, uint64_t ms) {
+    for (uint64_t until = world->now_ms + ms; world->now_ms < until;) {
+        world->nodes[1].server.lags_until = until;
+        world->nodes[1].server.copy.count = position;
+        world->nodes[1].server.copy.applied = position;
+        world_turn(world);
+        ck_assert(world_may_serve(&world->nodes[0]));
+    }
+}
+
+/* At position 0 the replica saves its copy, which may take longer than a silence. */
+START_TEST(a_primary_serves_until_its_replica_is_in_sync_and_hands_over) {
+    restart_replica_out_of_sync();
+    struct node *nodes = world->nodes;
+    pass_at_position_ms((size_t)_i, 1000);
+    leave(&nodes[0]);
+    pass_at_position_ms((size_t)_i, _i == 0 ? 5000 : 1000);
+    ck_assert(!world->answers[TICKET].is_there);
+    ck_assert_str_eq(await(), "");
+    ck_assert_int_ne(nodes[0].role, MEMBER_PRIMARY);
+    AWAIT(world_may_serve(&nodes[1]));
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_keeps_time_for_its_vote_if_its_replica_is_too_slow) {
+    restart_replica_out_of_sync();
+    pass_at_position_ms(0, 1000);
+    leave(&world->nodes[0]);
+    pass_at_position_ms(0, 9900);
+    ck_assert(world->answers[TICKET].is_there);
+    ck_assert_str_eq(await(), "");
+    end();
+}
+END_TEST
+
+/* The replica makes no progress, never fails over, has a full disk, or stops, too. */
+START_TEST(a_primary_does_not_wait_long_for_a_replica_that_cannot_come) {
+    restart_replica_out_of_sync();
+    struct node *nodes = world->nodes;
+    configure(&nodes[1], 0, _i == 1);
+    nodes[1].state_of_disk = _i == 2 ? MEMBER_DISK_FULL : MEMBER_DISK_WRITES;
+    pass_at_position_ms(1, 1000);
+    if (_i == 3) {
+        leave(&nodes[1]);
+    }
+    leave(&nodes[0]);
+    pass_at_position_ms(1, _i == 0 ? 3000 : 1500);
+    ck_assert(world->answers[TICKET].is_there);
+    end();
+}
+END_TEST
+
 int main(void) {
     world_seed = 8;
     Suite *suite = suite_create("member_leave");
@@ -264,6 +328,9 @@ int main(void) {
     tcase_add_test(tcase, nodes_that_all_stop_keep_their_votes_however_long_one_saves);
     tcase_add_test(tcase,
                    two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide);
+    tcase_add_loop_test(tcase, a_primary_serves_until_its_replica_is_in_sync_and_hands_over, 0, 2);
+    tcase_add_test(tcase, a_primary_keeps_time_for_its_vote_if_its_replica_is_too_slow);
+    tcase_add_loop_test(tcase, a_primary_does_not_wait_long_for_a_replica_that_cannot_come, 0, 4);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
