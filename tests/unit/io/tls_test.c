@@ -161,6 +161,32 @@ START_TEST(bytes_arrive_whole_through_a_socket_that_is_full_again_and_again) {
 }
 END_TEST
 
+START_TEST(reading_ahead_stops_at_its_limit_and_loses_no_byte) {
+    begin();
+    struct pair pair = pair_open((struct identities){"good", "good"});
+    char *bytes = memory_alloc_zeroed(TLS_BATCH_BYTES);
+    size_t left = 0;
+    for (size_t written = 1; written > 0; left += written) {
+        ck_assert_uint_lt(left, 2 * TLS_AHEAD_BYTES_MAX);
+        tls_transport_read_ahead(&pair.server);
+        written = transport_write(&pair.client, bytes, TLS_BATCH_BYTES).bytes;
+    }
+    ck_assert_uint_ge(tls_transport_ahead_bytes(&pair.server), TLS_AHEAD_BYTES_MAX);
+    ck_assert_uint_le(tls_transport_ahead_bytes(&pair.server),
+                      TLS_AHEAD_BYTES_MAX + TLS_BATCH_BYTES);
+    ck_assert(!transport_peer_has_left(&pair.server));
+    while (left > 0) {
+        const size_t room = left < TLS_BATCH_BYTES ? left : TLS_BATCH_BYTES;
+        ck_assert_uint_eq(transport_read(&pair.server, bytes, room).bytes, room);
+        left -= room;
+        tls_transport_read_ahead(&pair.server);
+    }
+    memory_free(bytes);
+    pair_close(&pair);
+    end();
+}
+END_TEST
+
 static void note_events(void *context, unsigned events) {
     *(unsigned *)context |= events;
 }
@@ -441,6 +467,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         bytes_arrive_whole_through_a_socket_that_is_full_again_and_again,
+        reading_ahead_stops_at_its_limit_and_loses_no_byte,
         bytes_that_were_read_ahead_are_told_of_in_any_loop_and_thread,
         half_a_record_wakes_nobody_and_a_damaged_one_is_an_error,
         each_side_refuses_a_bad_certificate_and_says_why,
