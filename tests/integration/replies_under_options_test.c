@@ -28,6 +28,7 @@ static const struct step data_steps[] = {
     {"KEYS {d}*", "[]" OR_REFUSED},
     {"MULTI", "+OK"},
     {"GET {a}count", "+QUEUED"},
+    {"DBSIZE", "+QUEUED"},
     {"EXEC", "[" OR_REFUSED},
     {"EVAL return(7) 0", ":7" OR_REFUSED},
     {"CONFIG GET databases", "[databases "},
@@ -206,14 +207,17 @@ static struct reply_text setting_ask(redisContext *admin, struct setting setting
 }
 
 /* The server is paused while the requests arrive. So it changes the option in the middle of the
- * pipelines. Returns whether it took the value. */
+ * pipelines, and a message follows at once. Returns whether it took the value. */
 static bool set_under_load(struct load *load, struct setting setting) {
     server_pause(&load->server);
     load_send(load);
     setting_send(load->admin, setting);
+    client_send(load->admin, "PUBLISH news hello");
     server_resume(&load->server);
     load_expect(load, setting.name);
-    return client_read(load->admin).bytes[0] == '+';
+    const bool is_taken = client_read(load->admin).bytes[0] == '+';
+    ck_assert_int_eq(client_read(load->admin).bytes[0], ':');
+    return is_taken;
 }
 
 /* Writes values that the option may take, with ", " between them. The list of an enumeration comes

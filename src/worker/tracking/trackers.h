@@ -45,7 +45,6 @@ struct tracking_home {
     struct list broadcasters;    /* trackers with BCAST whose receivers are at home here */
     struct buffer changes;       /* keys that they are still to be told of: broadcast.c */
     atomic_bool has_changed_all; /* they are to drop everything */
-    bool lacked_lease;           /* at the last look */
 };
 
 struct trackers {

@@ -1,7 +1,6 @@
 #include "worker/tracking/tracking.h"
 
 #include "commands/effect_codec.h"
-#include "store/hidden_slots.h"
 #include "worker/gate.h"
 #include "worker/pubsub/notices.h"
 #include "worker/tracking/broadcast.h"
@@ -156,9 +155,6 @@ void tracking_applied(struct worker *worker, struct store *store,
         }
         return;
     }
-    if (store_hides(store, record->slot)) {
-        return; /* Clients have dropped its keys already, or cannot have read them. */
-    }
     struct place place = {
         .store = store, .key = record->key, .database = record->database, .slot = record->slot};
     place.hash = store_hash(store, place.key);
@@ -218,19 +214,6 @@ void tracking_deliver(struct worker *worker) {
     }
 }
 
-/* A primary without a lease may have a successor that it does not know of. So its clients drop what
- * they have from it, once. */
-static void watch_lease(struct worker *worker, struct store *store) {
-    struct tracking_home *home = tracking_home_of(worker);
-    if (worker->lacks_lease && !home->lacked_lease) {
-        struct slot_set all;
-        slot_set_fill(&all);
-        tracked_keys_lose(store, &all);
-        broadcast_send_all(worker->node, UINT64_C(1) << worker->index);
-    }
-    home->lacked_lease = worker->lacks_lease;
-}
-
 void tracking_step(struct worker *worker, struct store *store) {
     const struct trackers *trackers = worker->node->trackers;
     if (LIKELY(trackers == NULL)) {
@@ -239,7 +222,6 @@ void tracking_step(struct worker *worker, struct store *store) {
     if (atomic_load(&trackers->open_count) == 0) {
         tracked_keys_drop_all(store);
     }
-    watch_lease(worker, store);
     shed_keys(worker, store);
     if (!tracked_keys_free_step(store, TICK_TRACKED_KEYS_MAX)) {
         worker_ask_chores(worker);

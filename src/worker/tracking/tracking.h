@@ -11,7 +11,8 @@
  *     worker takes them in after it has read requests. So a request that was sent after the write's
  *     reply is answered behind the invalidation.
  *
- * trackers.h has the clients' options, tracking_commands.h the commands that set them.
+ * trackers.h has the clients' options, tracking_commands.h the commands that set them. freshness.h
+ * invalidates all caches of a node that is cut off.
  */
 #ifndef TARN_WORKER_TRACKING_H
 #define TARN_WORKER_TRACKING_H
@@ -60,7 +61,8 @@ void tracking_applied(struct worker *worker, struct store *store,
 void tracking_slot_replaced(struct worker *worker, uint16_t slot);
 /* From now on, keys of these slots may change on another node. Under a stop of all workers. */
 void tracking_slots_lost(const struct node *node, const struct slot_set *slots);
-/* The same for all slots: another node has become the primary. */
+/* The same for all slots, and BCAST drops everything: another node has become the primary, or this
+ * node may not hear of changes any more. */
 void tracking_role_lost(const struct node *node);
 /* Any key may have changed: all clients drop everything. Under a stop of all workers. */
 void tracking_flushed(const struct node *node);
@@ -70,7 +72,7 @@ void tracking_flushed(const struct node *node);
 /* Pushes all invalidations that are due at this worker. A tick calls it after it has read requests,
  * before it writes replies, and after its housekeeping. */
 void tracking_deliver(struct worker *worker);
-/* Housekeeping of a store that the worker holds: the limit of keys, lost slots, a lost lease. */
+/* Housekeeping of a store that the worker holds: the limit of keys, and lost slots. */
 void tracking_step(struct worker *worker, struct store *store);
 
 #endif
