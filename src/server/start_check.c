@@ -66,6 +66,12 @@ static void paths_check(const struct server_options *options, struct buffer *not
     }
     path_check("logfile", options->logfile, file_refusal(options->logfile), error);
     path_check("unixsocket", options->unixsocket, socket_refusal(options->unixsocket), error);
+    gid_t group;
+    if (options->unixsocket[0] != '\0' && options->unixsocketgroup[0] != '\0' &&
+        !options_find_group(options->unixsocketgroup, &group)) {
+        buffer_format(error, "unixsocketgroup '%s' is no group of this system\n",
+                      options->unixsocketgroup);
+    }
     path_check("pidfile", options->pidfile, file_refusal(options->pidfile), notes);
 }
 

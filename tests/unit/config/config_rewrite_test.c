@@ -7,6 +7,7 @@
 #include "tests/simulation/seeds.h"
 #include "tests/unit/unit.h"
 
+#include "base/logger.h"
 #include "base/random.h"
 
 #include <string.h>
@@ -372,6 +373,7 @@ START_TEST(a_rewritten_file_gives_the_next_start_the_same_configuration) {
 END_TEST
 
 int main(void) {
+    logger_configure(&(struct logger_options){.level = LOG_WARNING, .file = ""});
     const TTest *tests[] = {
         a_rewritten_file_gives_the_next_start_the_same_configuration,
     };
