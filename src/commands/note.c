@@ -1,11 +1,14 @@
 #include "commands/note.h"
 
+#include "base/memory.h"
 #include "base/option.h"
 #include "base/varint.h"
 #include "store/slot_text.h"
 
 #define SHARDED 1
 #define SET_AS_BITS 0
+/* A note's effect has at least so many bytes beside its text. */
+#define OVERHEAD_BYTES_MIN (sizeof(NOTE_CHANNEL) + 7)
 
 bool note_is(const struct effect *effect) {
     return effect->kind == EFFECT_MESSAGE && effect->number == SHARDED &&
@@ -80,6 +83,10 @@ bool note_read(const struct effect *effect, struct note *note) {
         *note = (struct note){.kind = NOTE_CHANGE};
         return take_change(&rest, &note->change);
     }
+    if (effect->value.bytes[0] == NOTE_PADDING) {
+        *note = (struct note){.kind = NOTE_PADDING};
+        return true;
+    }
     *note = (struct note){.kind = NOTE_SLOTS};
     if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
         !take_set(&rest, &note->slots_after)) {
@@ -120,8 +127,19 @@ static void put_change(struct buffer *out, const struct note_change *change) {
     }
 }
 
+static struct effect effect_of(struct span text) {
+    return (struct effect){
+        .kind = EFFECT_MESSAGE,
+        .field = span_of_string(NOTE_CHANNEL),
+        .value = text,
+        .number = SHARDED,
+        .expiry_ms = ENTRY_NO_EXPIRY,
+    };
+}
+
 struct effect note_effect(const struct note *note, struct buffer *room) {
     ASSERT(room->length == 0);
+    ASSERT(note->kind != NOTE_PADDING);
     buffer_append_byte(room, (char)note->kind);
     if (note->kind == NOTE_CHANGE) {
         put_change(room, &note->change);
@@ -131,13 +149,18 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         put_set(room, &note->slots);
         put_set(room, &difference);
     }
-    return (struct effect){
-        .kind = EFFECT_MESSAGE,
-        .field = span_of_string(NOTE_CHANNEL),
-        .value = buffer_span(room),
-        .number = SHARDED,
-        .expiry_ms = ENTRY_NO_EXPIRY,
-    };
+    return effect_of(buffer_span(room));
+}
+
+void note_write_padding(struct buffer *content, size_t bytes) {
+    const size_t before = content->length;
+    const size_t length = bytes > OVERHEAD_BYTES_MIN ? bytes - OVERHEAD_BYTES_MIN : 1;
+    char *text = memory_alloc_zeroed(length);
+    text[0] = NOTE_PADDING;
+    effect_write(content, &(struct effect_record){.effect = effect_of(span_of(text, length)),
+                                                  .slot = EFFECT_NODE_SLOT});
+    memory_free(text);
+    ASSERT(content->length - before >= bytes);
 }
 
 /* ---- text ---- */
@@ -184,6 +207,10 @@ static void append_text(struct buffer *text, const char *name, struct span value
 }
 
 void note_append_fields(struct buffer *text, const struct note *note) {
+    if (note->kind == NOTE_PADDING) {
+        buffer_append_string(text, " padding");
+        return;
+    }
     if (note->kind == NOTE_SLOTS) {
         append_set(text, "slots", &note->slots);
         append_set(text, "slots_after", &note->slots_after);

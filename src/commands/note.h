@@ -1,16 +1,18 @@
-/* Notes: facts that a primary writes into its log for a later undo. They change no data.
+/* Notes: facts that a primary writes into its log, most of them for a later undo. They change no data.
  *
- *   KIND    TELLS
- *   change  which command, client and user made a large change. It ends the change's group
- *   slots   which slots the shard had whole, from the slots note before it up to this one
+ *   KIND     TELLS
+ *   change   which command, client and user made a large change. It ends the change's group
+ *   slots    which slots the shard had whole, from the slots note before it up to this one
+ *   padding  nothing: it lengthens its frame (replication/redis_padding.h)
  *
  * A note is a sharded message (commands/effect.h) on NOTE_CHANNEL. Every version reads that effect,
  * so notes need no feature level. The message's text begins with the kind, in one byte. Numbers are
  * varints (base/varint.h), and a text is its length and its bytes.
  *
- *   KIND    BEHIND THE FIRST BYTE
- *   change  keys, then the texts command, arguments, client, name and user
- *   slots   the set `slots`, then the set of slots in which `slots_after` differs from it
+ *   KIND     BEHIND THE FIRST BYTE
+ *   change   keys, then the texts command, arguments, client, name and user
+ *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it
+ *   padding  zeros
  *
  * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
  * number of slots since the run before it, and its own length. The shorter form is written.
@@ -31,7 +33,7 @@
 #define NOTE_WORD_BYTES_MAX 80
 
 /* Permanent. */
-enum note_kind { NOTE_CHANGE = 1, NOTE_SLOTS = 2 };
+enum note_kind { NOTE_CHANGE = 1, NOTE_SLOTS = 2, NOTE_PADDING = 3 };
 
 struct note_change {
     struct span command;   /* its name in upper case, such as FLUSHALL */
@@ -56,6 +58,8 @@ bool note_is(const struct effect *effect);
 bool note_read(const struct effect *effect, struct note *note);
 /* Answers the note as an effect. Its value is appended to `room`, which must be empty. */
 struct effect note_effect(const struct note *note, struct buffer *room);
+/* Appends a padding note to a frame's content, as a group of its own of at least so many bytes. */
+void note_write_padding(struct buffer *content, size_t bytes);
 
 /* Appends the word as printable ASCII, shortened. A word with blanks or other bytes is quoted as
  * redis-cli does it. */

@@ -72,8 +72,10 @@ struct oplog {
     struct history_origin writing; /* of what is written. Changed by who is_writing */
     struct list turns;             /* from `writing` to `origin` */
 
-    struct oplog_batch open;     /* content of the next frame: oplog_add() */
-    atomic_uint_least64_t added; /* the position behind that content, when it last grew */
+    struct oplog_batch open;          /* content of the next frame: oplog_add() */
+    atomic_uint_least64_t added;      /* the position behind that content, when it last grew */
+    _Atomic(oplog_padding) padding;   /* or NULL */
+    atomic_uint_least64_t owed_bytes; /* oplog_owe_padding() */
     struct list pending;
     struct list unsynced; /* read without the mutex by who has set is_writing during a rebuild */
     struct list spare;

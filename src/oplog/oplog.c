@@ -119,7 +119,32 @@ static int64_t time_of(int64_t time_ms) {
     return time_ms == OPLOG_NOW ? clock_wall_ms() : time_ms;
 }
 
+void oplog_set_padding(struct oplog *oplog, oplog_padding padding) {
+    if (atomic_load(&oplog->padding) != padding) {
+        atomic_store(&oplog->owed_bytes, 0);
+        atomic_store(&oplog->padding, padding);
+    }
+}
+
+void oplog_owe_padding(struct oplog *oplog, uint64_t bytes) {
+    if (atomic_load(&oplog->padding) != NULL) {
+        atomic_fetch_add(&oplog->owed_bytes, bytes);
+    }
+}
+
+bool oplog_owes_padding(const struct oplog *oplog) {
+    return atomic_load(&oplog->owed_bytes) != 0;
+}
+
+static void pad(struct oplog *oplog, struct oplog_batch *batch) {
+    const oplog_padding padding = atomic_load_explicit(&oplog->padding, memory_order_relaxed);
+    if (UNLIKELY(padding != NULL)) {
+        padding(batch, atomic_exchange(&oplog->owed_bytes, 0));
+    }
+}
+
 uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t time_ms) {
+    pad(oplog, batch);
     struct frame_header header = header_of(batch, time_ms);
     ASSERT(header.length > 0);
     pthread_mutex_lock(&oplog->mutex);
@@ -132,6 +157,7 @@ uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t ti
 }
 
 uint64_t oplog_add(struct oplog *oplog, struct oplog_batch *batch) {
+    pad(oplog, batch);
     pthread_mutex_lock(&oplog->mutex);
     oplog_batch_move(&oplog->open, batch);
     uint64_t position = atomic_load_explicit(&oplog->end, memory_order_relaxed) +

@@ -101,6 +101,15 @@ uint64_t oplog_add(struct oplog *oplog, struct oplog_batch *batch);
  * oplog_append() does it, too. Any thread. */
 void oplog_seal(struct oplog *oplog, int64_t time_ms);
 
+/* Lengthens a batch before it enters the log. `owed_bytes` is the sum of the calls of
+ * oplog_owe_padding() since the last batch. Runs on the thread that appends. */
+typedef void (*oplog_padding)(struct oplog_batch *batch, uint64_t owed_bytes);
+/* Has the batches of oplog_append() and oplog_add() padded from now on. NULL ends that, and
+ * forgets what is owed. Any thread, as are the next two functions. */
+void oplog_set_padding(struct oplog *oplog, oplog_padding padding);
+void oplog_owe_padding(struct oplog *oplog, uint64_t bytes);
+bool oplog_owes_padding(const struct oplog *oplog);
+
 /* What a peer may get wrong is told, and nothing has happened. */
 enum oplog_received {
     OPLOG_RECEIVED,

@@ -224,8 +224,9 @@ static bool ask_for_file(struct redis_feed *feed, struct buffer *out, int64_t no
     return fail(feed, "no RDB file could be made");
 }
 
-/* The file's moment has been found. */
+/* The file's moment has been found. A tool that said SYNC gets no offset, and so no padding. */
 static void begin_file(struct redis_feed *feed, struct buffer *out) {
+    feed->cursor.omits_padding = feed->plan.is_old;
     if (!feed->plan.is_old) {
         buffer_format(out, "+FULLRESYNC %s %" PRIu64 "\r\n", redis_stream_id(feed->cursor.stream),
                       feed->cursor.at.offset);

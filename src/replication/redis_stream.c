@@ -7,6 +7,7 @@
 #include "commands/note.h"
 #include "oplog/reader.h"
 #include "protocol/resp_command.h"
+#include "replication/redis_padding.h"
 #include "store/features.h"
 
 #include <inttypes.h>
@@ -231,6 +232,7 @@ static bool set_end(struct redis_cursor *cursor, const struct disk *log, uint64_
     return oplog_reader_open(&plan, &cursor->reader) == OPLOG_READ_END;
 }
 
+/* Appends the commands of the next frame, and the padding behind them. */
 static enum redis_read take_frame(struct redis_cursor *cursor, struct buffer *out) {
     struct oplog_frame frame;
     enum oplog_read status = oplog_reader_next(cursor->reader, &frame);
@@ -243,8 +245,14 @@ static enum redis_read take_frame(struct redis_cursor *cursor, struct buffer *ou
     }
     struct redis_stream *stream = cursor->stream;
     bool is_first = cursor->at.position == stream->end.position;
+    const size_t commands_end = out->length;
+    const uint64_t offset = cursor->at.offset + (commands_end - before);
+    redis_padding_add_pings(out, frame.end > offset ? frame.end - offset : 0);
     cursor->at.position = frame.end;
     cursor->at.offset += out->length - before;
+    if (cursor->omits_padding) {
+        out->length = commands_end;
+    }
     if (is_first) {
         advance(stream, cursor->at);
     }

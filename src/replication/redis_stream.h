@@ -1,8 +1,8 @@
 /* Redis stream: the log as the commands that a redis-server reads from its primary, and where in
  * that run of bytes each place of the log stands.
  *
- *   log      | frame 300      | frame 450              |          | frame 520 ...   (positions)
- *   stream   | SET            | MULTI .. EXEC, DEL     | PING     | DEL ...         (offsets)
+ *   log      | frame 300      | frame 450                | frame 620 ...       (positions)
+ *   stream   | SET, padding   | MULTI .. EXEC, padding   | PING | DEL ...      (offsets)
  *
  * 1. Between two frames the stream is in database 0 and in no transaction: the commands of a frame
  *    depend on that frame alone, so whoever knows an offset between two frames can go on there.
@@ -10,6 +10,8 @@
  * 3. Nothing of the stream is kept: who needs a part of it makes it again from the log, which is
  *    its backlog. What does not come from the log (PING, GETACK) is remembered as marks, and so
  *    is an offset every REDIS_STREAM_MARK_BYTES, from which others are counted.
+ * 4. PINGs behind the commands of a frame bring the offset up to the position of the frame's end
+ *    (redis_padding.h).
  *
  * The stream ends where the first of its readers has come to; they read it by cursors. It has an id
  * of its own, since offsets say nothing in another run.
@@ -62,7 +64,8 @@ bool redis_stream_commands(struct span content, struct buffer *commands, struct 
 struct redis_cursor {
     struct redis_stream *stream;
     struct redis_place at;
-    uint64_t mark; /* number of the first mark that is not behind it */
+    uint64_t mark;      /* number of the first mark that is not behind it */
+    bool omits_padding; /* the reader counts no offsets; at.offset has the padding all the same */
     struct oplog_reader *reader;
     struct buffer report; /* why it failed */
 };

@@ -154,6 +154,8 @@ void housekeeping_tick(struct worker *worker) {
         if (worker->node->cluster != NULL) {
             slot_notices_look(worker->node);
             notes_look(worker);
+        } else {
+            notes_pay_padding(worker);
         }
         if (worker->node->cron != NULL) {
             worker->node->cron(worker->node);

@@ -236,10 +236,30 @@ void notes_learn(const struct node *node, const struct effect *effect) {
 
 /* This note only saves a reader time. So it leaves the log alone while writes are paused or
  * refused. */
+/* Whether the worker may append a note that no request has caused. */
+static bool may_write_unasked(const struct worker *worker) {
+    return worker->node->log != NULL && !worker->is_paused && !worker->log_has_failed &&
+           !worker->lacks_lease && !node_log_is_at_max(worker->node);
+}
+
+/* While a client waits for replicas, each frame is followed by a GETACK, which would be owed
+ * again. */
+void notes_pay_padding(const struct worker *worker) {
+    struct node *node = worker->node;
+    if (!may_write_unasked(worker) || !oplog_owes_padding(node->log) || node_is_led(node) ||
+        quorum_is_awaited(&node->quorum)) {
+        return;
+    }
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    note_write_padding(&batch.bytes, 0);
+    oplog_append(node->log, &batch, OPLOG_NOW);
+    oplog_batch_free(&batch);
+    gate_progress(node);
+}
+
 void notes_look(const struct worker *worker) {
     struct node *node = worker->node;
-    if (node->log == NULL || worker->is_paused || worker->log_has_failed || worker->lacks_lease ||
-        node_log_is_at_max(node)) {
+    if (!may_write_unasked(worker)) {
         return;
     }
     const uint64_t noted_position = atomic_load(&node->cluster->noted_position);

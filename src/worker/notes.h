@@ -79,6 +79,12 @@ void notes_describe_command(const struct span *args, uint32_t args_count,
 void notes_describe_client(const struct connection *connection, struct note_change *change,
                            struct buffer *room);
 
+/* ---- padding notes ---- */
+
+/* Appends a padding note if the log owes padding that no write has brought. So an idle primary
+ * reaches the offset of its redis-server replicas. On worker 0, each period. */
+void notes_pay_padding(const struct worker *worker);
+
 /* ---- slots notes ---- */
 
 /* A replica's log was cut, or begins anew with a copy: only the map tells which slots the shard

@@ -1,6 +1,7 @@
-/* Sentinel, as redis-server brings it, watches two nodes and fails over from the one to the
- * other. */
+/* Sentinel, as redis-server brings it, watches Tarn servers and fails over between them, also if
+ * a replica is a redis-server. */
 #include "tests/integration/redis.h"
+#include "tests/integration/replicas.h"
 
 static void sentinel_start(struct redis *sentinel, int primary_port) {
     char path[128];
@@ -103,9 +104,96 @@ START_TEST(sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one) 
 }
 END_TEST
 
+/* Waits until Sentinel has read the INFO of so many replicas. */
+static void expect_replicas_known(const struct redis *sentinel, int count) {
+    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+        struct reply_text got = client_ask(sentinel->client, "SENTINEL REPLICAS pair");
+        int known = 0;
+        for (const char *at = got.bytes; (at = strstr(at, "master-link-status ok")) != NULL; at++) {
+            known++;
+        }
+        if (known == count) {
+            return;
+        }
+        server_sleep_ms(50);
+    }
+    ck_abort_msg("Sentinel does not know %d replicas", count);
+}
+
+static void expect_chosen(const struct redis *sentinel, int former_port, int port) {
+    char former[32];
+    char wanted[32];
+    snprintf(former, sizeof(former), "[127.0.0.1 %d]", former_port);
+    snprintf(wanted, sizeof(wanted), "[127.0.0.1 %d]", port);
+    const char *question = "SENTINEL GET-MASTER-ADDR-BY-NAME pair";
+    for (int i = 0; strcmp(client_ask(sentinel->client, question).bytes, former) == 0; i++) {
+        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 20);
+        server_sleep_ms(50);
+    }
+    EXPECT(sentinel->client, wanted, question);
+}
+
+/* Without padding, a SET takes more bytes in the log than in commands, and an MSET takes fewer. So
+ * the replica that is to miss a write would have the higher offset. */
+static void write_in_favour_of(redisContext *client, bool is_redis) {
+    for (int i = 0; i < 100; i++) {
+        client_ask(client, is_redis ? "MSET a 1 b 1 c 1 d 1 e 1 f 1 g 1 h 1" : "SET a 1");
+    }
+}
+
+static void fail_over_mixed_group(bool is_redis_stale) {
+    struct server primary = server_start("--workers 2", NULL);
+    const int redis_port = server_free_port();
+    char option[64];
+    char port_option[32];
+    snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", primary.port);
+    snprintf(port_option, sizeof(port_option), "--port %d", redis_port);
+    struct server tarn = server_start(option, NULL);
+    struct redis redis;
+    redis_make_folder(&redis);
+    redis_start(&redis, option, port_option, "--bind 127.0.0.1", NULL);
+    redisContext *client = server_connect(&primary);
+    redisContext *of_tarn = server_connect(&tarn);
+    wait_for_link(of_tarn, true);
+    wait_for_link(redis.client, true);
+    struct redis sentinel;
+    sentinel_start(&sentinel, primary.port);
+    expect_replicas_known(&sentinel, 2);
+    write_in_favour_of(client, is_redis_stale);
+    EXPECT(client, ":2", "WAIT 2 0");
+    redisContext *stale = is_redis_stale ? redis.client : of_tarn;
+    EXPECT(stale, "+OK", "CONFIG SET masterauth wrong masteruser nobody");
+    EXPECT(stale, ":1", "CLIENT KILL TYPE master");
+    EXPECT(client, "+OK", "SET key last");
+    expect_soon(is_redis_stale ? of_tarn : redis.client, "last", "GET key");
+    EXPECT(stale, "nil", "GET key");
+    server_kill(&primary);
+    expect_chosen(&sentinel, primary.port, is_redis_stale ? tarn.port : redis_port);
+    redisFree(client);
+    redisFree(of_tarn);
+    redis_stop(&sentinel);
+    redis_remove_folder(&sentinel);
+    redis_stop(&redis);
+    redis_remove_folder(&redis);
+    server_remove_folder(primary.folder);
+    server_stop(&tarn);
+}
+
+START_TEST(sentinel_prefers_a_tarn_replica_to_a_redis_server_that_lacks_a_write) {
+    fail_over_mixed_group(true);
+}
+END_TEST
+
+START_TEST(sentinel_prefers_a_redis_server_to_a_tarn_replica_that_lacks_a_write) {
+    fail_over_mixed_group(false);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one,
+        sentinel_prefers_a_tarn_replica_to_a_redis_server_that_lacks_a_write,
+        sentinel_prefers_a_redis_server_to_a_tarn_replica_that_lacks_a_write,
     };
     return unit_run(unit_suite("sentinel", tests, UNIT_COUNT(tests)));
 }

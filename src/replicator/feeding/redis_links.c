@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "replication/lag.h"
+#include "replication/redis_padding.h"
 #include "replicator/feeding/link_socket.h"
 #include "replicator/feeding/replica_links.h"
 #include "saving/redis_files.h"
@@ -31,10 +32,11 @@ struct link {
     char id[REDIS_ID_BYTES + 1];
     uint64_t offset;
 
-    struct redis_feed *feed; /* NULL: waits for a log */
-    uint64_t file;           /* number of what it begins with, or 0 */
-    uint64_t reserved;       /* the file will be of this position, or a later one */
-    int64_t soft_since_ms;   /* since when it is behind by more than the soft limit; 0: it is not */
+    struct redis_feed *feed;         /* NULL: waits for a log */
+    struct redis_stream *own_stream; /* if is_backup(); or NULL */
+    uint64_t file;                   /* number of what it begins with, or 0 */
+    uint64_t reserved;               /* the file will be of this position, or a later one */
+    int64_t soft_since_ms; /* since when it is behind by more than the soft limit; 0: it is not */
     struct lag lag;
     struct question question; /* that is under way; number 0: none is */
     uint64_t answered;        /* the last one that it has answered */
@@ -49,6 +51,8 @@ struct redis_links {
     struct redis_files *files;   /* NULL: none has been asked for */
     struct redis_stream *stream; /* NULL: nobody has begun to read one */
     uint64_t lineage_changes;    /* that the stream is of */
+    bool is_resumable;           /* a replica knows the stream's id, and may come back */
+    int64_t deserted_ms;         /* when the last link ended */
     struct list links;
     uint32_t count;
     int64_t pinged_ms;
@@ -103,21 +107,32 @@ static void source_file_end(void *context) {
     }
 }
 
+/* Whether the link gets only a file and no offset, as `redis-cli --rdb` does. */
+static bool is_backup(const struct link *link) {
+    return link->is_old && link->wants_file;
+}
+
 /* Others that read the stream. */
 static bool has_readers(const struct redis_links *links) {
     LIST_FOR_EACH(at, &links->links) {
         const struct link *link = LIST_ENTRY(at, struct link, socket.list);
-        if (link->feed != NULL && redis_feed_stream(link->feed) != NULL) {
+        if (link->feed != NULL && redis_feed_stream(link->feed) == links->stream) {
             return true;
         }
     }
     return false;
 }
 
-/* One that nobody reads is not gone on with: to count what it has become would take as long as to
- * send it. */
+/* A stream that nobody reads is replaced: counting up to the position would take as long as
+ * sending. A backup does not start the shared stream, because the log is not padded for a backup. */
 static struct redis_stream *source_stream(void *context, uint64_t position) {
-    struct redis_links *links = ((struct link *)context)->links;
+    struct link *link = context;
+    struct redis_links *links = link->links;
+    if (is_backup(link)) {
+        ASSERT(link->own_stream == NULL);
+        link->own_stream = redis_stream_new(position);
+        return link->own_stream;
+    }
     if (links->stream != NULL && !has_readers(links) &&
         redis_stream_end(links->stream).position != position) {
         redis_stream_free(links->stream);
@@ -125,11 +140,33 @@ static struct redis_stream *source_stream(void *context, uint64_t position) {
     }
     if (links->stream == NULL) {
         links->stream = redis_stream_new(position);
+        links->is_resumable = false;
         links->asked = 0;
         links->question.number = 0;
         replication_lineage_changes(links->server->replication, &links->lineage_changes);
     }
+    links->is_resumable |= !link->is_old;
     return links->stream;
+}
+
+/* Has the log padded while a stream exists, or a link waits for the file that a stream will follow.
+ * No Sentinel watches a cluster, so its log needs no padding. */
+static void update_padding(struct redis_links *links) {
+    bool is_wanted = links->stream != NULL;
+    LIST_FOR_EACH(at, &links->links) {
+        const struct link *link = LIST_ENTRY(at, struct link, socket.list);
+        is_wanted |= link->feed != NULL && !is_backup(link);
+    }
+    if (links->log.log != NULL && links->server->node.cluster == NULL) {
+        oplog_set_padding(links->log.log, is_wanted ? redis_padding_add_note : NULL);
+    }
+}
+
+/* Adds a command that is not from the log to the stream. The log then owes as many bytes. */
+static void add_extra(struct redis_links *links, enum redis_extra extra) {
+    const uint64_t before = redis_stream_end(links->stream).offset;
+    redis_stream_add(links->stream, extra);
+    oplog_owe_padding(links->log.log, redis_stream_end(links->stream).offset - before);
 }
 
 /* The log still holds what follows the offset. */
@@ -166,6 +203,7 @@ static void feed_begin(struct link *link) {
         plan.offset = link->offset;
     }
     link->feed = redis_feed_new(&plan);
+    update_padding(links); /* before the feed asks for its file */
     struct redis_feed_figures figures;
     redis_feed_figures_read(link->feed, &figures);
     replication_count_sync(links->server->replication, figures.is_whole ? PLAN_RESET : PLAN_GO_ON,
@@ -193,8 +231,10 @@ static void link_close(struct link_socket *socket) {
         atomic_fetch_sub(&links->server->node.silent_replicas, 1);
     }
     redis_feed_free(link->feed);
+    redis_stream_free(link->own_stream);
     link_socket_close(socket);
     links->count--;
+    links->deserted_ms = links->replicator->now_ms;
     memory_free(link);
 }
 
@@ -458,14 +498,34 @@ static void end_stream(struct redis_links *links, const char *reason) {
     links->question.number = 0;
 }
 
-static void ping(struct redis_links *links) {
+/* Whether no replica can come back to the stream, or none has within repl-backlog-ttl. */
+static bool is_stream_abandoned(const struct redis_links *links) {
+    const struct feeding_backlog backlog = {.since_ms = links->deserted_ms,
+                                            .now_ms = links->replicator->now_ms,
+                                            .ttl_ms = links->replicator->settings.backlog_ms};
+    return links->count == 0 &&
+           (!links->is_resumable || feeding_step_is_deserted(&backlog) ||
+            redis_stream_end(links->stream).position <
+                replication_log_start(links->server->replication, links->log.log));
+}
+
+static bool is_stream_at_log_end(const struct redis_links *links) {
+    return redis_stream_end(links->stream).position == oplog_written_position(links->log.log);
+}
+
+/* Adds a PING each period, but never before frames that are written already: these frames could
+ * not be padded for the PING, and they keep the link alive themselves. True: one was added. */
+static bool ping(struct redis_links *links) {
     int64_t now_ms = links->replicator->now_ms;
     if (links->stream == NULL || links->count == 0) {
         links->pinged_ms = now_ms;
-    } else if (now_ms - links->pinged_ms >= links->replicator->settings.ping_ms) {
-        redis_stream_add(links->stream, REDIS_EXTRA_PING);
+    } else if (now_ms - links->pinged_ms >= links->replicator->settings.ping_ms &&
+               is_stream_at_log_end(links)) {
+        add_extra(links, REDIS_EXTRA_PING);
         links->pinged_ms = now_ms;
+        return true;
     }
+    return false;
 }
 
 /* Behind what has been sent replicas are asked what they hold, as soon as somebody waits for it:
@@ -477,18 +537,18 @@ static bool ask(struct redis_links *links) {
     }
     uint64_t question = quorum_asked(quorum);
     uint64_t end = redis_stream_end(links->stream).position;
-    bool is_new = (end > links->asked || question > links->question.number) &&
-                  end == oplog_written_position(links->log.log);
+    bool is_new =
+        (end > links->asked || question > links->question.number) && is_stream_at_log_end(links);
     if (is_new) {
         links->asked = end;
         /* A redis-server answers with the offset before GETACK. With a PING there, the answer
          * differs from those that it gave before the question. */
         if (question > links->question.number) {
-            redis_stream_add(links->stream, REDIS_EXTRA_PING);
+            add_extra(links, REDIS_EXTRA_PING);
         }
         links->question.number = question;
         links->question.offset = redis_stream_end(links->stream).offset;
-        redis_stream_add(links->stream, REDIS_EXTRA_GETACK);
+        add_extra(links, REDIS_EXTRA_GETACK);
         LIST_FOR_EACH(at, &links->links) {
             take_question(LIST_ENTRY(at, struct link, socket.list));
         }
@@ -503,12 +563,16 @@ bool redis_links_step(struct redis_links *links) {
         replication_lineage_changes(links->server->replication, &changes)) {
         end_stream(links, "another history begins");
     }
-    ping(links);
     LIST_FOR_EACH(at, &links->links) {
         has_more |= link_step(LIST_ENTRY(at, struct link, socket.list));
     }
     close_ended(links);
+    has_more |= ping(links);
     has_more |= ask(links);
+    if (links->stream != NULL && is_stream_abandoned(links)) {
+        end_stream(links, "no replica reads the stream");
+    }
+    update_padding(links);
     return has_more;
 }
 

@@ -6,8 +6,9 @@
  *   worker: PSYNC, SYNC -> offer -> [a log is on] -> feed -> [either side ends it] -> closed
  *
  * All read one stream of commands, which outlives them: a replica that comes back goes on at its
- * byte. It ends with the history that it is made of, and when the log does. While anybody waits for
- * what replicas hold, GETACK stands in it behind what was written.
+ * byte. The stream ends with its history, with the log, and when no replica can come back to it.
+ * While anybody waits for what replicas hold, GETACK stands in it behind what was written. The log
+ * is padded as long as the stream exists (replication/redis_padding.h).
  *
  * Thread: the replicator's, but for redis_links_offer().
  */

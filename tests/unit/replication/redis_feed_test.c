@@ -8,7 +8,8 @@
 
 #define BEGIN 700
 #define FILE_TEXT "REDIS0010 and what follows"
-#define DEL_A "*2\r\n$3\r\nDEL\r\n$1\r\na\r\n"
+/* A frame that deletes a key, with the padding up to the frame's end. */
+#define DEL_A "*2\r\n$3\r\nDEL\r\n$1\r\na\r\n*2\r\n$4\r\nPING\r\n$14\r\n..............\r\n"
 #define ROOM ((size_t)64 * 1024)
 
 /* A primary: its log, and a file that is made when a test says so. */

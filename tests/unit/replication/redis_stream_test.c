@@ -3,6 +3,8 @@
 #include "base/memory.h"
 
 #include "commands/note.h"
+#include "protocol/parser.h"
+#include "replication/redis_padding.h"
 #include "tests/unit/replication/redis_log.h"
 
 #define BEGIN 700
@@ -16,12 +18,14 @@ struct fixture {
     struct redis_log log;
     struct redis_stream *stream;
     struct buffer out;
+    bool shows_padding; /* in out */
 };
 
 static void fixture_begin(struct fixture *fixture) {
     redis_log_open(&fixture->log, BEGIN);
     fixture->stream = redis_stream_new(BEGIN);
     fixture->out = BUFFER_EMPTY;
+    fixture->shows_padding = false;
 }
 
 static void fixture_end(struct fixture *fixture) {
@@ -31,6 +35,7 @@ static void fixture_end(struct fixture *fixture) {
 }
 
 static enum redis_read next(struct fixture *fixture, struct redis_cursor *cursor) {
+    cursor->omits_padding = !fixture->shows_padding;
     return redis_cursor_next(cursor, &fixture->log.disk, redis_log_end(&fixture->log),
                              &fixture->out);
 }
@@ -189,7 +194,7 @@ START_TEST(ping_stands_at_one_place_for_all_readers) {
     read_all(&fixture, &second);
     expect(&fixture, DEL_A PING PING DEL_A);
     ck_assert_uint_eq(first.at.offset, second.at.offset);
-    ck_assert_uint_eq(first.at.offset, BEGIN + strlen(DEL_A PING PING DEL_A));
+    ck_assert_uint_lt(redis_log_end(&fixture.log) - first.at.offset, REDIS_PADDING_PING_BYTES);
     ck_assert_uint_eq(redis_stream_end(fixture.stream).offset, first.at.offset);
     redis_cursor_close(&first);
     redis_cursor_close(&second);
@@ -214,6 +219,7 @@ static void append_many(struct fixture *fixture, size_t bytes) {
 START_TEST(from_each_offset_the_same_bytes_follow) {
     struct fixture fixture;
     fixture_begin(&fixture);
+    fixture.shows_padding = true;
     struct redis_cursor cursor;
     ck_assert(redis_cursor_at_position(&cursor, fixture.stream, BEGIN));
     append_many(&fixture, 3 * REDIS_STREAM_MARK_BYTES);
@@ -287,7 +293,7 @@ START_TEST(small_changes_take_few_marks_and_are_found_by_position_too) {
     buffer_clear(&fixture.out);
     uint64_t positions = cursor.at.position - BEGIN;
     uint64_t offsets = cursor.at.offset - BEGIN;
-    ck_assert_uint_gt(positions, 2 * offsets);
+    ck_assert_uint_eq(positions, offsets);
     ck_assert_uint_gt(offsets, 2 * REDIS_STREAM_MARK_BYTES);
     struct redis_cursor other;
     ck_assert(redis_cursor_at_offset(&other, fixture.stream, BEGIN));
@@ -295,6 +301,53 @@ START_TEST(small_changes_take_few_marks_and_are_found_by_position_too) {
     ck_assert(redis_cursor_at_position(&other, fixture.stream, BEGIN + positions / 2));
     ck_assert_uint_le(other.at.position, BEGIN + positions / 2);
     redis_cursor_close(&other);
+    redis_cursor_close(&cursor);
+    fixture_end(&fixture);
+}
+END_TEST
+
+START_TEST(pings_fill_a_gap_of_any_size_with_whole_commands) {
+    const struct parser_limits limits = {.bulk_bytes_max = 1024 * 1024, .authenticated = true};
+    struct buffer out = BUFFER_EMPTY;
+    for (size_t bytes = 0; bytes < 100000; bytes += bytes < 1100 || bytes / 100 == 100 ? 1 : 50) {
+        buffer_clear(&out);
+        redis_padding_add_pings(&out, bytes);
+        ck_assert_uint_lt(bytes - out.length, bytes > 30 ? 1 : REDIS_PADDING_PING_BYTES);
+        for (size_t at = 0; at < out.length;) {
+            struct parser parser;
+            parser_init(&parser);
+            ck_assert(parser_next(&parser, out.bytes + at, out.length - at, &limits) ==
+                      PARSER_READY);
+            ck_assert(parser.arguments.count <= 2 && span_is(parser.arguments.items[0], "ping"));
+            at += parser.consumed;
+            parser_free(&parser);
+        }
+    }
+    buffer_free(&out);
+}
+END_TEST
+
+START_TEST(offsets_in_a_padded_log_are_positions_whatever_stands_between_frames) {
+    struct fixture fixture;
+    fixture_begin(&fixture);
+    fixture.shows_padding = true;
+    oplog_set_padding(fixture.log.oplog, redis_padding_add_note);
+    struct redis_cursor cursor;
+    ck_assert(redis_cursor_at_position(&cursor, fixture.stream, BEGIN));
+    for (uint32_t round = 0; round < 200; round++) {
+        for (uint32_t i = 0; i < round % 20; i++) {
+            redis_stream_add(fixture.stream, REDIS_EXTRA_PING);
+            oplog_owe_padding(fixture.log.oplog, strlen(PING));
+        }
+        for (uint32_t i = 0; i <= round; i++) {
+            fixture.log.is_joined = i % 3 == 1;
+            append_delete(&fixture, i % 4, "a");
+        }
+        const uint64_t end = redis_log_frame(&fixture.log);
+        read_all(&fixture, &cursor);
+        ck_assert_uint_eq(cursor.at.offset, end);
+        ck_assert_uint_eq(BEGIN + fixture.out.length, end);
+    }
     redis_cursor_close(&cursor);
     fixture_end(&fixture);
 }
@@ -348,6 +401,8 @@ int main(void) {
         from_each_offset_the_same_bytes_follow,
         each_position_has_one_offset_however_it_is_counted,
         small_changes_take_few_marks_and_are_found_by_position_too,
+        pings_fill_a_gap_of_any_size_with_whole_commands,
+        offsets_in_a_padded_log_are_positions_whatever_stands_between_frames,
         each_stream_has_an_id_of_its_own,
         reader_behind_all_marks_is_told_so,
         damaged_content_is_refused,
