@@ -46,6 +46,45 @@ static inline void arguments_notify_new(struct call *call, const struct place *p
     }
 }
 
+/* The type that clients see at the place, or VALUE_TYPES if there is no key. */
+static inline enum value_type arguments_type_at(struct place *place) {
+    const struct entry *entry = place_entry(place);
+    if (entry == NULL) {
+        return VALUE_TYPES;
+    }
+    return value_type_of(entry) == VALUE_EXPIRING_HASH ? VALUE_HASH : value_type_of(entry);
+}
+
+/* The types of a key before and after its whole value is written: arguments_type_at(). */
+struct replacement {
+    enum value_type before;
+    enum value_type after;
+};
+
+/* Sends the events "overwritten" and "type_changed", if the key had a value before. */
+static inline void arguments_notify_replaced(struct call *call, struct span key,
+                                             struct replacement types) {
+    if (types.before == VALUE_TYPES) {
+        return;
+    }
+    call_notify(call, EVENT_OVERWRITTEN_ID, key);
+    if (types.before != types.after) {
+        call_notify(call, EVENT_TYPE_CHANGED_ID, key);
+    }
+}
+
+/* Sends the events that precede a whole new value of this type: "new" if the place is empty, else
+ * those of arguments_notify_replaced(). */
+static inline void arguments_notify_put(struct call *call, struct place *place,
+                                        enum value_type type) {
+    if (UNLIKELY(call->environment->observer.event_classes != 0)) {
+        arguments_notify_new(call, place);
+        arguments_notify_replaced(
+            call, place->key,
+            (struct replacement){.before = arguments_type_at(place), .after = type});
+    }
+}
+
 /* Tells that a key went with its last element, if the place is empty. After the effect. */
 static inline void arguments_notify_end(struct call *call, const struct place *place) {
     if (place->cell == NULL) {

@@ -22,9 +22,10 @@ void collection_drop(struct builder *builder) {
     }
 }
 
-/* The payload is written only for the log. */
+/* Makes the built collection the value of the key. The payload is written only for the log. */
 static void put(struct call *call, struct place *place, struct builder *builder, enum event event) {
     const struct entry *built = table_cell_element(builder->cell);
+    enum value_type type = value_type_of(built);
     bool is_large = entry_kind_is_large(entry_kind(built));
     struct buffer payload = BUFFER_EMPTY;
     if (call_is_observed(call)) {
@@ -35,7 +36,7 @@ static void put(struct call *call, struct place *place, struct builder *builder,
     struct value_content content = VALUE_CONTENT_EMPTY;
     enum value_decode_status status = builder_finish(builder, VALUE_DECODED, &content);
     ASSERT(status == VALUE_DECODED);
-    arguments_notify_new(call, place);
+    arguments_notify_put(call, place, type);
     call_emit(call, place,
               &(struct effect){
                   .kind = EFFECT_VALUE_RESTORE,

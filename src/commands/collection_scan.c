@@ -23,6 +23,9 @@ static bool scan_arguments(struct call *call, struct scan *scan) {
         if (scan->what->type == VALUE_HASH && span_is(call->args[i], "novalues")) {
             scan->value = NULL;
             i--; /* Nothing stands behind it. */
+        } else if (span_is(call->args[i], "novalues")) {
+            reply_error(call->reply, "ERR NOVALUES option can only be used in HSCAN");
+            return false;
         } else if (has_next && span_is(call->args[i], "count")) {
             if (!call_integer(call, i + 1, &scan->count, NULL)) {
                 return false;

@@ -10,20 +10,22 @@
 /* Classes, by the letters of notify-keyspace-events. The values are Redis' own, since scripts know
  * them. */
 enum event_class {
-    EVENT_KEYSPACE = 1 << 0,   /* K: publish to __keyspace@<db>__ channels */
-    EVENT_KEYEVENT = 1 << 1,   /* E: publish to __keyevent@<db>__ channels */
-    EVENT_GENERIC = 1 << 2,    /* g */
-    EVENT_STRING = 1 << 3,     /* $ */
-    EVENT_LIST = 1 << 4,       /* l */
-    EVENT_SET = 1 << 5,        /* s */
-    EVENT_HASH = 1 << 6,       /* h */
-    EVENT_SORTED_SET = 1 << 7, /* z */
-    EVENT_EXPIRED = 1 << 8,    /* x */
-    EVENT_EVICTED = 1 << 9,    /* e */
-    EVENT_STREAM = 1 << 10,    /* t */
-    EVENT_KEY_MISS = 1 << 11,  /* m, not part of A */
-    EVENT_MODULE = 1 << 13,    /* d */
-    EVENT_NEW = 1 << 14,       /* n, not part of A */
+    EVENT_KEYSPACE = 1 << 0,      /* K: publish to __keyspace@<db>__ channels */
+    EVENT_KEYEVENT = 1 << 1,      /* E: publish to __keyevent@<db>__ channels */
+    EVENT_GENERIC = 1 << 2,       /* g */
+    EVENT_STRING = 1 << 3,        /* $ */
+    EVENT_LIST = 1 << 4,          /* l */
+    EVENT_SET = 1 << 5,           /* s */
+    EVENT_HASH = 1 << 6,          /* h */
+    EVENT_SORTED_SET = 1 << 7,    /* z */
+    EVENT_EXPIRED = 1 << 8,       /* x */
+    EVENT_EVICTED = 1 << 9,       /* e */
+    EVENT_STREAM = 1 << 10,       /* t */
+    EVENT_KEY_MISS = 1 << 11,     /* m, not part of A */
+    EVENT_MODULE = 1 << 13,       /* d */
+    EVENT_NEW = 1 << 14,          /* n, not part of A */
+    EVENT_OVERWRITTEN = 1 << 15,  /* o, not part of A */
+    EVENT_TYPE_CHANGED = 1 << 16, /* c, not part of A */
     /* Channels that name the fields of hashes: worker/pubsub/field_events.h. */
     EVENT_SUBKEYSPACE = 1 << 19,      /* S */
     EVENT_SUBKEYEVENT = 1 << 20,      /* T */
@@ -102,7 +104,9 @@ enum event_class {
     ROW(62, HPERSIST, "hpersist", EVENT_HASH)                                                      \
     ROW(63, PFADD, "pfadd", EVENT_STRING)                                                          \
     ROW(64, GEOSEARCHSTORE, "geosearchstore", EVENT_SORTED_SET)                                    \
-    ROW(65, GEORADIUSSTORE, "georadiusstore", EVENT_SORTED_SET)
+    ROW(65, GEORADIUSSTORE, "georadiusstore", EVENT_SORTED_SET)                                    \
+    ROW(66, OVERWRITTEN, "overwritten", EVENT_OVERWRITTEN)                                         \
+    ROW(67, TYPE_CHANGED, "type_changed", EVENT_TYPE_CHANGED)
 
 enum event {
     EVENT_NONE = 0,

@@ -109,6 +109,8 @@ static const struct {
     {'t', EVENT_STREAM},
     {'d', EVENT_MODULE},
     {'n', EVENT_NEW},
+    {'o', EVENT_OVERWRITTEN},
+    {'c', EVENT_TYPE_CHANGED},
     {'K', EVENT_KEYSPACE},
     {'E', EVENT_KEYEVENT},
     {'m', EVENT_KEY_MISS},
@@ -131,7 +133,7 @@ static bool notify_parse(const struct option *row, void *place, const struct spa
         }
         if (letter == NOTIFY_LETTERS) {
             buffer_append_string(error,
-                                 "Invalid event class character. Use 'Ag$lshzxeKEtmdnSTIV'.");
+                                 "Invalid event class character. Use 'Ag$lshzxeKEtmdnocSTIV'.");
             return false;
         }
         classes |= notify_letters[letter].classes;
@@ -343,9 +345,10 @@ static const struct option rows[] = {
         .offset = offsetof(struct worker_options, notify_keyspace_events),
         .custom = &notify_classes,
         .default_text = "",
-        .help = "Changes of keys that are published: K (by key) and E (by event) say how, and g "
-                "$ l s h z x e t d m n, or A for nearly all, say which. S, T, I and V publish the "
-                "fields of hashes, too. Empty publishes nothing.",
+        .help =
+            "Changes of keys that are published: K (by key) and E (by event) say how, and g "
+            "$ l s h z x e t d m n o c, or A for nearly all, say which. S, T, I and V publish the "
+            "fields of hashes, too. Empty publishes nothing.",
     },
     {.name = NULL, .help = "Measurements"},
     {

@@ -326,10 +326,11 @@ static bool combine_sources(struct call *call, const struct operation *operation
     return true;
 }
 
+/* Makes the result of BITOP the value of its destination. */
 static void put_result(struct call *call, struct span result, struct block *block) {
     struct place target;
     call_place(call, call->args[2], &target);
-    arguments_notify_new(call, &target);
+    arguments_notify_put(call, &target, VALUE_STRING);
     call_emit(call, &target,
               &(struct effect){
                   .kind = EFFECT_VALUE_PUT,

@@ -39,15 +39,10 @@ bool geo_read_unit(struct call *call, uint32_t i, double *unit_m) {
 
 /* ---- replies ---- */
 
-static void reply_degrees(struct reply *reply, double degrees) {
-    char text[NUMBER_LONG_DOUBLE_TEXT_BYTES_MAX];
-    reply_double_text(reply, span_of(text, number_format_long_double(text, degrees)));
-}
-
 void geo_reply_point(struct reply *reply, const struct geo_point *point) {
     reply_array(reply, 2);
-    reply_degrees(reply, point->longitude);
-    reply_degrees(reply, point->latitude);
+    reply_double(reply, point->longitude);
+    reply_double(reply, point->latitude);
 }
 
 void geo_reply_distance(struct reply *reply, double distance) {

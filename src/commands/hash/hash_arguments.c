@@ -86,6 +86,18 @@ static bool take_option(struct call *call, const struct hash_form *form,
                                  &arguments->expiry_ms);
 }
 
+/* Replies to a word that is neither an option nor one of the fields. Redis has two parsers with
+ * different errors: one for commands with options, and one for commands without. */
+static void reply_unknown(struct call *call, const struct hash_form *form, struct span word,
+                          const struct hash_arguments *arguments) {
+    if (form->taken != 0) {
+        reply_error_format(call->reply, "ERR unknown argument: %.*s",
+                           (int)(word.length < 128 ? word.length : 128), word.bytes);
+    } else {
+        reply_error(call->reply, arguments->first != 0 ? WRONG_COUNT : NO_FIELDS);
+    }
+}
+
 /* Takes the number and the fields behind the word at argument *i. Then *i is the last field. */
 static bool take_fields(struct call *call, const struct hash_form *form, uint32_t *i,
                         struct hash_arguments *arguments) {
@@ -94,13 +106,18 @@ static bool take_fields(struct call *call, const struct hash_form *form, uint32_
         reply_error(call->reply, "ERR FIELDS keyword specified multiple times");
         return false;
     }
-    if (*i + 1 == call->args_count || !number_parse(call->args[*i + 1], &count) || count < 1) {
+    if (*i + 1 == call->args_count) {
+        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
+                           call->command->name);
+        return false;
+    }
+    if (!number_parse(call->args[*i + 1], &count) || count < 1) {
         reply_error(call->reply, form->bad_count);
         return false;
     }
     arguments->first = *i + 2;
     if (count > (call->args_count - arguments->first) / form->step) {
-        reply_error(call->reply, WRONG_COUNT);
+        reply_error(call->reply, form->taken != 0 ? "ERR wrong number of arguments" : WRONG_COUNT);
         return false;
     }
     arguments->end = arguments->first + (uint32_t)count * form->step;
@@ -118,16 +135,8 @@ bool hash_arguments_parse(struct call *call, const struct hash_form *form,
             is_taken = take_fields(call, form, &i, arguments);
         } else if (option != NULL) {
             is_taken = take_option(call, form, option, &i, arguments);
-        } else if (arguments->first != 0) {
-            reply_error(call->reply, WRONG_COUNT);
-            return false;
-        } else if (form->too_many_times == NULL) {
-            reply_error(call->reply, NO_FIELDS);
-            return false;
         } else {
-            reply_error_format(call->reply, "ERR unknown argument: %.*s",
-                               (int)(call->args[i].length < 128 ? call->args[i].length : 128),
-                               call->args[i].bytes);
+            reply_unknown(call, form, call->args[i], arguments);
             return false;
         }
         if (!is_taken) {
@@ -135,7 +144,7 @@ bool hash_arguments_parse(struct call *call, const struct hash_form *form,
         }
     }
     if (arguments->first == 0) {
-        reply_error(call->reply, NO_FIELDS);
+        reply_error(call->reply, "ERR missing FIELDS argument");
     }
     return arguments->first != 0;
 }

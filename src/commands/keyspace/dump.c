@@ -1,5 +1,6 @@
 #include "commands/keyspace/dump.h"
 
+#include "commands/arguments.h"
 #include "commands/keyspace/restoring.h"
 #include "commands/string/string.h"
 #include "store/payload/dump_footer.h"
@@ -208,6 +209,7 @@ static void put_restored(struct call *call, struct place *place, struct restorin
         restore_expired(call, place);
         return;
     }
+    struct replacement types = {.before = arguments_type_at(place)};
     /* The event "new" comes even if REPLACE overwrites a key: Redis deletes the old key first. */
     call_notify(call, EVENT_NEW_ID, place->key);
     call_emit(call, place,
@@ -220,6 +222,8 @@ static void put_restored(struct call *call, struct place *place, struct restorin
                   .number = access_of(call, place->store, options),
                   .expiry_ms = expiry_ms == 0 ? ENTRY_NO_EXPIRY : expiry_ms,
               });
+    types.after = arguments_type_at(place);
+    arguments_notify_replaced(call, place->key, types);
 }
 
 /* One run of RESTORE. It replies, unless it leaves the restoring unfinished. */

@@ -155,12 +155,15 @@ static bool rename_key(struct call *call, struct place *source, bool must_be_new
     if (keys_write(call, call->args[2], &target) != NULL && must_be_new) {
         return false;
     }
+    struct replacement types = {.before = arguments_type_at(&target),
+                                .after = arguments_type_at(source)};
     if (source->slot == target.slot) {
         rename_in_slot(call, source, &target);
     } else {
         rename_over_slots(call, source, &target);
     }
     call_notify(call, EVENT_RENAME_TO_ID, target.key);
+    arguments_notify_replaced(call, target.key, types);
     call->changes = 1; /* However many effects carried it. */
     return true;
 }
@@ -254,8 +257,11 @@ static bool copy_key(struct call *call, const struct copy_options *options) {
     bool is_free = keys_write(call, call->args[2], &target) == NULL;
     /* An expired target has been let go: that moves no entry. */
     if (is_free || options->replaces) {
+        struct replacement types = {.before = arguments_type_at(&target)};
         carry(call,
               &(struct carriage){.entry = source, .target = &target, .event = EVENT_COPY_TO_ID});
+        types.after = arguments_type_at(&target);
+        arguments_notify_replaced(call, target.key, types);
         call->changes = 1;
     }
     call->database = before;

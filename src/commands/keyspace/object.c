@@ -2,9 +2,6 @@
 
 #include "commands/command_help.h"
 
-/* Redis keeps one object for each of these numbers, and says so. */
-#define SHARED_INTEGERS 10000
-
 /* The entry of argument 2; NULL, and the reply says so, when there is none. */
 static struct entry *object_of(struct call *call) {
     struct place place;
@@ -67,21 +64,11 @@ static void object_idletime(struct call *call) {
     reply_integer(call->reply, (int64_t)store_idle_seconds(call_store(call, slot), entry));
 }
 
-/* Redis shares no numbers while each must have an access time of its own. */
-static bool shares_integers(const struct store_options *options) {
-    return options->maxmemory == 0 || (!maxmemory_policy_is_lru(options->maxmemory_policy) &&
-                                       !maxmemory_policy_is_lfu(options->maxmemory_policy));
-}
-
+/* Keys share no values, as in Redis since 8.2. */
 static void object_refcount(struct call *call) {
-    const struct entry *entry = object_of(call);
-    if (entry == NULL) {
-        return;
+    if (object_of(call) != NULL) {
+        reply_integer(call->reply, 1);
     }
-    bool is_shared = entry_kind(entry) == ENTRY_INTEGER && entry_integer(entry) >= 0 &&
-                     entry_integer(entry) < SHARED_INTEGERS &&
-                     shares_integers(call->environment->options);
-    reply_integer(call->reply, is_shared ? INT32_MAX : 1);
 }
 
 /* ---- rows ---- */

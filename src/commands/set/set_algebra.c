@@ -491,7 +491,7 @@ const struct command set_algebra_commands[] = {
         .arity = -3,
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
         .features = FEATURES_COLLECTIONS,
-        .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
+        .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sinterstore,
         .group = "set",
         .since = "1.0.0",

@@ -43,28 +43,37 @@ static uint32_t option_words(struct span option) {
     return span_is(option, "by") || span_is(option, "get") || span_is(option, "store") ? 2 : 1;
 }
 
-/* A pattern may name any key. No node of a cluster has all keys, and not every user may read all.
- * False: the reply says so. */
-static bool allow_pattern(struct call *call, const char *option) {
-    bool is_clustered = call->environment->keyspace->has_one_database;
-    if (is_clustered || call->is_confined) {
-        reply_error_format(call->reply, "ERR %s option of SORT denied %s.", option,
-                           is_clustered ? "in Cluster mode"
-                                        : "due to insufficient ACL permissions");
+/* In a cluster a pattern must stay in the slot of the sorted key. A user with patterns must have the
+ * right to read all keys. False: the reply says which rule is broken. */
+static bool allow_pattern(struct call *call, const struct sort_pattern *pattern,
+                          const char *option) {
+    if (call->environment->keyspace->has_one_database &&
+        !sort_pattern_stays_in_slot(pattern, slot_of_key(call->args[1]))) {
+        reply_error_format(call->reply,
+                           "ERR %s option of SORT denied in Cluster mode when keys formed by the "
+                           "pattern may be in different slots.",
+                           option);
+        return false;
     }
-    return !is_clustered && !call->is_confined;
+    if (call->is_confined) {
+        reply_error_format(call->reply,
+                           "ERR %s option of SORT denied due to insufficient ACL permissions.",
+                           option);
+    }
+    return !call->is_confined;
 }
 
 static bool read_by(struct call *call, uint32_t i, struct options *options) {
     options->has_by = true;
     options->by = sort_pattern_parse(call->args[i + 1]);
     options->is_unsorted |= !options->by.has_star;
-    return !options->by.has_star || allow_pattern(call, "BY");
+    return !options->by.has_star || allow_pattern(call, &options->by, "BY");
 }
 
 static bool read_get(struct call *call, uint32_t i, struct options *options) {
-    options->gets[options->gets_count++] = sort_pattern_parse(call->args[i + 1]);
-    return allow_pattern(call, "GET");
+    struct sort_pattern *pattern = &options->gets[options->gets_count++];
+    *pattern = sort_pattern_parse(call->args[i + 1]);
+    return allow_pattern(call, pattern, "GET");
 }
 
 static bool read_limit(struct call *call, uint32_t i, struct options *options) {

@@ -31,6 +31,17 @@ struct sort_pattern sort_pattern_parse(struct span text) {
     return pattern;
 }
 
+bool sort_pattern_stays_in_slot(const struct sort_pattern *pattern, uint16_t slot) {
+    if (!pattern->has_star) {
+        return true;
+    }
+    struct span start = pattern->before;
+    const char *open = memchr(start.bytes, '{', start.length);
+    const char *close =
+        open == NULL ? NULL : memchr(open, '}', start.length - (size_t)(open - start.bytes));
+    return close != NULL && close != open + 1 && slot_of_key(start) == slot;
+}
+
 bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *pattern,
                        struct span element, char *scratch, struct sort_value *value) {
     *value = (struct sort_value){.text = element};

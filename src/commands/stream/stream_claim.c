@@ -265,12 +265,13 @@ static uint32_t parse_claim(struct claim *claim) {
     return end;
 }
 
-/* One id of XCLAIM. */
+/* Claims one id of XCLAIM. As in Redis, an entry that FORCE makes pending counts as delivered once
+ * before the claim. */
 static void claim_id(struct claim *claim, struct stream_id id, size_t *count) {
     struct pending pending;
     bool is_pending = pending_find(&claim->group->pending, id, &pending);
     if (!is_pending) {
-        pending = (struct pending){.id = id, .time_ms = claim->time_ms, .count = 0};
+        pending = (struct pending){.id = id, .time_ms = claim->time_ms, .count = 1};
     }
     if (!entries_has(&claim->stream->entries, id)) {
         if (is_pending) {

@@ -29,11 +29,13 @@ static void drop_references(struct call *call, struct place *place, struct strea
     }
 }
 
+/* Deletes the entry with this id. With REFERENCES_ACKED an id that a group still needs is refused,
+ * even if its entry is gone. */
 enum stream_deletion stream_run_delete(struct call *call, struct place *place, struct stream_id id,
                                        enum stream_references references) {
     const struct stream_value *stream = stream_at_place(place);
     bool is_there = entries_has(&stream->entries, id);
-    if (is_there && references == REFERENCES_ACKED && stream_is_needed(stream, id)) {
+    if (references == REFERENCES_ACKED && stream_is_needed(stream, id)) {
         return DELETION_REFUSED;
     }
     if (references == REFERENCES_DELETED) {
@@ -91,7 +93,8 @@ struct ids {
     enum stream_references references;
 };
 
-/* [KEEPREF|DELREF|ACKED] IDS numids id ..., in any order, from argument i on. */
+/* [KEEPREF|DELREF|ACKED] IDS numids id ..., in any order, from argument i on. The ids themselves
+ * are not read. False: the reply says what is wrong. */
 static bool parse_ids(struct call *call, uint32_t i, struct ids *ids) {
     *ids = (struct ids){.references = REFERENCES_KEPT};
     for (; i < call->args_count; i++) {
@@ -99,7 +102,7 @@ static bool parse_ids(struct call *call, uint32_t i, struct ids *ids) {
         if (stream_parse_references(call->args[i], &ids->references)) {
             continue;
         }
-        if (!span_is(call->args[i], "ids") || ids->count != 0 || i + 2 >= call->args_count) {
+        if (!span_is(call->args[i], "ids") || ids->count != 0 || i + 1 == call->args_count) {
             call_reply_syntax_error(call);
             return false;
         }
@@ -120,38 +123,44 @@ static bool parse_ids(struct call *call, uint32_t i, struct ids *ids) {
         i += 1 + ids->count;
     }
     if (ids->count == 0) {
-        call_reply_syntax_error(call);
-        return false;
+        reply_error(call->reply, "ERR IDS option is required");
     }
-    return check_ids(call, ids->first, ids->count);
+    return ids->count != 0;
 }
 
-/* Acknowledges the id first, if there is a group: an id that is not pending there stays. */
-static enum stream_deletion delete_id(struct call *call, struct place *place, struct stream_id id,
-                                      const struct ids *ids, const struct stream_group *group) {
+/* Acknowledges the id in the group. Returns false if the id was not pending there. */
+static bool acknowledge(struct call *call, struct place *place, struct stream_id id,
+                        const struct stream_group *group) {
     struct stream_effect_ids acknowledged = {.bytes = BUFFER_EMPTY};
     struct pending pending;
-    if (group != NULL && pending_find(&group->pending, id, &pending)) {
-        stream_effect_ids_add(&acknowledged, id);
-        stream_emit_acknowledge(call, place, group_name(group), &acknowledged);
-    } else if (group != NULL && (ids->references != REFERENCES_DELETED ||
-                                 entries_has(&stream_at_place(place)->entries, id))) {
-        return DELETION_MISSING;
+    if (!pending_find(&group->pending, id, &pending)) {
+        return false;
     }
-    return stream_run_delete(call, place, id, ids->references);
+    stream_effect_ids_add(&acknowledged, id);
+    stream_emit_acknowledge(call, place, group_name(group), &acknowledged);
+    return true;
 }
 
-/* Answers one number per id. */
+/* Deletes the ids, and replies with one number for each. With a group (XACKDEL), only its pending
+ * ids are deleted, and an acknowledged id counts as deleted even if its entry was gone before. */
 static void delete_ids(struct call *call, struct place *place, const struct ids *ids,
                        const struct stream_group *group) {
     bool is_deleted = false;
+    if (!check_ids(call, ids->first, ids->count)) {
+        return;
+    }
     reply_array(call->reply, ids->count);
     for (uint32_t i = 0; i < ids->count; i++) {
         struct stream_id id;
         stream_parse_id(call->args[ids->first + i], 0, &id);
-        enum stream_deletion deletion = delete_id(call, place, id, ids, group);
+        if (group != NULL && !acknowledge(call, place, id, group)) {
+            reply_integer(call->reply, DELETION_MISSING);
+            continue;
+        }
+        enum stream_deletion deletion = stream_run_delete(call, place, id, ids->references);
         is_deleted |= deletion == DELETION_DONE;
-        reply_integer(call->reply, deletion);
+        reply_integer(call->reply,
+                      group != NULL && deletion == DELETION_MISSING ? DELETION_DONE : deletion);
     }
     if (is_deleted) {
         call_notify(call, EVENT_XDEL_ID, place->key);
@@ -203,7 +212,7 @@ const struct command stream_delete_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES,
         .features = FEATURES_COLLECTIONS,
-        .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_DELETE),
+        .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE | KEY_DELETE),
         .run = xackdel,
         .group = "stream",
         .since = "8.2.0",

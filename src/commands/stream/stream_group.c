@@ -85,6 +85,13 @@ static bool parse_set_id(struct call *call, const struct stream_value *stream,
     return parse_last_id(call, stream, id);
 }
 
+/* Limits ENTRIESREAD to the number of entries that the stream ever had, so that the lag of the group
+ * is never negative. A NULL stream is a new one. */
+static int64_t limit_entries_read(const struct stream_value *stream, int64_t entries_read) {
+    uint64_t added = stream == NULL ? 0 : stream->entries_added;
+    return entries_read > 0 && (uint64_t)entries_read > added ? (int64_t)added : entries_read;
+}
+
 static void xgroup_create(struct call *call) {
     struct place place;
     struct stream_id id;
@@ -111,7 +118,7 @@ static void xgroup_create(struct call *call) {
     }
     arguments_notify_new(call, &place);
     stream_emit_group(call, &place, EFFECT_STREAM_GROUP_CREATE, EVENT_XGROUP_CREATE_ID,
-                      call->args[GROUP], id, entries_read);
+                      call->args[GROUP], id, limit_entries_read(stream, entries_read));
     reply_ok(call->reply);
 }
 
@@ -122,7 +129,8 @@ static void xgroup_setid(struct call *call) {
     if (parse_options(call, NULL, &entries_read) && find_group(call, &place) != NULL &&
         parse_set_id(call, stream_at_place(&place), &id)) {
         stream_emit_group(call, &place, EFFECT_STREAM_GROUP_PUT, EVENT_XGROUP_SETID_ID,
-                          call->args[GROUP], id, entries_read);
+                          call->args[GROUP], id,
+                          limit_entries_read(stream_at_place(&place), entries_read));
         reply_ok(call->reply);
     }
 }

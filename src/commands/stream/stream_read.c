@@ -25,29 +25,37 @@ static bool is_of_group(const struct call *call) {
     return call->command->name[sizeof("xread") - 1] != '\0';
 }
 
-/* Options that XREAD has not. */
+/* Returns true for XREADGROUP. For XREAD, replies that the option is not supported. */
+static bool allow_group_option(struct call *call, const char *option) {
+    if (!is_of_group(call)) {
+        reply_error_format(call->reply,
+                           "ERR The %s option is only supported by XREADGROUP. You called XREAD "
+                           "instead.",
+                           option);
+    }
+    return is_of_group(call);
+}
+
+/* Takes GROUP, NOACK or CLAIM at argument *i. False: the reply says what is wrong. */
 static bool parse_group_option(struct call *call, uint32_t *i, struct read *read) {
-    bool is_group = is_of_group(call);
     struct span option = call->args[*i];
     uint32_t more = call->args_count - *i - 1;
     if (span_is(option, "group") && more >= 2) {
-        if (!is_group) {
-            reply_error(call->reply, "ERR The GROUP option is only supported by XREADGROUP. You "
-                                     "called XREAD instead.");
+        if (!allow_group_option(call, "GROUP")) {
             return false;
         }
         read->group = *i + 1;
         *i += 2;
     } else if (span_is(option, "noack")) {
-        if (!is_group) {
-            reply_error(call->reply, "ERR The NOACK option is only supported by XREADGROUP. You "
-                                     "called XREAD instead.");
+        if (!allow_group_option(call, "NOACK")) {
             return false;
         }
         read->has_no_acknowledge = true;
-    } else if (is_group && span_is(option, "claim") && more >= 1) {
+    } else if (span_is(option, "claim") && more >= 1) {
         int64_t idle_ms;
-        if (!call_integer(call, ++*i, &idle_ms, "ERR min-idle-time is not an integer")) {
+        if (!allow_group_option(call, "CLAIM") ||
+            !call_integer(call, ++*i, &idle_ms,
+                          "ERR min-idle-time is not an integer or out of range")) {
             return false;
         }
         if (idle_ms < 0) {
@@ -68,9 +76,10 @@ static bool parse_streams(struct call *call, uint32_t i, struct read *read) {
     uint32_t streams = call->args_count - i;
     if (streams % 2 != 0) {
         reply_error_format(call->reply,
-                           "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%c' "
+                           "ERR Unbalanced '%s' list of streams: for each stream key an %s "
                            "must be specified.",
-                           call->command->name, is_of_group(call) ? '>' : '$');
+                           call->command->name,
+                           is_of_group(call) ? "ID or '>'" : "ID, '+', or '$'");
         return false;
     }
     read->first_key = i;
@@ -362,11 +371,13 @@ static bool open_group(struct call *call, const struct read *read, uint32_t key,
         reply_no_group(call, call->args[key], group->group_name);
         return false;
     }
-    if (span_equal(id, span_of("$", 1))) {
-        reply_error(call->reply,
-                    "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                    "the history of this consumer by specifying a proper ID, or use the > ID to "
-                    "get new messages. The $ ID would just return an empty result set.");
+    if (span_is(id, "$") || span_is(id, "+")) {
+        reply_error_format(
+            call->reply,
+            "ERR The %c ID is meaningless in the context of XREADGROUP: you want to read "
+            "the history of this consumer by specifying a proper ID, or use the > ID to "
+            "get new messages. The %c ID would just return an empty result set.",
+            id.bytes[0], id.bytes[0]);
         return false;
     }
     return group->wants_new || stream_argument_id(call, key + read->keys_count, 0, &group->after);

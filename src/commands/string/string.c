@@ -11,10 +11,9 @@
 
 void string_put(struct call *call, struct place *place, uint32_t i, enum event event,
                 int64_t expiry_ms) {
-    if (place->cell == NULL) {
-        arguments_notify_new(call, place);
-    } else if (UNLIKELY(maxmemory_policy_is_lfu(call->environment->options->maxmemory_policy)) &&
-               !call->no_touch) {
+    arguments_notify_put(call, place, VALUE_STRING);
+    if (UNLIKELY(maxmemory_policy_is_lfu(call->environment->options->maxmemory_policy)) &&
+        place->cell != NULL && !call->no_touch) {
         store_touch(place->store, table_cell_element(*place->cell));
     }
     call_emit(call, place,
@@ -96,7 +95,8 @@ static void put_under(struct call *call, struct span key, uint32_t i,
 /* Sets the first key to argument i under the options. */
 static void set_under(struct call *call, uint32_t i, const struct set_options *options) {
     int64_t expiry_ms;
-    if (set_options_expiry(call, options, &expiry_ms) && may_set(call, options)) {
+    if (set_options_expiry(call, options, &expiry_ms) && set_options_check_digest(call, options) &&
+        may_set(call, options)) {
         put_under(call, call->args[1], i, options, expiry_ms);
         if ((options->given & SET_GET) == 0) {
             reply_ok(call->reply);

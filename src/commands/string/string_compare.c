@@ -31,12 +31,17 @@ static void delete_key(struct call *call) {
     reply_integer(call->reply, deleted);
 }
 
-/* Deletes the first key if it holds a string that is as the options want it. */
+/* Deletes the first key if it holds a string that is as the options want it. The options are
+ * checked only if there is a string, as in Redis. */
 static void delete_under(struct call *call, const struct set_options *options,
                          const char *error_of_type) {
     const struct entry *entry = call_read(call, call->args[1]);
     if (entry != NULL && value_type_of(entry) != VALUE_STRING) {
         reply_error(call->reply, error_of_type);
+    } else if (entry != NULL && options->given == 0) {
+        reply_error(call->reply, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+    } else if (entry != NULL && !set_options_check_digest(call, options)) {
+        return;
     } else if (entry == NULL || !set_options_hold(call, options, entry)) {
         reply_integer(call->reply, 0);
     } else {
@@ -46,13 +51,13 @@ static void delete_under(struct call *call, const struct set_options *options,
 
 /* Without a condition it deletes a key of any type. */
 static void delex(struct call *call) {
-    struct set_options options;
     if (call->args_count == 2) {
         delete_key(call);
     } else if (call->args_count != 4) {
         reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
                            call->command->name);
-    } else if (set_options_parse(call, 2, SET_COMPARISONS, &options)) {
+    } else {
+        struct set_options options = {.given = set_options_comparison(call, 2), .comparison = 3};
         delete_under(call, &options,
                      "ERR Key should be of string type if conditions are specified");
     }
@@ -76,7 +81,7 @@ const struct command string_compare_commands[] = {
         .arity = -2,
         .flags = COMMAND_WRITE | COMMAND_FAST,
         .rules = RULE_DELETES,
-        .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_DELETE),
+        .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_DELETE | KEY_VARIABLE_FLAGS),
         .find_key_flags = delex_key_flags,
         .run = delex,
         .group = "string",

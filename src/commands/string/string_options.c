@@ -45,6 +45,10 @@ static bool is_digest(struct span text) {
     return text.length == STRING_DIGEST_BYTES;
 }
 
+unsigned set_options_comparison(const struct call *call, uint32_t i) {
+    return option_at(call, i, 0) & SET_COMPARISONS;
+}
+
 bool set_options_parse(struct call *call, uint32_t i, unsigned allowed,
                        struct set_options *options) {
     *options = (struct set_options){.given = 0};
@@ -62,12 +66,21 @@ bool set_options_parse(struct call *call, uint32_t i, unsigned allowed,
             options->comparison = ++i;
         }
     }
-    if ((options->given & (SET_IFDEQ | SET_IFDNE)) != 0 &&
-        !is_digest(call->args[options->comparison])) {
-        reply_error(call->reply, "ERR must be exactly 16 hexadecimal characters");
-        return false;
-    }
     return true;
+}
+
+bool set_options_check_digest(struct call *call, const struct set_options *options) {
+    if ((options->given & (SET_IFDEQ | SET_IFDNE)) == 0 ||
+        is_digest(call->args[options->comparison])) {
+        return true;
+    }
+    struct place place;
+    call_place(call, call->args[1], &place);
+    if (place.cell == NULL || value_type_of(place_entry(&place)) != VALUE_STRING) {
+        return true;
+    }
+    reply_error(call->reply, "ERR must be exactly 16 hexadecimal characters");
+    return false;
 }
 
 bool set_options_expiry(struct call *call, const struct set_options *options, int64_t *expiry_ms) {

@@ -34,7 +34,7 @@ START_TEST(xdelex_minds_the_groups) {
     static const struct line lines[] = {
         TWO_GROUPS,
         {"XDELEX none IDS 2 1 2", "*2 :-1 :-1 ", 0},
-        {"XDELEX s ACKED IDS 3 1 3 9", "*3 :2 :2 :-1 ", 0},
+        {"XDELEX s ACKED IDS 3 1 3 9", "*3 :2 :2 :2 ", 0},
         {"XACK s h 1", ":1 ", 0},
         {"XDELEX s IDS 1 1 ACKED", "*1 :1 ", 0},
         {"XDELEX s KEEPREF IDS 1 2", "*1 :1 ", 0},
@@ -104,7 +104,8 @@ START_TEST(xreadgroup_claims_what_is_idle_first) {
         {"XPENDING s g", "*4 :3 $3 1-0 $3 3-0 *1 *2 $3 two $1 3 ", 0},
         {"XREADGROUP GROUP g two CLAIM -1 STREAMS s >",
          "-ERR min-idle-time must be a positive integer ", 0},
-        {"XREADGROUP GROUP g two CLAIM x STREAMS s >", "-ERR min-idle-time is not an integer ", 0},
+        {"XREADGROUP GROUP g two CLAIM x STREAMS s >",
+         "-ERR min-idle-time is not an integer or out of range ", 0},
     };
     expect(lines, UNIT_COUNT(lines));
 }

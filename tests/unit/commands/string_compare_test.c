@@ -20,6 +20,7 @@ static const struct command *const families[] = {string_commands, string_compare
 #define WRONG_TYPE "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 #define SYNTAX "-ERR syntax error\r\n"
 #define NO_DIGEST "-ERR must be exactly 16 hexadecimal characters\r\n"
+#define NO_CONDITION "-ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE\r\n"
 
 struct line {
     const char *call;
@@ -62,6 +63,8 @@ START_TEST(set_compares_with_what_is_there) {
         {"EXISTS other", NO, NULL},
         {"RPUSH l a", YES, NULL},
         {"SET l y IFEQ y", WRONG_TYPE, ""},
+        {"SET l y IFDEQ short", WRONG_TYPE, ""},
+        {"SET k y IFDEQ short GET", NO_DIGEST, ""},
         {"SET l y IFNE y GET", WRONG_TYPE, ""},
         {"SET k y IFDEQ b6acb9d84a38ff7", NO_DIGEST, ""},
         {"SET k y IFDNE b6acb9d84a38ff7g", NO_DIGEST, ""},
@@ -99,8 +102,11 @@ START_TEST(delex_deletes_what_is_as_wanted) {
         {"DELIFEQ k v", NO, "keymiss k\n"},
         {"DELEX k IFEQ", "-ERR wrong number of arguments for 'delex' command\r\n", ""},
         {"DELEX k IFEQ v IFEQ v", "-ERR wrong number of arguments for 'delex' command\r\n", ""},
-        {"DELEX k IFGT v", SYNTAX, ""},
-        {"DELEX k NX v", SYNTAX, ""},
+        {"DELEX k IFGT v", NO, "keymiss k\n"},
+        {"DELEX k IFDEQ v", NO, "keymiss k\n"},
+        {"SET k v IFDNE v", OK, NULL},
+        {"DELEX k IFGT v", NO_CONDITION, ""},
+        {"DELEX k NX v", NO_CONDITION, ""},
         {"DELEX k IFDEQ v", NO_DIGEST, ""},
         {"DELIFEQ k", "<arity>", NULL},
     };
