@@ -51,6 +51,7 @@ struct json_options {
     bool encodes_invalid_numbers;
     bool encodes_invalid_as_null;
     bool refuses_invalid_numbers;
+    bool marks_arrays; /* cjson.decode_array_with_array_mt() */
 };
 
 struct interpreter {

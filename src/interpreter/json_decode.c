@@ -321,9 +321,22 @@ static bool goes_on(struct decoder *decoder, char closing, const char *expected)
     return true;
 }
 
+/* Marks the table on the top of the stack as an array. Each array gets a metatable of its own, so a
+ * script that changes one changes nothing that other scripts see. */
+static void mark_array(lua_State *lua) {
+    lua_createtable(lua, 0, 1);
+    lua_pushboolean(lua, 1);
+    lua_setfield(lua, -2, JSON_ARRAY_MARK);
+    lua_setmetatable(lua, -2);
+}
+
+/* Pushes the array whose opening bracket is next. */
 static void read_array(struct decoder *decoder) {
     go_down(decoder);
     lua_newtable(decoder->lua);
+    if (decoder->options->marks_arrays) {
+        mark_array(decoder->lua);
+    }
     if (*decoder->at == ']') {
         decoder->at++;
         decoder->depth--;

@@ -194,12 +194,24 @@ static void append_object(const struct encoder *encoder, int depth) {
     buffer_append_byte(encoder->output, '}');
 }
 
+/* Whether the metatable of the table on the top of the stack has JSON_ARRAY_MARK. */
+static bool is_marked_array(lua_State *lua) {
+    if (luaL_getmetafield(lua, -1, JSON_ARRAY_MARK) == 0) {
+        return false;
+    }
+    bool is_marked = lua_toboolean(lua, -1) != 0;
+    lua_pop(lua, 1);
+    return is_marked;
+}
+
+/* Appends the table on the top of the stack. An empty table without a mark is an object. */
 static void append_table(const struct encoder *encoder, int depth) {
     if (depth > encoder->options->encode_depth_max || !lua_checkstack(encoder->lua, 4)) {
         luaL_error(encoder->lua, "Cannot serialise, excessive nesting (%d)", depth);
     }
-    int length = array_length(encoder);
-    if (length > 0) {
+    bool is_marked = is_marked_array(encoder->lua);
+    int length = is_marked ? (int)lua_objlen(encoder->lua, -1) : array_length(encoder);
+    if (is_marked || length > 0) {
         append_array(encoder, length, depth);
     } else {
         append_object(encoder, depth);
@@ -341,6 +353,12 @@ static int decode_invalid(lua_State *lua) {
     return 1;
 }
 
+static int decode_marks(lua_State *lua) {
+    take_arguments(lua, 1);
+    set_boolean(lua, 1, &interpreter_of(lua)->json.marks_arrays);
+    return 1;
+}
+
 static int new_library(lua_State *lua) {
     json_push_library(lua);
     return 1;
@@ -349,6 +367,7 @@ static int new_library(lua_State *lua) {
 void json_push_library(lua_State *lua) {
     static const luaL_Reg functions[] = {
         {"decode", json_decode},
+        {"decode_array_with_array_mt", decode_marks},
         {"decode_invalid_numbers", decode_invalid},
         {"decode_max_depth", decode_depth},
         {"encode", json_encode},

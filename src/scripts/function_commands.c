@@ -1,5 +1,6 @@
 /* FUNCTION and its subcommands. */
 #include "base/glob.h"
+#include "io/clock.h"
 #include "scripts/long_runs.h"
 #include "scripts/scripts.h"
 #include "store/payload/dump_footer.h"
@@ -98,7 +99,12 @@ static void delete_command(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* FUNCTION FLUSH [SYNC|ASYNC]: deletes all libraries. */
 static void flush_command(struct session *session) {
+    if (session->args_count > 3) {
+        session_reply_usage_error(session);
+        return;
+    }
     if (!scripts_may_flush(session)) {
         reply_error(session->reply, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
         return;
@@ -297,6 +303,8 @@ static void list_command(struct session *session) {
     reply_array_at(session->reply, mark, count);
 }
 
+/* Replies with the name, the command and the age of the function that keeps the server busy, or with
+ * null. */
 static void reply_running(struct session *session) {
     struct reply *reply = session->reply;
     const struct script_run *run = session_node(session)->scripts->busy;
@@ -315,7 +323,7 @@ static void reply_running(struct session *session) {
         reply_bulk(reply, first[i]);
     }
     reply_bulk_string(reply, "duration_ms");
-    reply_integer(reply, (run->served_us - run->began_us) / 1000);
+    reply_integer(reply, (clock_monotonic_us() - run->began_us) / 1000);
 }
 
 static void stats_command(struct session *session) {

@@ -400,6 +400,7 @@ static void check_size(const struct writer *writer) {
     }
 }
 
+/* Pops the value on the top of the stack, and writes it as a reply. */
 static void write_value(const struct writer *writer) {
     lua_State *lua = writer->lua;
     check_size(writer);
@@ -418,7 +419,9 @@ static void write_value(const struct writer *writer) {
         write_boolean(writer, lua_toboolean(lua, -1) != 0);
         break;
     case LUA_TTABLE:
-        luaL_checkstack(lua, 6, "in the script's answer");
+        if (!lua_checkstack(lua, 6)) {
+            luaL_error(lua, "reached lua stack limit");
+        }
         if (!write_typed(writer)) {
             write_array(writer);
         }

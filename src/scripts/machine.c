@@ -208,9 +208,8 @@ bool machine_append_message(lua_State *lua, struct buffer *text) {
     if (lua_istable(lua, -1)) {
         lua_pushliteral(lua, "err");
         lua_rawget(lua, -2);
-        buffer_append_string(text, lua_isstring(lua, -1)
-                                       ? lua_tostring(lua, -1)
-                                       : "ERR the script failed with a table without err");
+        buffer_append_string(text,
+                             lua_isstring(lua, -1) ? lua_tostring(lua, -1) : "ERR unknown error");
         lua_pop(lua, 1);
         return is_counted(lua);
     }

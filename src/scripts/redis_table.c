@@ -383,7 +383,7 @@ static int redis_log(lua_State *lua) {
     }
     int level = (int)lua_tonumber(lua, 1);
     if (level < LOG_DEBUG || level > LOG_WARNING) {
-        return raise(lua, "Invalid debug level.");
+        return raise(lua, "Invalid log level.");
     }
     struct buffer *text = interpreter_output(lua);
     for (int i = 2; i <= count; i++) {

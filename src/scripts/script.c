@@ -188,6 +188,7 @@ static void make_room(struct script_store *store) {
         } else {
             sha_table_remove(&store->table, oldest);
             drop(store, oldest);
+            atomic_fetch_add(&store->evicted, 1);
         }
     }
 }

@@ -59,6 +59,7 @@ struct script_store {
     struct sha_table table;
     struct list evaluated;
     size_t evaluated_count;
+    atomic_uint_least64_t evicted; /* scripts of EVAL that made room for newer ones */
     size_t bytes;
 };
 
