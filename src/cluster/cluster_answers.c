@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "config/parts.h"
+#include "map/map_moves.h"
 
 /* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
 #define FORMS 4
@@ -58,12 +59,27 @@ static bool is_served(const struct cluster *face) {
     return cluster_is_ok(face) && has_lease;
 }
 
+/* Returns the number of running moves that bring slots to this node's shard or take slots from it. */
+static unsigned count_own_moves(const struct map_view *view) {
+    const struct map *map = view->map;
+    const uint16_t shard = map->nodes[view->myself].shard;
+    unsigned count = 0;
+    for (uint16_t i = 0; i < map->moves_count; i++) {
+        const struct map_move *move = &map->moves[i];
+        count += move->state == MAP_MOVE_RUNNING &&
+                 (map_move_source(map, move) == shard || map_move_target(map, move) == shard);
+    }
+    return count;
+}
+
 void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text) {
     pthread_mutex_lock(&seat->mutex);
     const struct map_view view = cluster_view(&seat->face, seat->peers, false);
     map_view_info(&view, is_served(&seat->face), text);
+    const unsigned moves = count_own_moves(&view);
     pthread_mutex_unlock(&seat->mutex);
     cluster_traffic_append(&seat->traffic, text);
+    buffer_format(text, "cluster_slot_migration_active_tasks:%u\r\n", moves);
 }
 
 struct writing {

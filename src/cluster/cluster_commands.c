@@ -333,6 +333,8 @@ static void help_command(struct session *session) {
 #define MAP_QUESTION(row_name, row_arity, function, row_syntax, row_since, row_summary)            \
     QUESTION(row_name, row_arity, function, row_syntax, row_since, row_summary),                   \
         .rules = RULE_WHILE_INCOMPLETE
+static const char *const slot_stats_tips[] = {"nondeterministic_output",
+                                              "request_policy:all_shards", NULL};
 #define BY_SLOTS "O(N) with N the slots"
 #define BY_NODES "O(N) with N the nodes"
 
@@ -425,7 +427,7 @@ static const struct command cluster_subcommands[] = {
             "3.0.0", "Marks a slot as moving, or gives it to a node."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
     {MAP_QUESTION("shards", 2, shards_command, "", "7.0.0", "Tells the map by shards."),
-     .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
+     .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips},
     {MAP_QUESTION("slaves", 3, replicas_command, "node-id", "3.0.0", "Lists a primary's replicas."),
      .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips,
      .deprecated_since = "5.0.0", .replaced_by = "`CLUSTER REPLICAS`"},
@@ -433,9 +435,9 @@ static const struct command cluster_subcommands[] = {
               "<SLOTSRANGE start-slot end-slot|ORDERBY metric [LIMIT limit] [ASC|DESC]>", "8.2.0",
               "Tells keys, memory, processor time and network bytes of this shard's slots."),
      .flags = COMMAND_STALE | COMMAND_LOADING | COMMAND_ALL_WORKERS,
-     .complexity = "O(N log N) with N the slots", .tips = changing_tips},
+     .complexity = "O(N log N) with N the slots", .tips = slot_stats_tips},
     {MAP_QUESTION("slots", 2, slots_command, "", "3.0.0", "Tells the map by ranges of slots."),
-     .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips,
+     .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips,
      .deprecated_since = "7.0.0", .replaced_by = "`CLUSTER SHARDS`"},
     {0},
 };

@@ -43,6 +43,21 @@ static void append_sync(struct buffer *info, const struct replica *replica, int6
     info_unsigned(info, "master_sync_slots_left", slots_missing);
 }
 
+/* How often the replica has tried to reach its primary, and how long its links were up and down. */
+static void append_attempts(struct buffer *info, const struct replica *replica) {
+    const struct replica_attempts *attempts = &replica->attempts;
+    int64_t down_ms = attempts->down_ms;
+    info_unsigned(info, "master_current_sync_attempts", attempts->current);
+    info_unsigned(info, "master_total_sync_attempts", attempts->total);
+    if (replica->state == REPLICA_CONNECTED) {
+        info_signed(info, "master_link_up_since_seconds",
+                    (now_ms() - attempts->up_since_ms) / 1000);
+    } else if (attempts->up_since_ms != 0) {
+        down_ms += now_ms() - replica->down_since_ms;
+    }
+    info_signed(info, "total_disconnect_time_sec", down_ms / 1000);
+}
+
 /* The link to the primary. With the replica's mutex. `offset` is replica_offset(). */
 static void append_link(struct buffer *info, const struct replica *replica, int64_t offset) {
     const struct options *options = replica->server->options;
@@ -57,6 +72,9 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
     info_bool(info, "master_sync_in_progress", is_syncing);
     info_signed(info, "slave_read_repl_offset", offset);
     info_signed(info, "slave_repl_offset", offset);
+    info_text(info, "replica_full_sync_buffer_size", "0");
+    info_text(info, "replica_full_sync_buffer_peak", "0");
+    append_attempts(info, replica);
     if (is_syncing) {
         append_sync(info, replica, heard_ms);
     }

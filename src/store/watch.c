@@ -77,8 +77,12 @@ static struct watch *hold(struct watch_table *watches, struct heap *heap, uint32
 
 uint64_t watch_add(struct watch_table *watches, struct heap *heap, uint32_t database,
                    struct span key) {
-    const struct watch *watch = hold(watches, heap, database, key);
-    return watch == NULL ? WATCH_NO_MEMORY : watch->version;
+    struct watch *watch = hold(watches, heap, database, key);
+    if (watch == NULL) {
+        return WATCH_NO_MEMORY;
+    }
+    watches->watched_keys += watch->readers++ == 0;
+    return watch->version;
 }
 
 void watch_release(struct watch_table *watches, struct heap *heap, struct watch *watch) {
@@ -99,7 +103,10 @@ void watch_drop(struct watch_table *watches, struct heap *heap, uint32_t databas
                 struct span key) {
     const struct table_cell *cell = find(watches, database, key);
     ASSERT(cell != NULL);
-    watch_release(watches, heap, table_cell_element(*cell));
+    struct watch *watch = table_cell_element(*cell);
+    ASSERT(watch->readers > 0);
+    watches->watched_keys -= --watch->readers == 0;
+    watch_release(watches, heap, watch);
 }
 
 static const struct watch *watch_of(const struct watch_table *watches, uint32_t database,

@@ -29,6 +29,7 @@ struct watch {
     uint64_t version;
     uint64_t touches;  /* by effects, also by those that WATCH ignores */
     uint32_t watchers; /* connections that watch it, places in its queue */
+    uint32_t readers;  /* of the watchers, those of watch_add() */
     uint32_t removals; /* places in its queue for which its removal makes it ready */
     uint32_t database;
     uint32_t key_length;
@@ -40,6 +41,7 @@ struct watch_table {
     uint64_t secret;
     uint64_t last_version;
     size_t heap_bytes;              /* that they take of the heap */
+    uint64_t watched_keys;          /* keys that have readers */
     uint64_t queues;                /* keys that have one */
     uint64_t removal_queues;        /* keys whose removal makes them ready for somebody */
     struct list ready;              /* oldest first */

@@ -44,7 +44,7 @@ START_TEST(client_list_shows_the_connections_of_all_workers_by_id) {
     expect_lines(list.bytes, " flags=P db=0 sub=1 psub=0 ssub=0 multi=-1 ", 1);
     expect_lines(list.bytes, " flags=x db=5 sub=0 psub=0 ssub=0 multi=1 ", 1);
     expect_lines(list.bytes, " flags=e ", 1);
-    expect_lines(list.bytes, " lib-name=tester lib-ver= tot-cmds=", 1);
+    expect_lines(list.bytes, " lib-name=tester lib-ver= io-thread=", 1);
     list = client_ask(others[0], "CLIENT LIST TYPE pubsub");
     expect_lines(list.bytes, "id=", 1);
     snprintf(text, sizeof(text), "CLIENT LIST ID %ld %ld", client_id(others[4]),

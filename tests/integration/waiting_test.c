@@ -28,7 +28,7 @@ START_TEST(who_waits_is_seen_and_killed_and_ends_with_the_server) {
     ck_assert_int_eq(info(client, "clients_in_timeout_table"), 1);
     ck_assert_int_eq(info(client, "total_blocking_keys"), 3);
     ck_assert_int_eq(info(client, "total_blocking_keys_on_nokey"), 0);
-    EXPECT_PART(client, "flags=b db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0", "CLIENT LIST");
+    EXPECT_PART(client, "flags=b db=0 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0", "CLIENT LIST");
     EXPECT_PART(client, "cmd=take", "CLIENT LIST");
     EXPECT(client, ":2", "CLIENT KILL TYPE NORMAL");
     expect_closed(first);

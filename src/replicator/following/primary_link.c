@@ -47,6 +47,7 @@ void primary_link_fail(struct primary_link *link, const char *format, ...) {
                 replica->host, replica->port, replica->reason);
     if (replica->state == REPLICA_CONNECTED) {
         replica->down_since_ms = link->replicator->now_ms;
+        replica->attempts.current = 0;
     }
     replica->state = REPLICA_WAITING;
     atomic_store(&link->replicator->server->node.is_cut_off, true);
@@ -187,6 +188,8 @@ static void connect_now(struct primary_link *link) {
         log_warning(
             "The primary has no TLS port: the link is not encrypted, in spite of tls-replication.");
     }
+    replica->attempts.total++;
+    replica->attempts.current++;
     log_notice("Connecting to MASTER %s:%u", replica->host, replica->port);
     struct network_connect_options options = {
         .host = replica->host,

@@ -150,6 +150,7 @@ static void set_source(struct replica *replica, const char *host, struct replica
     replica->hand_over = HAND_OVER_NONE;
     replica->state = REPLICA_WAITING;
     replica->down_since_ms = clock_monotonic_us() / 1000;
+    replica->attempts = (struct replica_attempts){.total = 0};
     memset(&replica->figures, 0, sizeof(replica->figures));
     atomic_store(&replica->server->node.is_cut_off, true);
     replica_give_signs(replica);

@@ -80,6 +80,14 @@ struct replica_ports {
     uint16_t tls;
 };
 
+/* The links to the current primary, for INFO. */
+struct replica_attempts {
+    uint64_t total;      /* attempts to connect */
+    uint64_t current;    /* of those, since a link was last lost */
+    int64_t up_since_ms; /* monotonic; of the last link that came up; 0: none has */
+    int64_t down_ms;     /* the time between lost links and their successors */
+};
+
 struct replica {
     struct server *server;
     pthread_mutex_t mutex;
@@ -114,6 +122,7 @@ struct replica {
     struct follower_figures figures; /* of the link */
     uint64_t full_syncs;
     uint64_t partial_syncs;
+    struct replica_attempts attempts;
     int64_t down_since_ms;             /* monotonic; of the link */
     char reason[REPLICA_REASON_BYTES]; /* why it went down */
 };

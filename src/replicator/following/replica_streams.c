@@ -118,6 +118,17 @@ static bool check_applied(struct primary_link *link) {
     return !has_failed;
 }
 
+/* The link is up: the replica serves its clients again. */
+static void mark_connected(struct primary_link *link) {
+    struct replica *replica = link->replica;
+    if (replica->attempts.up_since_ms != 0) {
+        replica->attempts.down_ms += link->replicator->now_ms - replica->down_since_ms;
+    }
+    replica->attempts.up_since_ms = link->replicator->now_ms;
+    replica->state = REPLICA_CONNECTED;
+    atomic_store(&link->replicator->server->node.is_cut_off, false);
+}
+
 static void note_stage(struct primary_link *link) {
     struct replica *replica = link->replica;
     enum follower_stage stage = follower_stage(link->follower);
@@ -134,8 +145,7 @@ static void note_stage(struct primary_link *link) {
     /* Who reads of a link that is up may ask for data at once. */
     const struct following_room room = room_of(link);
     if (replica->state == REPLICA_SYNCING && following_step_is_up(&room)) {
-        replica->state = REPLICA_CONNECTED;
-        atomic_store(&link->replicator->server->node.is_cut_off, false);
+        mark_connected(link);
     }
 }
 
@@ -234,8 +244,7 @@ static void redis_note_stage(struct primary_link *link) {
     struct replica *replica = link->replica;
     if (replica->state == REPLICA_SYNCING && redis_primary_is_in_stream(link->redis)) {
         following_step_succeeded(&link->step);
-        replica->state = REPLICA_CONNECTED;
-        atomic_store(&link->replicator->server->node.is_cut_off, false);
+        mark_connected(link);
     }
 }
 

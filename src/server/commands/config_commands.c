@@ -1,6 +1,7 @@
 /* CONFIG: the configuration at run time. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "scripts/scripts.h"
 #include "server/commands/server_commands.h"
 #include "server/info/figures.h"
 #include "server/server_users.h"
@@ -98,6 +99,7 @@ static void resetstat_command(struct session *session) {
     atomic_store(&node->connections_received, 0);
     atomic_store(&node->connections_rejected, 0);
     atomic_store(&node->evicted_clients, 0);
+    atomic_store(&node->scripts->store.evicted, 0);
     denial_log_reset_totals(&node->denials);
     hot_keys_forget(node->hot_keys);
     atomic_store(&node->clients_over_output, 0);

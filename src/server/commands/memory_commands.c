@@ -75,6 +75,7 @@ static size_t reply_databases(struct reply *reply, const struct keyspace *keyspa
     return count;
 }
 
+/* MEMORY STATS. Tables grow a bucket at a time, so no table is ever being rehashed. */
 static void stats_command(struct session *session) {
     struct memory_figures figures;
     memory_figures_read(session_server(session), &figures);
@@ -85,15 +86,20 @@ static void stats_command(struct session *session) {
     reply_number(reply, "total.allocated", figures.used);
     reply_number(reply, "startup.allocated", figures.startup);
     reply_number(reply, "replication.backlog", figures.backlog);
+    reply_number(reply, "replica.fullsync.buffer", 0);
     reply_number(reply, "clients.slaves", figures.links);
     reply_number(reply, "clients.normal", figures.clients);
     reply_number(reply, "cluster.links", 0);
     reply_number(reply, "aof.buffer", 0);
     reply_number(reply, "lua.caches", figures.scripts.script_bytes);
     reply_number(reply, "functions.caches", figures.scripts.library_bytes);
+    reply_number(reply, "script.VMs", figures.scripts.machine_bytes);
     size_t databases = reply_databases(reply, session_node(session)->keyspace);
     uint64_t beyond_startup = figures.used > figures.startup ? figures.used - figures.startup : 0;
+    reply_number(reply, "overhead.db.hashtable.lut", figures.tables);
+    reply_number(reply, "overhead.db.hashtable.rehashing", 0);
     reply_number(reply, "overhead.total", figures.overhead);
+    reply_number(reply, "db.dict.rehashing.count", 0);
     reply_number(reply, "keys.count", figures.keys);
     reply_number(reply, "keys.bytes-per-key",
                  figures.keys == 0 ? 0 : beyond_startup / figures.keys);
@@ -103,6 +109,7 @@ static void stats_command(struct session *session) {
     reply_number(reply, "allocator.allocated", allocator->allocated);
     reply_number(reply, "allocator.active", allocator->active);
     reply_number(reply, "allocator.resident", allocator->resident);
+    reply_number(reply, "allocator.muzzy", allocator->muzzy);
     reply_ratio(reply, "allocator-fragmentation.ratio",
                 memory_figures_ratio(allocator->active, allocator->allocated));
     reply_difference(reply, "allocator-fragmentation.bytes", allocator->active,
@@ -115,7 +122,7 @@ static void stats_command(struct session *session) {
     reply_difference(reply, "rss-overhead.bytes", figures.resident, allocator->resident);
     reply_ratio(reply, "fragmentation", memory_figures_ratio(figures.resident, figures.used));
     reply_difference(reply, "fragmentation.bytes", figures.resident, figures.used);
-    reply_map_at(reply, mark, 27 + databases);
+    reply_map_at(reply, mark, 33 + databases);
 }
 
 /* ---- DOCTOR ---- */

@@ -1,5 +1,6 @@
 #include "server/info/figures.h"
 
+#include "io/clock.h"
 #include "worker/worker.h"
 
 #define US_PER_SECOND 1000000
@@ -53,6 +54,7 @@ void figures_sample(struct figures_samples *samples, const struct node *node, in
 void figures_note_memory(struct figures_samples *samples, uint64_t used_bytes) {
     if (used_bytes > samples->memory_peak_bytes) {
         samples->memory_peak_bytes = used_bytes;
+        samples->memory_peak_ms = clock_wall_ms();
     }
 }
 
@@ -65,5 +67,6 @@ uint64_t figures_rate(const struct figures_rate *rate) {
 }
 
 void figures_reset(struct figures_samples *samples) {
-    *samples = (struct figures_samples){.memory_peak_bytes = samples->memory_peak_bytes};
+    *samples = (struct figures_samples){.memory_peak_bytes = samples->memory_peak_bytes,
+                                        .memory_peak_ms = samples->memory_peak_ms};
 }

@@ -32,6 +32,7 @@ struct figures_samples {
     int64_t over_since_us; /* memory is over maxmemory since then; 0: it is not */
     uint64_t over_us;      /* how long it has been, before that */
     uint64_t memory_peak_bytes;
+    int64_t memory_peak_ms; /* wall clock: when that peak was seen */
 };
 
 /* Takes a sample of all workers' published counters. */

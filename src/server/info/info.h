@@ -30,6 +30,7 @@ void info_command_stats(struct buffer *info, struct server *server, const struct
 void info_latency_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_error_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_waits(struct buffer *info, struct server *server, const struct tally *tally);
+void info_threads(struct buffer *info, struct server *server);
 void info_workers(struct buffer *info, struct server *server);
 void info_keyspace(struct buffer *info, struct server *server, const struct tally *tally);
 /* A worker's line of that section. On its thread, or under a stop. */

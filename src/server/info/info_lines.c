@@ -181,6 +181,16 @@ void info_append_worker(struct buffer *text, const struct worker *worker) {
     buffer_format(text, ",busy_usec=%llu\r\n", (unsigned long long)(worker->busy_ns / 1000));
 }
 
+/* Redis has a line for each I/O thread. Here the workers read and write the sockets. Under a stop. */
+void info_threads(struct buffer *text, struct server *server) {
+    for (uint32_t i = 0; i < server->node.worker_count; i++) {
+        const struct worker *worker = server->node.workers[i];
+        buffer_format(text, "io_thread_%u:clients=%u,reads=%llu,writes=%llu\r\n", i,
+                      worker->connections_count, (unsigned long long)worker->reads,
+                      (unsigned long long)worker->writes);
+    }
+}
+
 void info_workers(struct buffer *text, struct server *server) {
     for (uint32_t i = 0; i < server->node.worker_count; i++) {
         info_append_worker(text, server->node.workers[i]);

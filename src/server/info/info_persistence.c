@@ -103,6 +103,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_signed(info, "rdb_last_bgsave_time_sec", snapshots->last_duration_s);
     info_signed(info, "rdb_current_bgsave_time_sec", snapshots->current_duration_s);
     info_unsigned(info, "rdb_saves", snapshots->count);
+    info_unsigned(info, "rdb_saves_consecutive_failures", snapshots->failures_in_a_row);
     info_text(info, "rdb_last_cow_size", "0");
     info_unsigned(info, "rdb_last_load_keys_expired", is_loading ? 0 : server->loaded_keys_expired);
     info_unsigned(info, "rdb_last_load_keys_loaded", is_loading ? 0 : server->loaded_keys);

@@ -87,7 +87,10 @@ void info_clients(struct buffer *info, struct server *server, const struct tally
     info_unsigned(info, "client_recent_max_output_buffer", tally->output_max);
     info_unsigned(info, "blocked_clients", atomic_load(&node->blocked_clients));
     info_unsigned(info, "tracking_clients", tally->tracking.clients);
+    info_unsigned(info, "pubsub_clients", sums.subscribers);
+    info_unsigned(info, "watching_clients", sums.watching_clients);
     info_unsigned(info, "clients_in_timeout_table", atomic_load(&node->blocked_with_timeout));
+    info_unsigned(info, "total_watched_keys", sums.watched_keys);
     info_unsigned(info, "total_blocking_keys", sums.waited_keys);
     info_unsigned(info, "total_blocking_keys_on_nokey", sums.waited_keys_removal);
 }
@@ -121,6 +124,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_size(info, "used_memory_rss_human", memory.resident);
     info_unsigned(info, "used_memory_peak", memory.peak);
     info_size(info, "used_memory_peak_human", memory.peak);
+    info_signed(info, "used_memory_peak_time", tally->samples.memory_peak_ms / 1000);
     info_percent(info, "used_memory_peak_perc",
                  100 * memory_figures_ratio(memory.used, memory.peak));
     info_unsigned(info, "used_memory_overhead", memory.overhead);
@@ -130,6 +134,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "allocator_allocated", memory.allocator.allocated);
     info_unsigned(info, "allocator_active", memory.allocator.active);
     info_unsigned(info, "allocator_resident", memory.allocator.resident);
+    info_unsigned(info, "allocator_muzzy", memory.allocator.muzzy);
     info_unsigned(info, "total_system_memory", memory.system);
     info_size(info, "total_system_memory_human", memory.system);
     info_unsigned(info, "used_memory_lua", memory.scripts.machine_bytes);
@@ -165,11 +170,16 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "mem_not_counted_for_evict", memory.own);
     info_unsigned(info, "mem_replication_backlog", memory.backlog);
     info_unsigned(info, "mem_total_replication_buffers", memory.replication);
+    info_text(info, "mem_replica_full_sync_buffer", "0");
     info_unsigned(info, "mem_clients_slaves", memory.links);
     info_unsigned(info, "mem_clients_normal", memory.clients);
+    info_text(info, "mem_cluster_slot_migration_output_buffer", "0");
+    info_text(info, "mem_cluster_slot_migration_input_buffer", "0");
+    info_text(info, "mem_cluster_slot_migration_input_buffer_peak", "0");
     info_unsigned(info, "mem_cluster_links", cluster.links_bytes);
     info_unsigned(info, "mem_aof_buffer", memory.log);
     info_text(info, "mem_allocator", memory_allocator_name());
+    info_text(info, "mem_overhead_db_hashtable_rehashing", "0");
     info_text(info, "active_defrag_running", "0");
     info_unsigned(info, "lazyfree_pending_objects",
                   background_pending(node->background) + sums.lazyfree_pending);
@@ -220,6 +230,7 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_unsigned(info, "expire_cycle_cpu_milliseconds", sums.expire_us / US_PER_MS);
     info_unsigned(info, "evicted_keys", sums.evicted_keys);
     info_unsigned(info, "evicted_clients", atomic_load(&node->evicted_clients));
+    info_unsigned(info, "evicted_scripts", tally->evicted_scripts);
     info_unsigned(info, "total_eviction_exceeded_time",
                   samples->over_us / US_PER_MS + over_memory_ms);
     info_unsigned(info, "current_eviction_exceeded_time", over_memory_ms);
@@ -249,6 +260,8 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_unsigned(info, "total_writes_processed", sums.writes);
     info_text(info, "io_threaded_reads_processed", "0");
     info_text(info, "io_threaded_writes_processed", "0");
+    info_text(info, "io_threaded_total_prefetch_batches", "0");
+    info_text(info, "io_threaded_total_prefetch_entries", "0");
     info_unsigned(info, "client_query_buffer_limit_disconnections",
                   atomic_load(&node->clients_over_query));
     info_unsigned(info, "client_output_buffer_limit_disconnections",

@@ -5,6 +5,7 @@
 #include "config/parts.h"
 #include "server/info/memory_figures.h"
 #include "store/slot_memory.h"
+#include "worker/connection/client_info.h"
 #include "worker/slots/slot_load.h"
 
 #include <stdlib.h>
@@ -109,6 +110,7 @@ static void add_store(struct tally *tally, const struct store *store) {
     sums->shapes += store->shapes.count;
     sums->shapes_bytes += store->shapes.size_bytes;
     sums->expired_time_cap_reached += statistics->expired_time_cap_reached;
+    sums->watched_keys += store->watches.watched_keys;
     sums->waited_keys += store->watches.queues;
     sums->waited_keys_removal += store->watches.removal_queues;
     if (statistics->expired_stale_percent > tally->expired_stale_percent) {
@@ -144,6 +146,8 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
 
 static void add_connection(struct tally *tally, const struct connection *connection) {
     tally->sums.clients_bytes += connection_memory_bytes(connection);
+    tally->sums.subscribers += pubsub_subscriptions(connection) > 0;
+    tally->sums.watching_clients += client_info_watched_keys(connection) > 0;
     tally->input_max = larger(tally->input_max, connection->input_capacity);
     tally->output_max = larger(tally->output_max, connection_output_bytes(connection));
 }
@@ -221,6 +225,9 @@ void tally_take(struct tally *tally, struct server *server, unsigned parts) {
         for (enum pubsub_kind kind = 0; kind < PUBSUB_KINDS; kind++) {
             tally->sums.topics[kind] = pubsub_topics(node, kind);
         }
+    }
+    if ((parts & TALLY_SCRIPTS) != 0) {
+        tally->evicted_scripts = atomic_load(&node->scripts->store.evicted);
     }
     if ((parts & TALLY_TRACKING) != 0) {
         tally->tracking = trackers_figures(node);

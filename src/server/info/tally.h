@@ -26,12 +26,13 @@
 /* The parts that cost more than a few additions. */
 enum tally_part {
     TALLY_COMMANDS = 1 << 0,    /* commands and waits */
-    TALLY_CONNECTIONS = 1 << 1, /* clients_bytes, input_max, output_max */
+    TALLY_CONNECTIONS = 1 << 1, /* clients_bytes to watching_clients, input_max, output_max */
     TALLY_DATABASES = 1 << 2,
     TALLY_MEMORY = 1 << 3, /* table_bytes, keys and scripts; memory is measured anew */
     TALLY_ERRORS = 1 << 4,
     TALLY_TOPICS = 1 << 5,
     TALLY_TRACKING = 1 << 6,
+    TALLY_SCRIPTS = 1 << 7, /* evicted_scripts */
 };
 
 /* Only uint64_t, so that tally_merge() can add them as an array. */
@@ -51,10 +52,13 @@ struct tally_sums {
     uint64_t busy_us;
     uint64_t expire_us;
     uint64_t clients_bytes;
+    uint64_t subscribers;
+    uint64_t watching_clients;
     uint64_t topics[PUBSUB_KINDS]; /* in a survey, once for each worker that has subscribers */
 
     uint64_t keys;
     uint64_t table_bytes;
+    uint64_t watched_keys;
     uint64_t waited_keys;
     uint64_t waited_keys_removal;
     uint64_t lazyfree_pending;
@@ -105,6 +109,7 @@ struct tally {
 
     /* These need a stop. A survey leaves them 0. */
     struct scripts_figures scripts;
+    uint64_t evicted_scripts;
     struct tracking_figures tracking;
 };
 

@@ -119,11 +119,12 @@ void denial_log_add_http(struct denial_log *log, struct span user, const char *a
     const struct denial_note note = {DENIED_LOGIN, span_of_string("HTTP"), user};
     struct denial_entry *entry = make_entry(&note, "toplevel");
     /* Client libraries expect these fields. */
-    buffer_format(&entry->client,
-                  "id=0 addr=%s laddr= fd=-1 name= age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 "
-                  "multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 "
-                  "omem=0 tot-mem=0 events=r cmd=NULL user=default redir=-1 resp=2",
-                  address);
+    buffer_format(
+        &entry->client,
+        "id=0 addr=%s laddr= fd=-1 name= age=0 idle=0 flags=N db=0 sub=0 psub=0 ssub=0 "
+        "multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 "
+        "omem=0 tot-mem=0 events=r cmd=NULL user=default redir=-1 resp=2",
+        address);
     add_entry(log, entry, count_max);
 }
 

@@ -83,14 +83,15 @@ static void append_identity(struct buffer *text, const struct connection *connec
     buffer_format(
         text,
         "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=%lld flags=%s db=%u "
-        "sub=%u psub=%u ssub=%u multi=%d",
+        "sub=%u psub=%u ssub=%u multi=%d watch=%u",
         (unsigned long long)connection->id, connection->peer, connection->own,
         connection->transport.fd, or_empty(connection->name),
         (long long)(now_ms - connection->created_ms) / 1000,
         (long long)(now_ms - connection->last_active_ms) / 1000, flags, connection->database,
         pubsub_count(connection, PUBSUB_CHANNEL), pubsub_count(connection, PUBSUB_PATTERN),
         pubsub_count(connection, PUBSUB_SHARD_CHANNEL),
-        connection_in_multi(connection) ? (int)connection->transaction->commands_count : -1);
+        connection_in_multi(connection) ? (int)connection->transaction->commands_count : -1,
+        client_info_watched_keys(connection));
 }
 
 static void append_memory(struct buffer *text, const struct connection *connection) {
@@ -112,6 +113,13 @@ static void append_memory(struct buffer *text, const struct connection *connecti
                   output_text, others, output - output_text, connection_memory_bytes(connection));
 }
 
+/* As in Redis, the command that asks does not count yet. */
+static uint64_t finished_commands(const struct connection *connection) {
+    bool is_in_command = connection->home->running == connection;
+    return connection->commands - (is_in_command && connection->commands > 0);
+}
+
+/* Appends the fields that Redis has, without a newline. */
 static void append(struct buffer *text, const struct connection *connection, bool has_lost) {
     append_identity(text, connection, has_lost);
     buffer_append_string(text, connection->follows_redirects ? " capa=r" : "");
@@ -122,20 +130,26 @@ static void append(struct buffer *text, const struct connection *connection, boo
                   connection->user->name, (long long)tracker_redirect_id(connection),
                   connection->reply.protocol, or_empty(connection->library_name),
                   or_empty(connection->library_version));
+    buffer_format(text, " io-thread=%u tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
+                  connection->home->index, (unsigned long long)connection->read_bytes,
+                  (unsigned long long)connection->written_bytes,
+                  (unsigned long long)finished_commands(connection));
 }
 
 void client_info_append_link(struct buffer *text, const struct client_link *link) {
-    buffer_format(text,
-                  "id=%llu addr=%s laddr=%s fd=%d name= age=%lld idle=%lld flags=%c db=0 sub=0 "
-                  "psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 "
-                  "obl=%llu oll=0 omem=0 tot-mem=%llu events=r cmd=%s user=%s redir=-1 resp=2 "
-                  "lib-name= lib-ver= tot-cmds=0 cmd-usec=0 wait-usec=0\n",
-                  (unsigned long long)link->id, link->peer, link->own, link->fd,
-                  (long long)(clock_monotonic_us() / 1000 - link->created_ms) / 1000,
-                  (long long)(clock_monotonic_us() / 1000 - link->heard_ms) / 1000,
-                  link->is_primary ? 'M' : 'S', (unsigned long long)link->output_bytes,
-                  (unsigned long long)link->output_bytes,
-                  link->command == NULL ? "NULL" : link->command, link->user);
+    buffer_format(
+        text,
+        "id=%llu addr=%s laddr=%s fd=%d name= age=%lld idle=%lld flags=%c db=0 sub=0 "
+        "psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 "
+        "obl=%llu oll=0 omem=0 tot-mem=%llu events=r cmd=%s user=%s redir=-1 resp=2 "
+        "lib-name= lib-ver= io-thread=0 tot-net-in=0 tot-net-out=0 tot-cmds=0 cmd-usec=0 "
+        "wait-usec=0\n",
+        (unsigned long long)link->id, link->peer, link->own, link->fd,
+        (long long)(clock_monotonic_us() / 1000 - link->created_ms) / 1000,
+        (long long)(clock_monotonic_us() / 1000 - link->heard_ms) / 1000,
+        link->is_primary ? 'M' : 'S', (unsigned long long)link->output_bytes,
+        (unsigned long long)link->output_bytes, link->command == NULL ? "NULL" : link->command,
+        link->user);
 }
 
 void client_info_append_line(struct buffer *text, const struct connection *connection,
@@ -159,19 +173,21 @@ void client_info_append_running(struct buffer *text, const struct worker *worker
         return;
     }
     bool is_in_multi = connection_in_multi(connection);
-    buffer_format(text,
-                  "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=0 flags=%c db=%u sub=0 "
-                  "psub=0 ssub=0 multi=%d qbuf=0 qbuf-free=0 argv-mem=%zu multi-mem=0 rbs=0 rbp=0 "
-                  "obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=-1 resp=%d "
-                  "lib-name=%s lib-ver=%s",
-                  (unsigned long long)connection->id, connection->peer, connection->own,
-                  connection->transport.fd, or_empty(connection->name),
-                  (long long)(clock_monotonic_us() / 1000 - connection->created_ms) / 1000,
-                  is_in_multi ? 'x' : 'N', connection->database,
-                  is_in_multi ? (int)connection->transaction->commands_count : -1,
-                  argument_bytes(connection), connection->last_command->full_name,
-                  connection->user->name, connection->reply.protocol,
-                  or_empty(connection->library_name), or_empty(connection->library_version));
+    buffer_format(
+        text,
+        "id=%llu addr=%s laddr=%s fd=%d name=%s age=%lld idle=0 flags=%c db=%u sub=0 "
+        "psub=0 ssub=0 multi=%d watch=%u qbuf=0 qbuf-free=0 argv-mem=%zu multi-mem=0 rbs=0 rbp=0 "
+        "obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=%s user=%s redir=-1 resp=%d "
+        "lib-name=%s lib-ver=%s io-thread=%u tot-net-in=0 tot-net-out=0 tot-cmds=%llu",
+        (unsigned long long)connection->id, connection->peer, connection->own,
+        connection->transport.fd, or_empty(connection->name),
+        (long long)(clock_monotonic_us() / 1000 - connection->created_ms) / 1000,
+        is_in_multi ? 'x' : 'N', connection->database,
+        is_in_multi ? (int)connection->transaction->commands_count : -1,
+        client_info_watched_keys(connection), argument_bytes(connection),
+        connection->last_command->full_name, connection->user->name, connection->reply.protocol,
+        or_empty(connection->library_name), or_empty(connection->library_version),
+        connection->home->index, (unsigned long long)connection->commands);
 }
 
 void client_info_log(enum log_level level, const char *before, const struct connection *connection,

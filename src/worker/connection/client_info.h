@@ -15,7 +15,7 @@
 #include "worker/connection/client_links.h"
 #include "worker/connection/connection.h"
 
-/* Appends "id=1 addr=... lib-ver=", the fields of waits.h and a newline: a line of CLIENT LIST.
+/* Appends "id=1 addr=... tot-cmds=7", the fields of waits.h and a newline: a line of CLIENT LIST.
  * has_lost: a key that it watches has changed; who does not know says false. */
 void client_info_append_line(struct buffer *text, const struct connection *connection,
                              bool has_lost);
@@ -25,6 +25,10 @@ void client_info_append_own_line(struct buffer *text, const struct connection *c
 /* The same without the newline, for a connection whose command runs on WORKER, at home or not. */
 void client_info_append_running(struct buffer *text, const struct worker *worker,
                                 const struct connection *connection);
+/* How many keys the connection watches for its next EXEC. */
+static inline uint32_t client_info_watched_keys(const struct connection *connection) {
+    return connection->transaction == NULL ? 0 : connection->transaction->watched_count;
+}
 /* The letters of its field `flags`, in Redis' order. */
 #define CLIENT_FLAGS_BYTES 24
 void client_info_flags(const struct connection *connection, bool has_lost,

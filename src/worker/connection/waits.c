@@ -238,8 +238,7 @@ void waits_append_fields(struct buffer *text, const struct connection *connectio
     for (int cause = 0; cause < WAIT_CAUSES; cause++) {
         total_us += waits->wait_us[cause];
     }
-    buffer_format(text, " tot-cmds=%llu cmd-usec=%llu wait-usec=%llu",
-                  (unsigned long long)connection->commands, (unsigned long long)waits->run_us,
+    buffer_format(text, " cmd-usec=%llu wait-usec=%llu", (unsigned long long)waits->run_us,
                   (unsigned long long)total_us);
     for (enum wait_cause cause = 0; cause < WAIT_CAUSES; cause++) {
         if (waits->wait_us[cause] != 0) {

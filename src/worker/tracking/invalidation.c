@@ -66,13 +66,20 @@ void invalidation_push_to_all(struct worker *worker) {
     trackers_each(worker->node->trackers, push_all_visit, worker);
 }
 
+/* Whether the client still wants to hear of keys that it has read. A client that has changed to
+ * BCAST does not, but it must hear that its REDIRECT target has closed. */
+static bool wants_read_keys(const struct tracker *tracker) {
+    return tracker_is_on(tracker) &&
+           ((tracker->modes & TRACKER_BCAST) == 0 || tracker_receiver(tracker) == NULL);
+}
+
 uint64_t invalidation_deliver(const struct worker *worker, struct span key, struct span readers) {
     uint64_t homes = 0;
     for (size_t at = 0; at < readers.length; at += sizeof(uint64_t)) {
         uint64_t id = 0;
         memcpy(&id, readers.bytes + at, sizeof(id));
         const struct tracker *tracker = trackers_find(worker->node->trackers, id);
-        if (tracker != NULL && tracker_is_on(tracker)) {
+        if (tracker != NULL && wants_read_keys(tracker)) {
             homes |= UINT64_C(1) << invalidation_push(worker, tracker, &key, 1)->index;
         }
     }

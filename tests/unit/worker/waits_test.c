@@ -88,8 +88,8 @@ START_TEST(a_wait_for_the_log_counts_for_its_command_and_not_as_its_run) {
     expect_part(&logged, &other, "SLOWLOG GET\r\n",
                 ":1500000\r\n*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$20\r\n... (waited for log)\r\n");
     expect_part(&logged, &peer, "CLIENT LIST\r\n",
-                " tot-cmds=3 cmd-usec=0 wait-usec=1500000 wait-log-usec=1500000\n");
-    expect_part(&logged, &peer, "CLIENT INFO\r\n", " lib-ver=\n");
+                " tot-cmds=2 cmd-usec=0 wait-usec=1500000 wait-log-usec=1500000\n");
+    expect_part(&logged, &peer, "CLIENT INFO\r\n", " tot-cmds=3\n");
     logged_free(&logged);
     close(peer.fd);
     close(other.fd);
