@@ -4,6 +4,9 @@ A row that has patterns allows a differing reply wherever all of them match. A r
 used by name, by `>differs NAME "reply"` in a script. A row may also list names: INFO fields and options
 that Tarn lacks, options whose default differs.
 
+A row with `decimals` allows only replies that are equal once their numbers are rounded to so many decimals.
+A row with `added` allows only texts that are equal once that pattern is removed from Tarn's.
+
 A row with `versions` holds only beside a reference of these versions. Beside others it is as if it were not
 there, and `>differs` compares the two replies.
 """
@@ -11,11 +14,22 @@ there, and `>differs` compares the two replies.
 import re
 
 NAME_LISTS = ("info-missing", "config-missing", "config-differs")
-FIELDS = ("command", "redis", "tarn", "reason", "versions") + NAME_LISTS
+FIELDS = ("command", "redis", "tarn", "reason", "versions", "decimals", "added") + NAME_LISTS
 
 
 class DifferencesError(Exception):
     """A row that cannot be read."""
+
+
+def rounded(reply: bytes, decimals: int) -> bytes:
+    """The raw reply with every fraction written with so many decimals, and without its length."""
+    return re.sub(rb"(?:\$\d+\r\n|,)(-?\d+(?:\.\d+)?(?:e-\d+)?)\r\n",
+                  lambda match: b"%.*f\r\n" % (decimals, float(match.group(1))), reply)
+
+
+def without_length(reply: bytes) -> bytes:
+    """The raw reply behind its first line."""
+    return reply.partition(b"\r\n")[2]
 
 
 class Row:
@@ -43,6 +57,12 @@ class Row:
 
     def allows(self, command, reference, subject):
         if not self.has_patterns or not self.is_in_force:
+            return False
+        decimals = int(self.fields.get("decimals", 0))
+        if decimals and rounded(reference, decimals) != rounded(subject, decimals):
+            return False
+        if "added" in self.fields and without_length(reference) != re.sub(
+                self.fields["added"].encode(), b"", without_length(subject)):
             return False
         texts = {"command": command, "redis": reference, "tarn": subject}
         return all(re.fullmatch(self.fields[field].encode(), text, re.DOTALL | (
