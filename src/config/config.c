@@ -181,8 +181,14 @@ struct assignment {
     bool changes;
 };
 
+/* Whether the new value differs from the old one. The text of a custom value may hide a part of it:
+ * notify-keyspace-events shows "An" as "A". */
 static bool assignment_differs(const struct assignment *assignment) {
     const struct option *row = assignment->entry->row;
+    if (row->type == OPTION_CUSTOM &&
+        memcmp(assignment->entry->place, assignment->other, option_place_bytes(row)) != 0) {
+        return true;
+    }
     struct buffer texts = BUFFER_EMPTY;
     option_format(row, assignment->entry->place, &texts);
     size_t length = texts.length;

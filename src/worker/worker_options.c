@@ -92,6 +92,9 @@ static const struct option_custom output_limits = {
 
 /* notify-keyspace-events */
 
+/* The class of the arrays of Redis 8.8. Its letter is kept, and no event here has this bit. */
+#define NOTIFY_ARRAYS (1 << 30)
+
 static const struct {
     char letter;
     int classes;
@@ -108,6 +111,7 @@ static const struct {
     {'e', EVENT_EVICTED},
     {'t', EVENT_STREAM},
     {'d', EVENT_MODULE},
+    {'a', NOTIFY_ARRAYS},
     {'n', EVENT_NEW},
     {'o', EVENT_OVERWRITTEN},
     {'c', EVENT_TYPE_CHANGED},
@@ -133,7 +137,7 @@ static bool notify_parse(const struct option *row, void *place, const struct spa
         }
         if (letter == NOTIFY_LETTERS) {
             buffer_append_string(error,
-                                 "Invalid event class character. Use 'Ag$lshzxeKEtmdnocSTIV'.");
+                                 "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.");
             return false;
         }
         classes |= notify_letters[letter].classes;
@@ -151,8 +155,8 @@ static void notify_format(const struct option *row, const void *place, struct bu
         int members = notify_letters[i].classes;
         if ((left & members) == members) {
             buffer_append_byte(text, notify_letters[i].letter);
-            /* Beside A, Redis does not show n. */
-            left &= members == EVENT_ALL ? ~(members | EVENT_NEW) : ~members;
+            /* Beside A, Redis does not show a and n. */
+            left &= members == EVENT_ALL ? ~(members | NOTIFY_ARRAYS | EVENT_NEW) : ~members;
         }
     }
 }

@@ -703,7 +703,7 @@ START_TEST(the_errors_of_special_options_are_those_of_redis) {
                                                    "in buffer limit configuration.",
           "client-output-buffer-limit", "normal 0 0 -1");
     FAILS(SET_FAILED("notify-keyspace-events") " - Invalid event class character. Use "
-                                               "'Ag$lshzxeKEtmdnocSTIV'.",
+                                               "'Ag$lshzxeKEtmdnocaSTIV'.",
           "notify-keyspace-events", "q");
     FAILS(
         SET_FAILED("latency-tracking-info-percentiles") " - latency-tracking-info-percentiles "
