@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/stat.h>
 
 #define KEYS_MAX 1000000 /* more than are written while a node starts again */
 #define SHARD_NODES 3
@@ -261,7 +262,8 @@ START_TEST(a_primary_that_is_to_end_makes_way_first) {
 }
 END_TEST
 
-/* The new replica has its link, and joins the in-sync set only some heartbeats later. */
+/* A copied replica is in sync once it has saved its copy. A folder in the snapshot's place delays
+ * that. */
 START_TEST(a_primary_that_is_to_end_waits_for_a_replica_that_is_about_to_be_in_sync) {
     struct server nodes[SHARD_NODES];
     for (size_t i = 0; i < SHARD_NODES; i++) {
@@ -272,13 +274,21 @@ START_TEST(a_primary_that_is_to_end_waits_for_a_replica_that_is_about_to_be_in_s
     redisContext *client = server_connect(&nodes[0]);
     EXPECT(client, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
     expect_soon(client, "+OK", "SET key value");
+    char obstacle[128];
+    snprintf(obstacle, sizeof(obstacle), "%s/dump.snapshot", nodes[1].folder);
+    unlink(obstacle);
+    ck_assert_int_eq(mkdir(obstacle, 0700), 0);
     replicate(&nodes[1], &nodes[0]);
     node_expect_soon(&nodes[0], "connected_slaves:1", "INFO replication");
     node_expect_soon(&nodes[0], " slave ", "CLUSTER NODES");
     client_send(client, "SHUTDOWN");
+    server_expect_log(&nodes[0], "No replica can take over yet");
+    ck_assert_str_eq(node_ask(&nodes[0], "SET key later").bytes, "+OK");
+    ck_assert_int_eq(rmdir(obstacle), 0);
+    node_ask(&nodes[1], "BGSAVE");
     server_expect_end(&nodes[0]);
     redisFree(client);
-    node_expect_soon(&nodes[1], "value", "GET key");
+    node_expect_soon(&nodes[1], "later", "GET key");
     nodes_stop(nodes + 1, SHARD_NODES - 1);
 }
 END_TEST
