@@ -220,6 +220,25 @@ bool admission_check_user(struct worker *worker, struct connection *connection,
 
 #define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
 
+/* Whether `test` holds for the command. For EXEC the test must hold for each queued command. */
+static bool holds_for(const struct connection *connection, const struct command_entry *entry,
+                      bool (*test)(const struct command_entry *entry)) {
+    return test(entry) ||
+           ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_all(connection, test));
+}
+
+static bool runs_while_busy(const struct command_entry *entry) {
+    return (entry->command->flags & COMMAND_ALLOW_BUSY) != 0;
+}
+
+/* Whether a replica that lacks slots runs the command. EXEC has COMMAND_LOADING only for the sake
+ * of its queue. */
+static bool runs_while_incomplete(const struct command_entry *entry) {
+    const struct command *row = entry->command;
+    return (row->rules & RULE_WHILE_INCOMPLETE) != 0 ||
+           ((row->flags & COMMAND_LOADING) != 0 && (row->rules & RULE_RUNS_QUEUE) == 0);
+}
+
 /* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
 static unsigned flags_of(const struct worker *worker, const struct connection *connection,
                          const struct request *request) {
@@ -308,7 +327,8 @@ static bool redirect(struct worker *worker, struct connection *connection,
     return true;
 }
 
-/* What a replica does not do, or not now. True: the reply says so. */
+/* Refuses what a replica cannot do: writes, and reads while its data is stale or incomplete.
+ * Returns true if the reply has the error. */
 static bool refuse_as_replica(struct worker *worker, struct connection *connection,
                               const struct command_entry *entry, unsigned flags) {
     const struct node *node = worker->node;
@@ -322,7 +342,7 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
         refusal =
             (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
     } else if (atomic_load(&node->is_incomplete) && (flags & COMMAND_LOADING) == 0 &&
-               (entry->command->rules & RULE_WHILE_INCOMPLETE) == 0) {
+               !holds_for(connection, entry, runs_while_incomplete)) {
         refusal = LOADING;
     }
     if (refusal != NULL) {
@@ -331,15 +351,21 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
     return refusal != NULL;
 }
 
-/* What frees room, and so is let through where there is little: EXEC, if all its writes do. */
+/* Whether the command has the rule. EXEC has the rules that all of its queued writes have. */
+static bool writes_have_rule(const struct connection *connection, const struct command_entry *entry,
+                             unsigned rule) {
+    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
+               ? transaction_writes_have_rule(connection, rule)
+               : (entry->command->rules & rule) != 0;
+}
+
+/* Whether the command only deletes, and the log still has room for deletions. FLUSHALL always
+ * fits. */
 static bool may_delete(const struct node *node, const struct connection *connection,
                        const struct command_entry *entry) {
-    unsigned rules = entry->command->rules;
-    bool deletes = (rules & RULE_RUNS_QUEUE) != 0 ? transaction_only_deletes(connection)
-                                                  : (rules & RULE_DELETES) != 0;
-    /* What a flush leaves always fits. */
-    return deletes && ((rules & RULE_FLUSHES_ALL) != 0 || node->log == NULL ||
-                       oplog_end_position(node->log) < atomic_load(&node->deletions_end));
+    return writes_have_rule(connection, entry, RULE_DELETES) &&
+           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) || node->log == NULL ||
+            oplog_end_position(node->log) < atomic_load(&node->deletions_end));
 }
 
 static void refuse_for_room(struct worker *worker, struct connection *connection,
@@ -400,20 +426,45 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
 #define DOWN "CLUSTERDOWN The cluster is down"
 #define DOWN_FOR_WRITES DOWN " and only accepts read commands"
 
-/* This node is a primary that may not serve now. */
-static bool needs_lease(const struct worker *worker, const struct command_entry *entry) {
-    return UNLIKELY(worker->lacks_lease) && cluster_needs_lease(entry->command) &&
-           !atomic_load(&worker->node->is_loading);
+static bool needs_no_lease(const struct command_entry *entry) {
+    return !cluster_needs_lease(entry->command);
 }
 
-/* It is about to begin, or to make way for another: who waits a little need not be refused. */
+/* Whether the command needs the lease of a primary. EXEC needs the lease for its watched keys, or
+ * for a queued command. */
+static bool needs_lease(const struct connection *connection, const struct command_entry *entry) {
+    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
+               ? transaction_watches(connection) || !transaction_all(connection, needs_no_lease)
+               : cluster_needs_lease(entry->command);
+}
+
+bool admission_queue_relies_on_lease(const struct worker *worker,
+                                     const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    if (transaction == NULL || transaction->commands_count == 0 ||
+        transaction_watches(connection)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct command *row = transaction->commands[i].command->command;
+        if (cluster_needs_lease(row) && !cluster_reads_without_lease(worker, row)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Admits a command that needs the lease, on a primary without one. The lease may be about to begin,
+ * or a successor about to take over. So the request waits a moment before it is refused. */
 static enum admission without_lease(struct worker *worker, struct connection *connection,
                                     const struct command_entry *entry) {
     const struct cluster *cluster = worker->node->cluster;
     if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
         return held_for(worker, WAIT_FOR_CLUSTER);
     }
-    if (cluster_reads_without_lease(worker, entry->command)) {
+    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0
+            ? !admission_queue_relies_on_lease(worker, connection)
+            : cluster_reads_without_lease(worker, entry->command)) {
         return ADMISSION_GRANTED;
     }
     admission_reject(worker, connection, entry,
@@ -574,7 +625,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     }
     const char *busy_error = worker->node->busy_error;
     if (UNLIKELY(busy_error != NULL)) {
-        if ((entry->command->flags & COMMAND_ALLOW_BUSY) != 0) {
+        if (holds_for(connection, entry, runs_while_busy)) {
             return ADMISSION_GRANTED;
         }
         admission_reject(worker, connection, entry, busy_error);
@@ -583,7 +634,8 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (waits_for_loading(worker, entry)) {
         return held_for(worker, WAIT_FOR_LOADING);
     }
-    if (needs_lease(worker, entry)) {
+    if (UNLIKELY(worker->lacks_lease) && needs_lease(connection, entry) &&
+        !atomic_load(&worker->node->is_loading)) {
         enum admission admission = without_lease(worker, connection, entry);
         if (admission != ADMISSION_GRANTED) {
             return admission;

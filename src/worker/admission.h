@@ -1,6 +1,9 @@
 /* Admission: may a request run at all, and now? Everything that is known without looking at data:
  * its command and arguments, who asks, and the state of worker and node.
  *
+ * A state of the node refuses nothing in a transaction that it allows alone. So a command is queued
+ * if it could run, and EXEC is judged by its queue, not by its own row.
+ *
  * A refusal writes the error, counts it, and spoils an open transaction; of EXEC it ends the
  * transaction. Thread: the worker on which the connection is.
  */
@@ -47,6 +50,10 @@ static inline bool admission_is_plain(const struct worker *worker,
            (node->cluster == NULL ||
             (cluster_serves(node->cluster, request) && !cluster_holds_slots(node->cluster)));
 }
+
+/* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */
+bool admission_queue_relies_on_lease(const struct worker *worker,
+                                     const struct connection *connection);
 
 /* A replica that must not answer with data that may be old: ADMISSION_CUT_OFF. */
 static inline bool admission_is_cut_off(const struct node *node) {

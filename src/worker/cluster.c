@@ -56,6 +56,14 @@ void cluster_check_lease(struct worker *worker) {
 
 /* ---- what a request asks for ---- */
 
+/* Some commands are served where others are redirected. EXEC has a privilege if all of its commands
+ * that name slots have it. */
+enum privilege {
+    PRIVILEGE_CHANNELS = 1 << 0, /* SPUBLISH and its like: channels stay while keys move */
+    PRIVILEGE_MIGRATE = 1 << 1,  /* MIGRATE runs at both ends of a move */
+    PRIVILEGE_IMPORT = 1 << 2,   /* the importer of a slot runs the command without ASKING */
+};
+
 /* The arguments that name slots, of one command or of all that EXEC runs. */
 struct inquiry {
     const struct worker *worker;
@@ -63,7 +71,10 @@ struct inquiry {
     const struct queued_command *command;
     bool has_waited; /* it was admitted before, and is blocked since */
     uint32_t names;  /* keys and sharded channels */
-    uint16_t slot;   /* of the first, and of all unless it crosses slots */
+    struct span first_name;
+    bool has_other_name; /* than the first */
+    unsigned lacks;      /* enum privilege: a command that names slots does not have these */
+    uint16_t slot;       /* of the first, and of all unless it crosses slots */
     bool crosses_slots;
     bool crosses_shards;     /* the slots do not all have one owner */
     bool has_migrating_slot; /* it crosses slots, and one of them is marked as migrating */
@@ -120,6 +131,9 @@ static void look_at_name(struct inquiry *inquiry, struct span name) {
     }
     if (inquiry->names++ == 0) {
         inquiry->slot = slot;
+        inquiry->first_name = name;
+    } else if (!inquiry->has_other_name) {
+        inquiry->has_other_name = !span_equal(name, inquiry->first_name);
     }
     if (slot != inquiry->slot) {
         look_at_other_slot(inquiry, slot);
@@ -129,7 +143,7 @@ static void look_at_name(struct inquiry *inquiry, struct span name) {
 /* Channels of sharded publish/subscribe have slots, too. */
 static void look_at_channels(struct inquiry *inquiry, const struct key_spec *spec,
                              const struct span *args, uint32_t args_count) {
-    if (inquiry->is_counting && inquiry->crosses_slots) {
+    if (inquiry->is_counting) {
         return; /* A channel stays with the slot's owner until the move has ended. */
     }
     uint32_t last = spec->last < 0 ? args_count - 1 : (uint32_t)(spec->begin + spec->last);
@@ -184,6 +198,23 @@ void cluster_each_slot(const struct queued_command *command,
     look_at_command(&inquiry, command->command->command, command->args, command->args_count);
 }
 
+static unsigned privileges_of(const struct command *command) {
+    if ((command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_PUBSUB) != 0) {
+        return PRIVILEGE_CHANNELS;
+    }
+    if ((command->rules & RULE_MOVES_KEYS) != 0) {
+        return PRIVILEGE_MIGRATE | PRIVILEGE_IMPORT;
+    }
+    return (command->flags & COMMAND_ASKING) != 0 ? PRIVILEGE_IMPORT : 0;
+}
+
+static bool has_privilege(const struct inquiry *inquiry, enum privilege privilege) {
+    const struct command *command = inquiry->command->command->command;
+    return (command->rules & RULE_RUNS_QUEUE) != 0 ? (inquiry->lacks & privilege) == 0
+                                                   : (privileges_of(command) & privilege) != 0;
+}
+
+/* Looks at the names of the request's command, or at those of all commands that EXEC would run. */
 static void look_at_all(struct inquiry *inquiry) {
     const struct queued_command *asked = inquiry->command;
     const struct command *command = asked->command->command;
@@ -194,7 +225,9 @@ static void look_at_all(struct inquiry *inquiry) {
     const struct transaction *transaction = inquiry->connection->transaction;
     for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
+        const uint32_t names = inquiry->names;
         look_at_command(inquiry, queued->command->command, queued->args, queued->args_count);
+        inquiry->lacks |= inquiry->names == names ? 0 : ~privileges_of(queued->command->command);
     }
 }
 
@@ -209,8 +242,7 @@ static void count_keys(void *context, struct redirect_keys *keys) {
 
 /* SPUBLISH and its like: as in Redis, their channels stay while keys of the slot move. */
 static bool names_channels(const struct inquiry *inquiry) {
-    const struct command *command = inquiry->command->command->command;
-    return (command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_PUBSUB) != 0;
+    return has_privilege(inquiry, PRIVILEGE_CHANNELS);
 }
 
 /* Whether the answer depends on which keys are here: the keys' only slot is on its way, or MIGRATE
@@ -266,12 +298,12 @@ static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *
                   ((command->command->rules & RULE_RUNS_QUEUE) != 0 &&
                    (transaction_flags(inquiry->worker, inquiry->connection) & COMMAND_WRITE) != 0),
         .is_sharded_pubsub = is_sharded_pubsub,
-        .is_migrate = (command->command->rules & RULE_MOVES_KEYS) != 0,
+        .is_migrate = has_privilege(inquiry, PRIVILEGE_MIGRATE),
         .is_asking = (inquiry->connection->flags & CONNECTION_ASKING) != 0 ||
-                     (flags & COMMAND_ASKING) != 0 || inquiry->has_waited,
+                     has_privilege(inquiry, PRIVILEGE_IMPORT) || inquiry->has_waited,
         .client_is_readonly =
             (inquiry->connection->flags & CONNECTION_READONLY) != 0 && !inquiry->is_for_importer,
-        .has_many_keys = inquiry->names > 1,
+        .has_many_keys = inquiry->has_other_name,
         .crosses_slots = inquiry->crosses_slots,
         .has_migrating_slot = inquiry->has_migrating_slot,
         .may_block = blocks,

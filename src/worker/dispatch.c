@@ -170,6 +170,19 @@ static void know_key(struct call *call, const struct connection *connection) {
     }
 }
 
+/* Notes what the reply waits for after a data command that is no request with one key. With a
+ * quorum, a command of EXEC with one key waits only for its slot, as the same command does alone. */
+static inline void gate_other_run(const struct worker *worker, struct connection *connection,
+                                  const struct queued_command *command) {
+    const struct command_entry *entry = command->command;
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && entry->has_one_key &&
+        entry->first_key != 0 && entry->first_key < command->args_count) {
+        gate_look(worker, connection, slot_of_key(command->args[entry->first_key]));
+    } else {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+}
+
 /* The common case: a data command whose stores are usable. known: what is known of its first
  * key. */
 __attribute__((always_inline)) static inline void run_data(struct worker *worker,
@@ -192,7 +205,7 @@ __attribute__((always_inline)) static inline void run_data(struct worker *worker
     if (LIKELY(known != NULL && request_has_one_key(known))) {
         gate_look(worker, connection, known->first_slot);
     } else {
-        connection->flags |= CONNECTION_FOLLOWS;
+        gate_other_run(worker, connection, command);
     }
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
@@ -484,9 +497,42 @@ static void apply_reply_mode(const struct worker *worker, struct connection *con
 
 /* What only tells of the node or the connection has no need of a quorum. */
 static bool shows_data(const struct command *row) {
-    return row->session == NULL ||
-           (row->rules & (RULE_RUNS_QUEUE | RULE_MOVES_KEYS | RULE_RUNS_SCRIPT)) != 0 ||
+    return row->session == NULL || (row->rules & (RULE_MOVES_KEYS | RULE_RUNS_SCRIPT)) != 0 ||
            ((row->flags & COMMAND_GATHERS) != 0 && (row->flags & COMMAND_PUBSUB) == 0);
+}
+
+static bool shows_no_data(const struct command_entry *entry) {
+    return !shows_data(entry->command);
+}
+
+/* Whether a queued command needs no wait for the whole log. run_data() notes the wait of a data
+ * command, and a session command such as PING or SELECT has nothing to wait for. */
+static bool notes_own_wait(const struct command_entry *entry) {
+    const struct command *row = entry->command;
+    return (row->flags & COMMAND_GATHERS) == 0 &&
+           (row->session == NULL || ((row->flags & COMMAND_FAST) != 0 &&
+                                     (row->flags & COMMAND_PUBSUB) == 0 && !shows_data(row)));
+}
+
+/* Notes what the reply of EXEC has to wait for: as much as the queued commands would alone, and the
+ * whole log if keys are watched. */
+__attribute__((noinline)) static void note_queue_reply(const struct worker *worker,
+                                                       struct connection *connection) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (cluster != NULL && cluster->is_primary &&
+        admission_queue_relies_on_lease(worker, connection)) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    const bool has_quorum = (connection->flags & CONNECTION_QUORUM) != 0;
+    const bool watches = transaction_watches(connection);
+    if (!has_quorum || watches || !transaction_all(connection, notes_own_wait)) {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+    const bool runs = connection_in_multi(connection) && !connection->transaction->is_aborted;
+    if (has_quorum && runs && (watches || !transaction_all(connection, shows_no_data))) {
+        /* A transaction may read as well as write. */
+        connection->flags |= CONNECTION_SHOWS_DATA | CONNECTION_READS;
+    }
 }
 
 /* Notes what the command's reply has to wait for, as far as its row tells: the table "When a reply
@@ -503,8 +549,8 @@ static inline void note_reply(const struct worker *worker, struct connection *co
     }
     if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && shows_data(row)) {
         connection->flags |= CONNECTION_SHOWS_DATA;
-        /* A transaction may read as well as write. */
-        if ((row->rules & (RULE_RUNS_QUEUE | RULE_RUNS_SCRIPT)) != 0) {
+        /* A script may read as well as write. */
+        if ((row->rules & RULE_RUNS_SCRIPT) != 0) {
             connection->flags |= CONNECTION_READS;
         }
     }
@@ -516,7 +562,11 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     unsigned flags = request->command->command->flags;
     struct queued_command command = command_of(connection, request);
     gate_begin_group(worker);
-    note_reply(worker, connection, request->command->command);
+    if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0)) {
+        note_queue_reply(worker, connection);
+    } else {
+        note_reply(worker, connection, request->command->command);
+    }
     if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && !is_stopped && worker->node->worker_count > 1) {
         return gather_step(worker, connection, &command, route, mark);
     }
@@ -536,8 +586,8 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     return DISPATCH_DONE;
 }
 
-/* Inside MULTI. A queue may take memory without end: whatever would join it is refused when there
- * is none. */
+/* Adds a request to the queue of MULTI. A full server refuses only commands that need memory, as it
+ * does outside of MULTI. client-query-buffer-limit bounds the queue itself. */
 static void queue(struct worker *worker, struct connection *connection,
                   const struct request *request) {
     if ((request->command->command->flags & COMMAND_NO_MULTI) != 0) {
@@ -545,11 +595,12 @@ static void queue(struct worker *worker, struct connection *connection,
                          "ERR Command not allowed inside a transaction");
         return;
     }
-    if (UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM)) {
+    struct queued_command queued = command_of(connection, request);
+    if (UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
+        (queued_command_flags(worker, &queued) & COMMAND_DENY_OOM) != 0) {
         admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
         return;
     }
-    struct queued_command queued = command_of(connection, request);
     if (UNLIKELY(!transaction_queue(connection->transaction, &queued))) {
         admission_reject(worker, connection, request->command, PARSER_OUT_OF_MEMORY);
         return;

@@ -188,9 +188,9 @@ static void hpersist(struct call *call) {
 /* ---- rows ---- */
 
 #define EXPIRE_ROW                                                                                 \
-    .arity = -6, .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,                         \
-    .features = FEATURES_COLLECTIONS, .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),              \
-    .group = "hash", .since = "7.4.0", .complexity = "O(N) with N the number of fields given."
+    .arity = -6, .flags = COMMAND_WRITE | COMMAND_FAST, .features = FEATURES_COLLECTIONS,          \
+    .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE), .group = "hash", .since = "7.4.0",             \
+    .complexity = "O(N) with N the number of fields given."
 #define TIME_ROW                                                                                   \
     .arity = -5, .flags = COMMAND_READONLY | COMMAND_FAST,                                         \
     .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS), .group = "hash", .since = "7.4.0",             \

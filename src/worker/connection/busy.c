@@ -28,6 +28,8 @@ void busy_begin(struct worker *worker, const char *error, bool has_written) {
     worker->node->busy_error = error;
 }
 
+/* The requests that are answered here use fields of the worker that belong to the script's run.
+ * These fields are put back afterwards. */
 void busy_step(struct worker *worker) {
     const struct node *node = worker->node;
     struct connection *running = worker->running;
@@ -35,11 +37,13 @@ void busy_step(struct worker *worker) {
     bool group_is_open = worker->group_is_open;
     bool group_is_watched = worker->group_is_watched;
     bool is_late = worker->is_late;
+    int64_t time_us = worker->time_us;
     worker->is_late = false; /* The script's time stands. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_serve_busy(node->workers[i]);
     }
     worker->is_late = is_late;
+    worker->time_us = time_us;
     worker->group_is_open = group_is_open;
     worker->group_is_watched = group_is_watched;
     worker->redacted_args = redacted_args;

@@ -57,11 +57,29 @@ bool transaction_has_rule(const struct connection *connection, unsigned rule) {
     return false;
 }
 
-bool transaction_only_deletes(const struct connection *connection) {
+bool transaction_all(const struct connection *connection,
+                     bool (*test)(const struct command_entry *entry)) {
+    const struct transaction *transaction = connection->transaction;
+    if (transaction == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        if (!test(transaction->commands[i].command)) {
+            return false;
+        }
+    }
+    return transaction->commands_count > 0;
+}
+
+bool transaction_watches(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->watched_count > 0;
+}
+
+bool transaction_writes_have_rule(const struct connection *connection, unsigned rule) {
     const struct transaction *transaction = connection->transaction;
     for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
         const struct command *command = transaction->commands[i].command->command;
-        if ((command->flags & COMMAND_WRITE) != 0 && (command->rules & RULE_DELETES) == 0) {
+        if ((command->flags & COMMAND_WRITE) != 0 && (command->rules & rule) == 0) {
             return false;
         }
     }

@@ -23,8 +23,13 @@ struct transaction_needs transaction_needs(const struct node *node,
 bool transaction_has_lost(const struct worker *worker, const struct connection *connection);
 /* True if a queued command has that rule. */
 bool transaction_has_rule(const struct connection *connection, unsigned rule);
-/* True if no queued command writes but those with RULE_DELETES. */
-bool transaction_only_deletes(const struct connection *connection);
+/* True if the transaction has queued commands, and `test` holds for each of them. */
+bool transaction_all(const struct connection *connection,
+                     bool (*test)(const struct command_entry *entry));
+/* True if the connection watches keys. Then EXEC reads these keys, whatever is queued. */
+bool transaction_watches(const struct connection *connection);
+/* True if each queued command that writes has that rule. */
+bool transaction_writes_have_rule(const struct connection *connection, unsigned rule);
 /* Flags that say when a command may run: a transaction has them if all its commands do. */
 #define TRANSACTION_ALL_FLAGS (COMMAND_LOADING | COMMAND_STALE)
 /* The flags of the queued commands together. On `worker`. */
