@@ -133,6 +133,33 @@ static void expect_chosen(const struct redis *sentinel, int former_port, int por
     EXPECT(sentinel->client, wanted, question);
 }
 
+START_TEST(sentinel_fails_over_on_request_by_priority_and_turns_the_other_servers) {
+    struct server first = server_start("--workers 2", NULL);
+    char option[64];
+    snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", first.port);
+    struct server barred = server_start(option, "--replica-priority 0", NULL);
+    struct server heir = server_start(option, "--workers 2", NULL);
+    redisContext *client = server_connect(&first);
+    EXPECT(client, "+OK", "SET key value");
+    EXPECT(client, ":2", "WAIT 2 0");
+    redisFree(client);
+    struct redis sentinel;
+    sentinel_start(&sentinel, first.port);
+    expect_replicas_known(&sentinel, 2);
+    expect_soon(sentinel.client, "+OK", "SENTINEL FAILOVER pair");
+    expect_chosen(&sentinel, first.port, heir.port);
+    client = server_connect(&heir);
+    EXPECT(client, "+OK", "SET key later");
+    expect_value_soon(&barred, "later");
+    redisFree(client);
+    redis_stop(&sentinel);
+    redis_remove_folder(&sentinel);
+    server_stop(&barred);
+    server_stop(&first);
+    server_stop(&heir);
+}
+END_TEST
+
 /* Without padding, a SET takes more bytes in the log than in commands, and an MSET takes fewer. So
  * the replica that is to miss a write would have the higher offset. */
 static void write_in_favour_of(redisContext *client, bool is_redis) {
@@ -192,6 +219,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one,
+        sentinel_fails_over_on_request_by_priority_and_turns_the_other_servers,
         sentinel_prefers_a_tarn_replica_to_a_redis_server_that_lacks_a_write,
         sentinel_prefers_a_redis_server_to_a_tarn_replica_that_lacks_a_write,
     };
