@@ -11,6 +11,7 @@
 #define TARN_TESTS_INTEGRATION_UNDO_SEEDS_H
 
 #include "tests/integration/server.h"
+#include "tests/integration/variables.h"
 
 #define UNDO_ROUNDS_DEFAULT (SEEDS_PART == 1 ? 6 : 2)
 
@@ -36,21 +37,6 @@ static inline void say(const char *format, ...) {
     }
 }
 
-/* Ends the program if the variable is no number above 0. */
-static inline uint64_t undo_variable(const char *name, uint64_t otherwise) {
-    const char *text = getenv(name);
-    if (text == NULL) {
-        return otherwise;
-    }
-    char *end = NULL;
-    long long number = strtoll(text, &end, 10);
-    if (*end != '\0' || number <= 0) {
-        fprintf(stderr, "%s must be a number above 0, not '%s'\n", name, text);
-        exit(EXIT_FAILURE);
-    }
-    return (uint64_t)number;
-}
-
 static inline bool undo_case_run(const char *program, const struct undo_case *one) {
     const char *wanted = getenv("CK_RUN_CASE");
     if ((wanted != NULL && strcmp(wanted, one->name) != 0) ||
@@ -66,10 +52,10 @@ static inline bool undo_case_run(const char *program, const struct undo_case *on
 
 /* Runs each case with each seed. Answers what main() returns. */
 static inline int undo_seeds_run(const char *program, const struct undo_case *cases, size_t count) {
-    uint64_t first = undo_variable("TARN_UNDO_SEED", 1);
-    uint64_t end = first + undo_variable("TARN_UNDO_SEEDS", 1);
+    uint64_t first = variable_number("TARN_UNDO_SEED", 1);
+    uint64_t end = first + variable_number("TARN_UNDO_SEEDS", 1);
     bool has_passed = true;
-    undo_seeds.rounds = undo_variable("TARN_UNDO_ROUNDS", UNDO_ROUNDS_DEFAULT);
+    undo_seeds.rounds = variable_number("TARN_UNDO_ROUNDS", UNDO_ROUNDS_DEFAULT);
     for (undo_seeds.seed = first; undo_seeds.seed < end; undo_seeds.seed++) {
         for (size_t i = 0; i < count; i++) {
             has_passed = undo_case_run(program, &cases[i]) && has_passed;
