@@ -9,6 +9,8 @@
 #ifndef TARN_TESTS_INTEGRATION_SOAK_FLEET_H
 #define TARN_TESTS_INTEGRATION_SOAK_FLEET_H
 
+#define _GNU_SOURCE 1 /* networks.h needs it before any header of the system. */
+
 #include "tests/integration/networks.h"
 #include "tests/integration/soak_link.h"
 #include "tests/integration/tls.h"

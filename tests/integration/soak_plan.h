@@ -6,8 +6,9 @@
 #ifndef TARN_TESTS_INTEGRATION_SOAK_PLAN_H
 #define TARN_TESTS_INTEGRATION_SOAK_PLAN_H
 
-#include "base/random.h"
 #include "tests/integration/soak_fleet.h"
+
+#include "base/random.h"
 
 #define SOAK_FAULTS_MAX 3
 

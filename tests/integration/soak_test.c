@@ -15,8 +15,6 @@
  *   TARN_SOAK_ROUNDS  how many rounds
  *   TARN_SOAK_SHOW    if it is set, the journal is also printed after a run that has passed
  */
-#define _GNU_SOURCE 1
-
 #include "tests/integration/soak_clients.h"
 #include "tests/integration/soak_operators.h"
 #include "tests/integration/variables.h"
