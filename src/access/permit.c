@@ -15,10 +15,11 @@ static bool has_keys(const struct command *command) {
     return command->keys[0].flags != 0 && (command->keys[0].flags & KEY_NOT_KEY) == 0;
 }
 
-/* Whether the command works on the data of the selected database. SWAPDB does not. */
+/* Whether the command works on the data of the selected database. SWAPDB does not.
+ * CLUSTER GETKEYSINSLOT lists keys, although Redis has it in no category of data. */
 static bool uses_selected_database(const struct command *command) {
     const unsigned on_data = CATEGORY_KEYSPACE | CATEGORY_READ | CATEGORY_WRITE;
-    return has_keys(command) ||
+    return has_keys(command) || strcmp(command->name, "getkeysinslot") == 0 ||
            (command->databases.first == 0 && (categories_of(command) & on_data) != 0);
 }
 

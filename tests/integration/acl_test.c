@@ -143,6 +143,7 @@ START_TEST(a_user_stays_in_its_databases) {
     EXPECT_PART(ann, " databases db=1,2 ", "ACL GETUSER ann");
     EXPECT(ann, NO_DATABASE, "GET a");
     EXPECT(ann, NO_DATABASE, "DBSIZE");
+    EXPECT(ann, NO_DATABASE, "CLUSTER GETKEYSINSLOT 0 1");
     EXPECT(ann, "+OK", "MULTI");
     EXPECT(ann, "+QUEUED", "SELECT 1");
     EXPECT(ann, "+QUEUED", "SET a 1");
@@ -158,7 +159,7 @@ START_TEST(a_user_stays_in_its_databases) {
     EXPECT(ann, ":1", "COPY a 3 DB 2");
     EXPECT(ann, "+OK", "SWAPDB 1 2");
     EXPECT_PART(ann, " reason database context lua object 0 username ann ", "ACL LOG 1");
-    ck_assert_int_eq(info(ann, "acl_access_denied_db"), UNIT_COUNT(refused) + 3);
+    ck_assert_int_eq(info(ann, "acl_access_denied_db"), UNIT_COUNT(refused) + 4);
     EXPECT(ann, "+OK", "CONFIG RESETSTAT");
     ck_assert_int_eq(info(ann, "acl_access_denied_db"), 0);
     redisFree(ann);
