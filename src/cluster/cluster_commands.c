@@ -8,6 +8,7 @@
 #include "config/parts.h"
 #include "io/clock.h"
 #include "store/hidden_slots.h"
+#include "worker/gate.h"
 
 #define IS_DISABLED "ERR This instance has cluster support disabled"
 
@@ -229,6 +230,16 @@ static void keyslot_command(struct session *session) {
     }
 }
 
+/* Tools end a move when the slot has no keys left. So the reply waits like a read, if this node
+ * serves or imports the slot. A new primary has no replicas yet, and is asked about other slots. */
+static void note_slot_shown(const struct session *session, uint16_t slot) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (map_slot_owner(cluster->map, slot) == cluster->myself ||
+        cluster->map->slots[slot].importer == cluster->myself) {
+        gate_note_data(session->connection);
+    }
+}
+
 static void countkeysinslot_command(struct session *session) {
     int64_t slot;
     if (seat_of(session) == NULL || !session_integer(session, 2, &slot, NULL)) {
@@ -238,6 +249,7 @@ static void countkeysinslot_command(struct session *session) {
         reply_error(session->reply, "ERR Invalid slot");
         return;
     }
+    note_slot_shown(session, (uint16_t)slot);
     reply_integer(session->reply,
                   (int64_t)cluster_slot_keys(session_server(session), (uint16_t)slot));
 }
@@ -267,6 +279,7 @@ static void getkeysinslot_command(struct session *session) {
         reply_error(session->reply, "ERR Invalid slot or number of keys");
         return;
     }
+    note_slot_shown(session, (uint16_t)slot);
     struct store *store = keyspace_store(session_node(session)->keyspace, (uint16_t)slot);
     const struct table *table =
         store_hides(store, (uint32_t)slot) ? NULL : store_table(store, 0, (uint16_t)slot);

@@ -5,6 +5,18 @@
 #include "scripts/scripts.h"
 #include "store/payload/dump_footer.h"
 #include "store/payload/value_codec.h"
+#include "worker/cluster.h"
+#include "worker/gate.h"
+
+/* Libraries are data, so the reply to a change or its refusal waits for the quorum. A node of a
+ * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */
+static void note_change(const struct session *session) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (cluster == NULL ||
+        cluster->map->shards[cluster->map->nodes[cluster->myself].shard].slots > 0) {
+        gate_note_data(session->connection);
+    }
+}
 
 static void reply_text(struct session *session, struct buffer *error) {
     buffer_append_byte(error, '\0');
@@ -47,6 +59,7 @@ static struct function_library *find_library(const struct machine *machine, stru
 
 /* FUNCTION LOAD [REPLACE] source */
 static void load_command(struct session *session) {
+    note_change(session);
     struct machine *machine = scripts_machine(session->worker);
     const struct libraries *libraries = scripts_libraries(session_node(session));
     struct span source = session->args[session->args_count - 1];
@@ -90,6 +103,7 @@ static void load_command(struct session *session) {
 }
 
 static void delete_command(struct session *session) {
+    note_change(session);
     struct span name = session->args[2];
     if (libraries_find(scripts_libraries(session_node(session)), name) == NULL) {
         reply_error(session->reply, "ERR Library not found");
@@ -101,6 +115,7 @@ static void delete_command(struct session *session) {
 
 /* FUNCTION FLUSH [SYNC|ASYNC]: deletes all libraries. */
 static void flush_command(struct session *session) {
+    note_change(session);
     if (session->args_count > 3) {
         session_reply_usage_error(session);
         return;
@@ -180,6 +195,7 @@ static void copy_libraries(struct libraries *target, const struct libraries *sou
 
 /* FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]: all libraries or none. */
 static void restore_command(struct session *session) {
+    note_change(session);
     struct span payload = session->args[2];
     enum restore_policy policy;
     unsigned version;
