@@ -70,6 +70,22 @@ static void outlet_flush(void *context) {
     cluster_links_hurry(part->links);
 }
 
+/* Passes a relayed frame to the code for its kind. Only nodes of the map publish, or ask for the
+ * page's figures. */
+static void outlet_relayed(void *context, const struct raft_id *source, unsigned kind,
+                           struct span body) {
+    const struct cluster_member *part = context;
+    const struct cluster_seat *seat = part->seat;
+    if (map_find(member_map(part->member), source->bytes) == MAP_NOBODY) {
+        return;
+    }
+    if (kind == BUS_PUBLICATION) {
+        cluster_publications_receive_relayed(seat->publications, source, body);
+    } else if (kind == BUS_PAGE && seat->receive_page != NULL) {
+        seat->receive_page(seat->server, source, body);
+    }
+}
+
 static void outlet_map(void *context, struct map *map) {
     struct cluster_member *part = context;
     (void)map;
@@ -135,6 +151,7 @@ static struct member_plan plan_of(struct cluster_member *part,
                 .context = part,
                 .send = outlet_send,
                 .flush = outlet_flush,
+                .relayed = outlet_relayed,
                 .map = outlet_map,
                 .answer = outlet_answer,
                 .role = outlet_role,
@@ -179,17 +196,27 @@ static void page_receive(const struct cluster_member *part, const struct raft_id
     }
 }
 
+/* Sends a message of the page over the node's link, or through relays. */
+static void page_send(const struct cluster_member *part, const struct raft_id *target,
+                      struct span body) {
+    if (member_is_relayed(part->member, target) && body.length <= MEMBER_RELAYED_BYTES_MAX) {
+        member_relay(part->member, target, BUS_PAGE, body);
+    } else {
+        cluster_links_send(part->links, target, BUS_PAGE, body);
+    }
+}
+
 void cluster_member_send_page(struct cluster_member *part, const struct raft_id *target,
                               struct span body) {
     if (!raft_id_is_none(target)) {
-        cluster_links_send(part->links, target, BUS_PAGE, body);
+        page_send(part, target, body);
         return;
     }
     const struct map *map = member_map(part->member);
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct raft_id id;
         memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
-        cluster_links_send(part->links, &id, BUS_PAGE, body); /* It has no link to itself. */
+        page_send(part, &id, body); /* It has no link to itself. */
     }
 }
 
@@ -211,9 +238,7 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
 }
 
 static void publications_step(const struct cluster_member *part) {
-    const struct map *map = member_map(part->member);
-    cluster_publications_send(part->seat->publications, part->links, map,
-                              map_find(map, part->self.bytes));
+    cluster_publications_send(part->seat->publications, part->links, part->member, &part->self);
     cluster_publications_deliver(part->seat->publications);
 }
 
@@ -326,7 +351,7 @@ static struct map_peer peer_of(const struct cluster_member *part, const struct m
     return (struct map_peer){
         .pong_received_ms = has_pong ? wall_ms - (int64_t)(now - peer.heard_ms) : 0,
         .replication_offset = peer.position,
-        .is_connected = peer.is_linked,
+        .is_connected = peer.is_linked || peer.is_relayed,
         .is_suspected = peer.is_suspected,
         .is_loading = peer.is_loading,
     };
@@ -398,7 +423,7 @@ static void features_step(struct cluster_member *part) {
     part->features = features;
     struct buffer behind = BUFFER_EMPTY;
     struct features_limit limit = {.used = features.used, .known = features.known_by_group};
-    member_features_behind(part->member, FEATURES_KNOWN, &behind);
+    member_features_behind(part->member, FEATURES_MOVES, &behind); /* No command needs more. */
     snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
              behind.length == 0 ? "" : behind.bytes);
     features_limit(shared, FEATURES_OF_CLUSTER, &limit);

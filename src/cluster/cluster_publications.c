@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "cluster/cluster.h"
 #include "config/parts.h"
 #include "io/clock.h"
@@ -28,6 +29,8 @@ struct cluster_publications {
     struct delivery *deliveries[KEYSPACE_STORES_MAX];
     atomic_size_t arriving_bytes[KEYSPACE_STORES_MAX]; /* to that worker, and not delivered yet */
     struct bus_parts *parts;
+    struct bus_parts *relayed_parts;
+    uint64_t number; /* of the last message that was sent */
     struct buffer sending;
     struct buffer frame;
     int64_t told_ms;
@@ -41,6 +44,8 @@ struct cluster_publications *cluster_publications_new(struct node *node) {
     struct cluster_publications *publications = memory_alloc_zeroed(sizeof(*publications));
     publications->node = node;
     publications->parts = bus_parts_new();
+    publications->relayed_parts = bus_parts_new();
+    publications->number = random_seed_draw();
     pthread_mutex_init(&publications->mutex, NULL);
     return publications;
 }
@@ -57,6 +62,7 @@ void cluster_publications_free(struct cluster_publications *publications) {
         delivery_free(publications->deliveries[i]);
     }
     bus_parts_free(publications->parts);
+    bus_parts_free(publications->relayed_parts);
     buffer_free(&publications->sending);
     buffer_free(&publications->frame);
     buffer_free(&publications->waiting);
@@ -107,24 +113,42 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
     }
 }
 
-/* The frame goes to each other node of the map, or of the shard. */
-static void frame_send(struct cluster_links *links, const struct map *map, uint16_t myself,
-                       bool is_sharded, struct span frame) {
-    for (uint16_t i = 0; i < map->nodes_count; i++) {
-        struct raft_id id;
-        if (i != myself && (!is_sharded || map->nodes[i].shard == map->nodes[myself].shard)) {
-            memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
-            cluster_links_send(links, &id, BUS_PUBLICATION, frame);
+struct receivers {
+    struct cluster_links *links;
+    struct member *member;
+    const struct map *map;
+    uint16_t myself;
+};
+
+/* Sends all pieces of a message to one node: over its link, or through relays. */
+static void pieces_send(struct cluster_publications *publications,
+                        const struct receivers *receivers, const struct raft_id *target,
+                        struct bus_relayed message) {
+    struct buffer *frame = &publications->frame;
+    if (member_is_relayed(receivers->member, target)) {
+        while (bus_publication_next_relayed(&message, frame)) {
+            member_relay(receivers->member, target, BUS_PUBLICATION, buffer_span(frame));
         }
+        return;
+    }
+    while (bus_publication_next(&message.whole, message.is_sharded, frame)) {
+        cluster_links_send(receivers->links, target, BUS_PUBLICATION, buffer_span(frame));
     }
 }
 
-static void message_send(struct cluster_publications *publications, struct cluster_links *links,
-                         const struct map *map, uint16_t myself, struct span *rest) {
-    bool is_sharded;
-    struct span whole = message_take(rest, &is_sharded);
-    while (bus_publication_next(&whole, is_sharded, &publications->frame)) {
-        frame_send(links, map, myself, is_sharded, buffer_span(&publications->frame));
+/* Sends the next message of `rest` to each other node of the map, or of the shard. */
+static void message_send(struct cluster_publications *publications,
+                         const struct receivers *receivers, struct span *rest) {
+    const struct map *map = receivers->map;
+    struct bus_relayed message = {.number = ++publications->number};
+    message.whole = message_take(rest, &message.is_sharded);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct raft_id id;
+        if (i != receivers->myself &&
+            (!message.is_sharded || map->nodes[i].shard == map->nodes[receivers->myself].shard)) {
+            memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+            pieces_send(publications, receivers, &id, message);
+        }
     }
 }
 
@@ -139,8 +163,10 @@ static void tell_lost(struct cluster_publications *publications) {
 }
 
 void cluster_publications_send(struct cluster_publications *publications,
-                               struct cluster_links *links, const struct map *map,
-                               uint16_t myself) {
+                               struct cluster_links *links, struct member *member,
+                               const struct raft_id *self) {
+    struct receivers receivers = {.links = links, .member = member, .map = member_map(member)};
+    receivers.myself = map_find(receivers.map, self->bytes);
     tell_lost(publications);
     pthread_mutex_lock(&publications->mutex);
     struct buffer taken = publications->waiting;
@@ -148,7 +174,7 @@ void cluster_publications_send(struct cluster_publications *publications,
     pthread_mutex_unlock(&publications->mutex);
     struct span rest = buffer_span(&taken);
     while (rest.length > 0) {
-        message_send(publications, links, map, myself, &rest);
+        message_send(publications, &receivers, &rest);
     }
     buffer_clear(&taken);
     if (taken.capacity > BUS_BODY_BYTES_MAX) {
@@ -163,6 +189,7 @@ void cluster_publications_send(struct cluster_publications *publications,
 void cluster_publications_forget(struct cluster_publications *publications,
                                  const struct raft_id *source) {
     bus_parts_forget(publications->parts, source);
+    bus_parts_forget(publications->relayed_parts, source);
 }
 
 /* Runs on the worker. */
@@ -203,18 +230,33 @@ static void deliver_to(struct cluster_publications *publications, uint32_t worke
     buffer_append_span(&delivery->bytes, whole);
 }
 
+/* Queues a whole message for the workers that have subscribers. */
+static void deliver(struct cluster_publications *publications,
+                    const struct bus_publication *publication) {
+    const struct node *node = publications->node;
+    for (uint32_t i = pubsub_next_worker(node, 0); i < node->worker_count;
+         i = pubsub_next_worker(node, i + 1)) {
+        deliver_to(publications, i, publication->is_sharded, publication->whole);
+    }
+}
+
+void cluster_publications_receive_relayed(struct cluster_publications *publications,
+                                          const struct raft_id *source, struct span body) {
+    struct bus_publication publication;
+    if (bus_parts_receive_relayed(publications->relayed_parts, source, body, &publication) ==
+        BUS_ARRIVED) {
+        deliver(publications, &publication);
+    }
+}
+
 bool cluster_publications_receive(struct cluster_publications *publications,
                                   const struct raft_id *source, struct span body) {
-    const struct node *node = publications->node;
     struct bus_publication publication;
     enum bus_arrival arrival = bus_parts_receive(publications->parts, source, body, &publication);
     if (arrival != BUS_ARRIVED) {
         return arrival == BUS_AWAITED;
     }
-    for (uint32_t i = pubsub_next_worker(node, 0); i < node->worker_count;
-         i = pubsub_next_worker(node, i + 1)) {
-        deliver_to(publications, i, publication.is_sharded, publication.whole);
-    }
+    deliver(publications, &publication);
     return true;
 }
 

@@ -37,10 +37,14 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
 
 /* Sends what waits to the nodes of the map, or of this node's shard. */
 void cluster_publications_send(struct cluster_publications *publications,
-                               struct cluster_links *links, const struct map *map, uint16_t myself);
+                               struct cluster_links *links, struct member *member,
+                               const struct raft_id *self);
 /* A frame of a node of the map has come. False: it is none that an honest node sends. */
 bool cluster_publications_receive(struct cluster_publications *publications,
                                   const struct raft_id *source, struct span body);
+/* The same for a frame that has come through relays. */
+void cluster_publications_receive_relayed(struct cluster_publications *publications,
+                                          const struct raft_id *source, struct span body);
 /* What was received goes to the workers. */
 void cluster_publications_deliver(struct cluster_publications *publications);
 /* The link to the node has ended: the rest of its message does not come. */

@@ -12,6 +12,7 @@
 #define FLAG_IN_SYNC 1
 #define FLAG_FAILED 2
 #define FLAG_NO_FAILOVER 4
+#define FLAG_RESERVE 8
 #define LACKS_MEMBER 0x8000
 #define RUN_STEP 64 /* slots that are compared at once */
 
@@ -124,6 +125,15 @@ uint32_t map_shard_nodes(const struct map *map, uint16_t shard) {
         count++;
     }
     return count;
+}
+
+bool map_has_reserves(const struct map *map, uint16_t shard) {
+    MAP_FOR_SHARD(map, shard, node) {
+        if (map->nodes[node].is_reserve) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool map_next_range(const struct map *map, uint16_t shard, uint32_t from, struct map_range *range) {
@@ -299,6 +309,7 @@ void map_write(const struct map *map, struct buffer *out) {
         put_u16(out, node->shard);
         buffer_append_byte(out, (char)((node->is_in_sync ? FLAG_IN_SYNC : 0) |
                                        (node->has_failed ? FLAG_FAILED : 0) |
+                                       (node->is_reserve ? FLAG_RESERVE : 0) |
                                        (node->no_failover ? FLAG_NO_FAILOVER : 0)));
         buffer_append(out, node->id, MAP_ID_BYTES);
     }
@@ -371,6 +382,7 @@ static bool read_nodes(struct map *map, struct span *bytes) {
         }
         node->shard = bytes_load_u16(tail);
         node->is_in_sync = (tail[2] & FLAG_IN_SYNC) != 0;
+        node->is_reserve = (tail[2] & FLAG_RESERVE) != 0;
         node->has_failed = (tail[2] & FLAG_FAILED) != 0;
         node->no_failover = (tail[2] & FLAG_NO_FAILOVER) != 0;
         if (node->shard >= map->shards_count ||

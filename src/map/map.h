@@ -16,6 +16,8 @@
  *  4. No two nodes have one id.
  *  5. Shards that are used come first, in the order of their bytes: so numbers of shards are the
  *     same on all nodes, too.
+ *  6. A shard has reserves only while its in-sync set is smaller than its quorum. A reserve has
+ *     left the set since the last write could be confirmed.
  *
  * Lifecycle: map_new() or map_read(); map_change_apply() (map_change.h) makes the next one. A
  * published map does not change any more: whoever reads it borrows a reference. Thread: any, for a
@@ -70,6 +72,7 @@ struct map_node {
     struct map_facts facts;
     uint16_t shard;
     bool is_in_sync;  /* may become primary without losing what was acknowledged */
+    bool is_reserve;  /* not in sync, but counts in an election that the in-sync set cannot hold */
     bool has_failed;  /* so the group has found */
     bool no_failover; /* as a replica it takes over by hand only: cluster-replica-no-failover */
 };
@@ -165,6 +168,9 @@ uint64_t map_primary_epoch(const struct map *map, const unsigned char id[MAP_ID_
 /* Nodes of the shard, the primary counted. Not for a map in the midst of a change. */
 uint32_t map_shard_nodes(const struct map *map, uint16_t shard);
 
+/* Whether a node of the shard is a reserve. Not for a map in the midst of a change. */
+bool map_has_reserves(const struct map *map, uint16_t shard);
+
 /* The next run of slots from `from` on that this shard owns. False: there is none. */
 struct map_range {
     uint16_t first;
@@ -196,7 +202,7 @@ bool map_id_parse(struct span text, unsigned char id[MAP_ID_BYTES]);
  *   40      2     count of nodes
  *   42      2     count of shards
  *   44      ...   nodes, in order: facts (map_facts_write()), shard 2 (its place in the list that
- *                 follows), flags 1 (1: in sync, 2: failed, 4: no failover), id 20
+ *                 follows), flags 1 (1: in sync, 2: failed, 4: no failover, 8: reserve), id 20
  *   ...     ...   shards: id 20, primary 2 (a node), epoch 8, config epoch 8, quorum 2
  *                 (32768: lacks a member), granted 20
  *   ...     ...   count of removed nodes 2, their ids

@@ -42,6 +42,7 @@ static const unsigned char fields_of[] = {
     [MAP_MOVE_RETRY] = FIELD_MOVE,
     [MAP_MOVE_FAIL] = FIELD_MOVE,
     [MAP_MOVE_CANCEL] = FIELD_MOVE,
+    [MAP_RESERVE] = FIELD_NODE | FIELD_EPOCH,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))
@@ -281,6 +282,41 @@ static void set_owner(struct map *map, uint16_t slot, uint16_t shard) {
     }
 }
 
+/* ---- reserves ----
+ *
+ * Each confirmed write is on a quorum of a shard's in-sync set and reserves together. A change that
+ * could break this rule ends the reserves of the shard.
+ */
+
+static void reserves_end(struct map *map, uint16_t shard) {
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        map->nodes[i].is_reserve &= map->nodes[i].shard != shard;
+    }
+}
+
+/* Puts the node into the in-sync set, or takes it out. If its shard has reserves, a member that
+ * leaves becomes one. */
+static void set_in_sync(struct map *map, uint16_t node, bool is_in_sync) {
+    struct map_node *place = &map->nodes[node];
+    for (uint16_t i = 0; place->is_in_sync && !is_in_sync && i < map->nodes_count; i++) {
+        place->is_reserve |= map->nodes[i].is_reserve && map->nodes[i].shard == place->shard;
+    }
+    place->is_in_sync = is_in_sync;
+}
+
+/* Ends the reserves of the shards that can confirm writes again. */
+static void reserves_settle(struct map *map) {
+    uint16_t members[MAP_NODES_MAX] = {0};
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        members[map->nodes[i].shard] += map->nodes[i].is_in_sync;
+    }
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct map_node *node = &map->nodes[i];
+        node->is_reserve &=
+            !node->is_in_sync && members[node->shard] < map->shards[node->shard].quorum;
+    }
+}
+
 /* ---- nodes ---- */
 
 static bool apply_node_facts(struct application *apply) {
@@ -385,6 +421,9 @@ static void set_leave(struct map *map, uint16_t node) {
     struct map_shard *shard = &map->shards[map->nodes[node].shard];
     if (map->nodes[node].is_in_sync && shard->primary != node && shard->quorum > 1) {
         shard->lacks_member = true;
+    }
+    if (map->nodes[node].is_in_sync || map->nodes[node].is_reserve) {
+        reserves_end(map, map->nodes[node].shard);
     }
 }
 
@@ -679,7 +718,7 @@ static bool apply_succeed(struct application *apply) {
     if (!map->nodes[apply->node].is_in_sync) {
         return refuse(apply, "ERR The node may lack what its primary has acknowledged");
     }
-    map->nodes[shard->primary].is_in_sync = apply->change->flag;
+    set_in_sync(map, shard->primary, apply->change->flag);
     set_primary(apply, map->nodes[apply->node].shard, apply->node);
     memcpy(shard->granted, apply->change->peer, MAP_ID_BYTES);
     map->nodes[apply->node].has_failed = false;
@@ -697,6 +736,7 @@ static bool apply_quorum(struct application *apply) {
     uint16_t quorum = apply->change->slot;
     shard_of(apply, apply->node)->quorum = quorum == 0 ? 1 : quorum;
     shard_of(apply, apply->node)->lacks_member = false;
+    reserves_end(apply->map, apply->map->nodes[apply->node].shard);
     return true;
 }
 
@@ -710,7 +750,21 @@ static bool apply_in_sync(struct application *apply) {
     if (!apply->change->flag && map_is_primary(apply->map, apply->node)) {
         return refuse(apply, "ERR A primary is always in sync");
     }
-    apply->map->nodes[apply->node].is_in_sync = apply->change->flag;
+    set_in_sync(apply->map, apply->node, apply->change->flag);
+    return true;
+}
+
+/* A primary stays in the set until a later change of the entry replaces it. */
+static bool apply_reserve(struct application *apply) {
+    if (apply->node == MAP_NOBODY) {
+        return refuse_unknown(apply, apply->change->node);
+    }
+    if (shard_of(apply, apply->node)->epoch != apply->change->epoch) {
+        return refuse_epoch(apply);
+    }
+    struct map_node *node = &apply->map->nodes[apply->node];
+    node->is_reserve |= node->is_in_sync;
+    node->is_in_sync = map_is_primary(apply->map, apply->node);
     return true;
 }
 
@@ -765,6 +819,7 @@ static bool apply_move_commit(struct application *apply) {
         set_owner(map, (uint16_t)slot, target);
     }
     slot_set_add_all(&map->moved, slots);
+    reserves_end(map, target); /* They lack these slots. */
     set_epoch(map, &map->shards[target], map->current_epoch + 1);
     return true;
 }
@@ -781,7 +836,7 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_SUCCEED] = apply_succeed,         [MAP_NO_FAILOVER] = apply_no_failover,
     [MAP_MOVE_BEGIN] = apply_move,         [MAP_MOVE_COMMIT] = apply_move_commit,
     [MAP_MOVE_RETRY] = apply_move,         [MAP_MOVE_FAIL] = apply_move,
-    [MAP_MOVE_CANCEL] = apply_move,
+    [MAP_MOVE_CANCEL] = apply_move,        [MAP_RESERVE] = apply_reserve,
 };
 
 static bool has_gaps(const struct map *map) {
@@ -837,6 +892,7 @@ struct map *map_change_apply(const struct map *map, uint64_t index, struct span 
     if (has_gaps(apply.map)) {
         close_gaps(apply.map);
     }
+    reserves_settle(apply.map);
     map_moves_settle(apply.map);
     map_lookup_renew(apply.map);
     map_check(apply.map);

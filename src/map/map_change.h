@@ -43,9 +43,11 @@
  *   34    move_retry    move: the slots that are left are copied anew
  *   35    move_fail     move
  *   36    move_cancel   move
+ *   40    reserve       node, epoch (as above): a member leaves the in-sync set, and stays
+ *                       electable. A primary does so when the same entry replaces it
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
- * from 32 on need the level FEATURES_MOVES.
+ * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -79,6 +81,7 @@ enum map_change_kind {
     MAP_MOVE_RETRY = 34,
     MAP_MOVE_FAIL = 35,
     MAP_MOVE_CANCEL = 36,
+    MAP_RESERVE = 40,
 };
 
 struct map_change {

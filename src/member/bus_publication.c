@@ -7,10 +7,12 @@
 #define FLAG_MORE 2U
 #define FLAGS 3U
 #define PIECE_BYTES_MAX (BUS_BODY_BYTES_MAX - 1)
+#define RELAYED_PIECE_BYTES_MAX (MEMBER_RELAYED_BYTES_MAX - 8 - 4 - 1)
 
 /* The begin of a message whose rest is still to come. */
 struct part {
     struct raft_id source;
+    uint64_t number; /* of a relayed message */
     struct buffer bytes;
 };
 
@@ -27,16 +29,34 @@ void bus_publication_write(struct buffer *out, struct span channel, struct span 
     buffer_append_span(out, text);
 }
 
+/* Appends the flags and the first piece of the bytes. Returns the length of the piece. */
+static size_t put_piece(struct buffer *body, struct span bytes, bool is_sharded, size_t bytes_max) {
+    size_t piece = bytes.length < bytes_max ? bytes.length : bytes_max;
+    fields_put_u8(body, (is_sharded ? FLAG_SHARDED : 0U) | (piece < bytes.length ? FLAG_MORE : 0U));
+    buffer_append(body, bytes.bytes, piece);
+    return piece;
+}
+
 bool bus_publication_next(struct span *whole, bool is_sharded, struct buffer *body) {
     if (whole->length == 0) {
         return false;
     }
-    size_t piece = whole->length < PIECE_BYTES_MAX ? whole->length : PIECE_BYTES_MAX;
     buffer_clear(body);
-    fields_put_u8(body,
-                  (is_sharded ? FLAG_SHARDED : 0U) | (piece < whole->length ? FLAG_MORE : 0U));
-    buffer_append(body, whole->bytes, piece);
+    size_t piece = put_piece(body, *whole, is_sharded, PIECE_BYTES_MAX);
     *whole = span_of(whole->bytes + piece, whole->length - piece);
+    return true;
+}
+
+bool bus_publication_next_relayed(struct bus_relayed *message, struct buffer *body) {
+    struct span rest =
+        span_of(message->whole.bytes + message->offset, message->whole.length - message->offset);
+    if (rest.length == 0) {
+        return false;
+    }
+    buffer_clear(body);
+    fields_put_u64(body, message->number);
+    fields_put_u32(body, (uint32_t)message->offset);
+    message->offset += put_piece(body, rest, message->is_sharded, RELAYED_PIECE_BYTES_MAX);
     return true;
 }
 
@@ -126,4 +146,27 @@ enum bus_arrival bus_parts_receive(struct bus_parts *parts, const struct raft_id
     part->bytes = BUFFER_EMPTY;
     drop(parts, part);
     return arrived(buffer_span(&parts->joined), publication);
+}
+
+enum bus_arrival bus_parts_receive_relayed(struct bus_parts *parts, const struct raft_id *source,
+                                           struct span body, struct bus_publication *publication) {
+    struct fields fields = {.rest = body};
+    uint64_t number = fields_take_u64(&fields);
+    uint32_t offset = fields_take_u32(&fields);
+    if (fields.is_bad) {
+        return BUS_NO_SENSE;
+    }
+    struct part *part = find(parts, source);
+    if (part == NULL || part->number != number || part->bytes.length != offset) {
+        bus_parts_forget(parts, source);
+        if (offset != 0) {
+            return BUS_AWAITED; /* A piece was lost. */
+        }
+    }
+    enum bus_arrival arrival = bus_parts_receive(parts, source, fields.rest, publication);
+    part = find(parts, source);
+    if (part != NULL) {
+        part->number = number;
+    }
+    return arrival;
 }

@@ -1,5 +1,6 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "member/bus_link.h"
 #include "member/member_core.h"
 
 #include <errno.h>
@@ -15,6 +16,7 @@
 #define NODE_TIMEOUT_MS_MAX 60000
 
 _Static_assert(MEMBER_ERROR_BYTES == MEMBER_ERROR_MAX + 1, "an error has one longest text");
+_Static_assert(MEMBER_MESSAGE_BYTES_MAX <= MEMBER_RELAYED_BYTES_MAX, "each message can be relayed");
 
 struct member_timing member_timing_of(uint64_t node_timeout_ms) {
     uint64_t timeout_ms = node_timeout_ms == 0 ? MEMBER_NODE_TIMEOUT_MS : node_timeout_ms;
@@ -43,8 +45,8 @@ void member_say(struct member *member, enum member_weight weight, const char *fo
     buffer_free(&text);
 }
 
-void member_send(struct member *member, const struct raft_id *target,
-                 struct member_message *message) {
+void member_send_direct(struct member *member, const struct raft_id *target,
+                        struct member_message *message) {
     const struct member_node *node = member_node_find(member, target);
     if (node == NULL || !node->is_linked) {
         return;
@@ -52,8 +54,36 @@ void member_send(struct member *member, const struct raft_id *target,
     struct buffer bytes = BUFFER_EMPTY;
     message->group = member->file.group;
     member_message_write(message, &bytes);
-    ASSERT(bytes.length <= MEMBER_MESSAGE_BYTES_MAX);
+    ASSERT(bytes.length <=
+           (message->kind == MEMBER_RELAYED ? BUS_BODY_BYTES_MAX : MEMBER_MESSAGE_BYTES_MAX));
     member->plan.outlet.send(member->plan.outlet.context, target, buffer_span(&bytes));
+    buffer_free(&bytes);
+}
+
+static bool is_about_joining(enum member_message_kind kind) {
+    return kind == MEMBER_HELLO || kind == MEMBER_WELCOME || kind == MEMBER_MEET_BACK ||
+           kind == MEMBER_MEET_REFUSED || kind == MEMBER_ADOPT || kind == MEMBER_ADOPT_ANSWER;
+}
+
+static bool is_about_routes(enum member_message_kind kind) {
+    return kind == MEMBER_PROBE || kind == MEMBER_PROBE_ANSWER || kind == MEMBER_RELAYED;
+}
+
+/* Relays serve one group. So messages between two groups need a link. */
+static bool may_be_relayed(enum member_message_kind kind) {
+    return kind == MEMBER_HELLO || !(is_about_joining(kind) || is_about_routes(kind));
+}
+
+void member_send(struct member *member, const struct raft_id *target,
+                 struct member_message *message) {
+    if (!member_is_relayed(member, target) || !may_be_relayed(message->kind)) {
+        member_send_direct(member, target, message);
+        return;
+    }
+    struct buffer bytes = BUFFER_EMPTY;
+    message->group = member->file.group;
+    member_message_write(message, &bytes);
+    member_relay(member, target, BUS_MEMBER, buffer_span(&bytes));
     buffer_free(&bytes);
 }
 
@@ -114,7 +144,7 @@ static bool awaits_successor(struct member *member) {
         return false;
     }
     const struct member_node *successor = member_node_at(member, shard->primary);
-    return successor->is_linked && successor->pulse.epoch < shard->epoch;
+    return member_reaches(successor) && successor->pulse.epoch < shard->epoch;
 }
 
 /* A node that joins a group again reads old maps of that group first: these are not told. */
@@ -148,6 +178,7 @@ void member_settle(struct member *member) {
         is_moving |= member_role_settle(member);
         is_moving |= member_sync_settle(member);
         is_moving |= member_handover_settle(member);
+        is_moving |= member_yield_settle(member) && member_role_settle(member);
         if (member->state.map != NULL) {
             member_failover_explain(member);
             member_failover_lead(member);
@@ -315,6 +346,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member->beat_ms = member->now_ms + member->timing.heartbeat_ms;
         member->beats++;
         member->is_beating = true;
+        member_routes_beat(member);
         member_weakness_beat(member);
         member_addresses_beat(member);
         member_balance_beat(member);
@@ -322,11 +354,17 @@ void member_tick(struct member *member, uint64_t now_ms) {
     member_settle(member);
 }
 
+/* The earlier of two times, of which the second may be 0: none. */
+static uint64_t earlier(uint64_t time_ms, uint64_t other_ms) {
+    return other_ms != 0 && other_ms < time_ms ? other_ms : time_ms;
+}
+
 uint64_t member_tick_ms(const struct member *member) {
     uint64_t raft_ms = member->log == NULL ? member->reopen_ms : raft_member_tick_ms(member->log);
     uint64_t tick_ms = raft_ms < member->beat_ms ? raft_ms : member->beat_ms;
-    tick_ms = member->settle_ms != 0 && member->settle_ms < tick_ms ? member->settle_ms : tick_ms;
-    return member->map_due_ms != 0 && member->map_due_ms < tick_ms ? member->map_due_ms : tick_ms;
+    tick_ms = earlier(tick_ms, member->settle_ms);
+    tick_ms = earlier(tick_ms, member->voters_ask_ms);
+    return earlier(tick_ms, member->map_due_ms);
 }
 
 void member_link_up(struct member *member, const struct raft_id *id, const char *ip,
@@ -335,6 +373,7 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
     if (!raft_id_equal(id, &member->file.id)) {
         struct member_node *node = member_node_get(member, id);
         node->is_linked = true;
+        member_route_end(member, node);
         node->is_dead = false;
         node->is_greeted = false;
         node->is_anew = false;
@@ -358,22 +397,18 @@ void member_link_down(struct member *member, const struct raft_id *id, bool is_d
     event_begin(member, now_ms);
     struct member_node *node = member_node_find(member, id);
     if (node != NULL && node != member_self(member)) {
+        node->route.heard_ms = node->is_linked ? member->now_ms : node->route.heard_ms;
+        member->routes.has_work |= node->is_linked;
         node->is_linked = false;
         node->is_greeted = false;
-        node->is_dead = is_dead;
+        node->is_dead = is_dead && !node->route.is_used;
     }
     settle_news(member, is_distant(member, id));
 }
 
-static bool is_about_joining(enum member_message_kind kind) {
-    return kind == MEMBER_HELLO || kind == MEMBER_WELCOME || kind == MEMBER_MEET_BACK ||
-           kind == MEMBER_MEET_REFUSED || kind == MEMBER_ADOPT || kind == MEMBER_ADOPT_ANSWER;
-}
-
+/* Passes a message of this node's group to the part that it is for. */
 static void own_received(struct member *member, struct member_node *node,
                          const struct member_message *message) {
-    node->group = message->group;
-    node->is_greeted = true;
     switch (message->kind) {
     case MEMBER_PULSE:
         member_pulse_received(member, node, &message->pulse);
@@ -436,29 +471,73 @@ static bool is_routine(const struct member *member, const struct raft_id *source
     }
 }
 
+/* Takes in a frame that has come through relays. A frame that makes no sense is dropped: the
+ * relay's link is not to blame. Of a hello only the version counts; the rest is about a link. */
+static void relayed_received(struct member *member, const struct member_node *sender,
+                             struct member_node *source, struct member_message *message) {
+    const struct member_outlet *outlet = &member->plan.outlet;
+    const struct member_relay frame = message->relay;
+    if (frame.kind != BUS_MEMBER) {
+        if (outlet->relayed != NULL && member->map != NULL &&
+            map_find(member->map, sender->id.bytes) != MAP_NOBODY) {
+            outlet->relayed(outlet->context, &source->id, frame.kind, frame.body);
+        }
+        return;
+    }
+    if (!member_message_read(frame.body, message) || !may_be_relayed(message->kind) ||
+        !raft_id_equal(&message->group, &member->file.group)) {
+        return;
+    }
+    uint64_t mark = consensus_mark(member);
+    if (message->kind == MEMBER_HELLO) {
+        member_features_told(member, source, &message->hello.features);
+    } else {
+        own_received(member, source, message);
+    }
+    settle_news(member, is_routine(member, &source->id, message, mark));
+}
+
+/* Takes in a message that has come over the link of the node. */
+static void direct_received(struct member *member, struct member_node *node,
+                            struct member_message *message) {
+    node->route.heard_ms = member->now_ms;
+    if (is_about_routes(message->kind)) {
+        struct member_node *source = member_route_received(member, node, message);
+        if (source != NULL) {
+            relayed_received(member, node, source, message);
+        }
+        return;
+    }
+    struct raft_id id = node->id;
+    uint64_t mark = consensus_mark(member);
+    if (is_about_joining(message->kind)) {
+        member_join_received(member, node, message);
+    } else if (raft_id_equal(&message->group, &member->file.group)) {
+        node->group = message->group;
+        node->is_greeted = true;
+        own_received(member, node, message);
+    } else {
+        member_foreign_received(member, node, message);
+    }
+    settle_news(member, is_routine(member, &id, message, mark));
+}
+
 bool member_receive(struct member *member, const struct raft_id *source, struct span bytes,
                     uint64_t now_ms) {
     event_begin(member, now_ms);
     struct member_node *node = member_node_find(member, source);
     struct member_message *message = memory_alloc(sizeof(*message));
     bool is_known = member_message_read(bytes, message);
-    uint64_t mark = consensus_mark(member);
     if (is_known && node != NULL && node->is_linked) {
-        if (is_about_joining(message->kind)) {
-            member_join_received(member, node, message);
-        } else if (raft_id_equal(&message->group, &member->file.group)) {
-            own_received(member, node, message);
-        } else {
-            member_foreign_received(member, node, message);
-        }
+        direct_received(member, node, message);
+    } else {
+        member_settle(member);
     }
-    bool can_wait = is_known && is_routine(member, source, message, mark);
     memory_free(message);
     if (!is_known && member_message_is_unknown(bytes)) {
         member->unknown_messages++;
         is_known = true;
     }
-    settle_news(member, can_wait);
     return is_known;
 }
 
@@ -603,6 +682,7 @@ bool member_peer_read(const struct member *member, const struct raft_id *id,
     bool is_told = node->census_ms > node->heard_ms || !node->is_heard;
     *peer = (struct member_peer){
         .is_linked = node->is_linked,
+        .is_relayed = node->route.is_used,
         .is_suspected = member_is_suspected(member, node),
         .is_loading =
             is_told ? node->census.is_loading : (node->pulse.flags & MEMBER_PULSE_LOADING) != 0,

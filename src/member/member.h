@@ -15,9 +15,11 @@
  *   member_join        MEET, merging of groups, leaving, the override
  *   member_rejoin      whose data stays when an overridden cluster comes back
  *   member_detector    who is heard
+ *   member_routes      messages go through other nodes where a link is broken
  *   member_lease       promises, until when a primary may serve
  *   member_failover    reports of candidates; who succeeds; hand-over
  *   member_sync        the in-sync set of this node's shard
+ *   member_yield       a primary without replication links makes way
  *   member_voters      who votes
  *   member_addresses   whom to be linked with; finding voters that have new addresses
  *   member_facts       addresses and names of nodes, for the map
@@ -42,6 +44,9 @@
  *     A promise of the process before it holds: its length is on disk.
  *  5. Of two groups one is merged, and stands still from before the other takes its nodes in until
  *     they have gone over.
+ *  6. A member that leaves a set which is then too small for the quorum becomes a reserve. No write
+ *     is confirmed from then on, so 1 and 3 hold for the set and the reserves together. A reserve
+ *     promises nothing: a primary with reserves also needs a lease of the voters.
  *
  * From within a callback the member must not be called. Blocks on the disk. One owner, one thread.
  */
@@ -63,6 +68,8 @@ struct member;
 #define MEMBER_MEETS_MAX 128
 /* A message for another member is never larger. */
 #define MEMBER_MESSAGE_BYTES_MAX (RAFT_MESSAGE_BODY_BYTES_MAX + 1024)
+/* Of a frame's body that member_relay() takes. */
+#define MEMBER_RELAYED_BYTES_MAX ((size_t)1023 * 1024)
 /* Default of cluster-node-timeout where nobody has set it. */
 #define MEMBER_NODE_TIMEOUT_MS 1000
 
@@ -113,6 +120,9 @@ struct member_outlet {
     void (*send)(void *context, const struct raft_id *target, struct span bytes);
     /* What was sent is to leave now: a disk is waited for next. NULL: it has left already. */
     void (*flush)(void *context);
+    /* A frame of another kind than BUS_MEMBER has come through relays: member_relay(). NULL: such
+     * frames are dropped. */
+    void (*relayed)(void *context, const struct raft_id *source, unsigned kind, struct span body);
     /* The map is another one. Borrow it to keep it. */
     void (*map)(void *context, struct map *map);
     /* A ticket's wish is done; or error, with its code word, says what is wrong. */
@@ -200,6 +210,13 @@ void member_link_down(struct member *member, const struct raft_id *id, bool is_d
  * is counted and skipped. False: it is no message; the link is to be closed. */
 bool member_receive(struct member *member, const struct raft_id *source, struct span bytes,
                     uint64_t now_ms);
+
+/* Whether the link to the node is broken, and messages for it go through other nodes. */
+bool member_is_relayed(const struct member *member, const struct raft_id *target);
+/* Sends a frame of this enum bus_kind to such a node. The frame may be lost, and may overtake
+ * earlier ones when the route changes. */
+void member_relay(struct member *member, const struct raft_id *target, unsigned kind,
+                  struct span body);
 
 /* Of a replica, as its primary knows it. */
 struct member_follower {
@@ -331,6 +348,7 @@ void member_features_behind(const struct member *member, uint16_t features, stru
 /* Of another node of the map, as far as this one knows. False: nothing is known. */
 struct member_peer {
     bool is_linked;
+    bool is_relayed;   /* messages for it go through other nodes */
     bool is_suspected; /* it is silent, and the group has not decided yet */
     bool is_loading;
     uint64_t heard_ms; /* a message of it came, or the leader told that it hears it; 0: never */

@@ -54,6 +54,21 @@ static void put_addresses(struct buffer *out, const struct member_addresses *add
     }
 }
 
+static void put_relay(struct buffer *out, const struct member_message *message) {
+    const struct member_relay *relay = &message->relay;
+    fields_put_u8(out, relay->path.count);
+    for (size_t i = 0; i < relay->path.count; i++) {
+        fields_put_id(out, &relay->path.nodes[i]);
+    }
+    if (message->kind == MEMBER_RELAYED) {
+        fields_put_u8(out, relay->kind);
+        fields_put_span(out, relay->body);
+    } else {
+        fields_put_u64(out, relay->sent_ms);
+        fields_put_u8(out, relay->spreads);
+    }
+}
+
 static void put_content(struct buffer *out, const struct member_message *message) {
     switch (message->kind) {
     case MEMBER_HELLO:
@@ -77,6 +92,11 @@ static void put_content(struct buffer *out, const struct member_message *message
         break;
     case MEMBER_ADDRESSES:
         put_addresses(out, &message->addresses);
+        break;
+    case MEMBER_PROBE:
+    case MEMBER_PROBE_ANSWER:
+    case MEMBER_RELAYED:
+        put_relay(out, message);
         break;
     case MEMBER_MEET_REFUSED:
         fields_put_text(out, message->error);
@@ -170,6 +190,34 @@ static void take_addresses(struct fields *fields, struct member_addresses *addre
     }
 }
 
+/* A path has a source and a target, and no node twice. */
+static void take_path(struct fields *fields, struct member_path *path) {
+    path->count = (uint8_t)fields_take_u8(fields);
+    fields->is_bad |= path->count < 2 || path->count > MEMBER_PATH_NODES_MAX;
+    for (size_t i = 0; i < path->count && !fields->is_bad; i++) {
+        path->nodes[i] = fields_take_id(fields);
+        fields->is_bad |= raft_id_is_none(&path->nodes[i]);
+        for (size_t j = 0; j < i; j++) {
+            fields->is_bad |= raft_id_equal(&path->nodes[i], &path->nodes[j]);
+        }
+    }
+}
+
+static void take_relay(struct fields *fields, struct member_message *message) {
+    struct member_relay *relay = &message->relay;
+    take_path(fields, &relay->path);
+    if (message->kind == MEMBER_RELAYED) {
+        relay->kind = fields_take_u8(fields);
+        relay->body = fields_take_span(fields);
+        fields->is_bad |= relay->body.length > MEMBER_RELAYED_BYTES_MAX;
+    } else {
+        relay->sent_ms = fields_take_u64(fields);
+        unsigned spreads = fields_take_u8(fields);
+        relay->spreads = spreads == 1;
+        fields->is_bad |= spreads > 1;
+    }
+}
+
 static void take_content(struct fields *fields, unsigned version, struct member_message *message) {
     switch (message->kind) {
     case MEMBER_HELLO:
@@ -193,6 +241,11 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         break;
     case MEMBER_ADDRESSES:
         take_addresses(fields, &message->addresses);
+        break;
+    case MEMBER_PROBE:
+    case MEMBER_PROBE_ANSWER:
+    case MEMBER_RELAYED:
+        take_relay(fields, message);
         break;
     case MEMBER_MEET_REFUSED:
         fields_take_text(fields, message->error, sizeof(message->error));
@@ -241,7 +294,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_ADDRESSES);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_RELAYED);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -32,6 +32,12 @@
  *   19    figures        of the sender's slots (length 4 before them): balance/balance_bus.h
  *   20    where          nothing: the sender knows no leader, and asks for addresses
  *   21    addresses      count 1; for each voter: id 20, ip (length 1 before it), bus port 2
+ *   22    probe          path: count 1, ids 20 each, from the source over the relays to the
+ *                        target; the source's time 8; 1: relays try further relays, else 0
+ *   23    probe answer   the probe's path backwards, the probe's time 8, 0
+ *   24    relayed        path, kind of a frame 1 (bus_link.h), its body (length 4 before it)
+ *
+ * Kinds from 22 on go only to nodes that know FEATURES_LINKS.
  *
  * The flags of a pulse, and of a place in a census, tell whether the node's disk is full, nearly
  * full or fails, and those of a pulse which nodes are about to stop. Version 0.1.0 has no such
@@ -69,6 +75,9 @@ enum member_message_kind {
     MEMBER_FIGURES = 19,
     MEMBER_WHERE = 20,
     MEMBER_ADDRESSES = 21,
+    MEMBER_PROBE = 22,
+    MEMBER_PROBE_ANSWER = 23,
+    MEMBER_RELAYED = 24,
 };
 
 struct member_hello {
@@ -92,7 +101,9 @@ enum member_pulse_flag {
     MEMBER_PULSE_SPARES = 512, /* the receiver's may: the sender leads, and can go on without it */
     MEMBER_PULSE_DISK_LOW = 1024,
     MEMBER_PULSE_KNOWN = 2048, /* the sender leads, and all nodes have the receiver in their maps */
-    MEMBER_PULSE_FLAGS = 4095,
+    MEMBER_PULSE_YIELDS = 4096, /* it waits as a primary, and is no candidate: member_yield.c */
+    MEMBER_PULSE_BUSY = 8192,   /* one of its workers is held up by a long command */
+    MEMBER_PULSE_FLAGS = 16383,
 };
 
 struct member_pulse {
@@ -131,6 +142,23 @@ struct member_addresses {
     size_t count;
 };
 
+/* A source, up to four relays, and a target. */
+#define MEMBER_PATH_NODES_MAX 6
+
+struct member_path {
+    struct raft_id nodes[MEMBER_PATH_NODES_MAX];
+    uint8_t count;
+};
+
+/* A message that follows a path: member_routes.c. */
+struct member_relay {
+    struct member_path path;
+    uint64_t sent_ms; /* of a probe and its answer: by the clock of the probe's source */
+    bool spreads;     /* of a probe */
+    unsigned kind;    /* of a relayed frame */
+    struct span body;
+};
+
 struct member_message {
     enum member_message_kind kind;
     struct raft_id group;
@@ -143,6 +171,7 @@ struct member_message {
         struct member_adopt adopt;
         struct member_make_way make_way;
         struct member_addresses addresses;
+        struct member_relay relay;
         uint64_t map_index; /* STRANGER */
     };
     uint64_t census_index;

@@ -20,10 +20,33 @@
 #define MEMBER_WISH_MS 5000
 #define MEMBER_IS_LEAVING "ERR The node is on its way into another cluster"
 
+#define MEMBER_PROBES_SEEN 256
+
+/* How messages get to a node: member_routes.c. */
+struct member_route {
+    uint64_t heard_ms;    /* a message came over the direct link, or the link went down */
+    uint64_t expected_ms; /* last heartbeat at which the node was to send pulses to this one */
+    uint64_t seeks_ms;    /* the direct link is in doubt since then; 0: it is not */
+    uint64_t sought_ms;   /* a probe of the node came through relays; 0: none did */
+    uint64_t probed_ms;   /* probes were sent last; 0: the next heartbeat sends them */
+    uint64_t found_ms;    /* a probe came back on `path`; 0: none did */
+    uint32_t unanswered;  /* rounds of probes since then */
+    bool is_used;         /* messages take `path` */
+    struct member_path path;
+};
+
+struct member_routes {
+    bool has_work;                       /* the next heartbeat looks at all nodes */
+    uint64_t map_index;                  /* of the last heartbeat */
+    size_t next_helper;                  /* place in member.nodes of the relay to try next */
+    uint64_t spread[MEMBER_PROBES_SEEN]; /* hashes of probes that this node has spread */
+};
+
 /* Another node, or this one. */
 struct member_node {
     struct raft_id id;
     bool is_linked;
+    struct member_route route;
     bool is_dead; /* its process is known to be gone */
     char ip[MAP_IP_BYTES];
     uint16_t bus_port;
@@ -62,6 +85,8 @@ struct member_node {
     /* While this node leads. */
     uint64_t missing_epoch; /* its shard, of that epoch, is without this primary ... */
     uint64_t missing_ms;    /* ... since then */
+    uint64_t failed_ms;     /* as a primary the map shows it as failed since then; 0: not */
+    uint64_t yielded_ms;    /* it was last heard to yield; 0: never */
     uint64_t proposed_ms;   /* something about it was proposed */
     uint64_t surveyed;      /* the last of member.surveys that found it in the map */
     uint64_t joined_index;  /* maps from this one on have it */
@@ -109,6 +134,15 @@ struct member_wish {
     bool is_done; /* what was to be done for it has been */
 };
 
+/* member_yield.c */
+struct member_yield {
+    uint64_t lacks_ms; /* this primary has too few replication links since then; 0: it has enough */
+    uint64_t epoch;    /* it has given up this epoch ... */
+    uint64_t until_ms; /* ... and is no candidate until then */
+    unsigned doublings; /* of its patience: how often it has yielded since a link worked */
+    bool is_outside;    /* of the in-sync set, at the last look */
+};
+
 struct member {
     struct member_plan plan;
     struct member_timing timing;
@@ -141,6 +175,7 @@ struct member {
     struct member_node *nodes; /* by no order; the first is this one */
     size_t node_count;
     struct id_index node_index;
+    struct member_routes routes;
 
     /* Proposals: the first is under way. */
     struct member_proposal *proposals;
@@ -192,7 +227,10 @@ struct member {
     uint64_t promised_epoch;   /* of the last promise of this process */
     uint64_t longest_until_ms; /* until then a promise as long as file.promise_ms may stand */
     uint64_t lease_until_ms;
-    uint64_t asks_since_ms; /* for a lease in this epoch; 0: it does not */
+    uint64_t asks_since_ms;   /* for a lease in this epoch; 0: it does not */
+    uint64_t voters_until_ms; /* the lease of the voters, for a shard with reserves */
+    uint64_t voters_ask_ms;   /* they are asked again then; 0: their lease is not needed */
+    struct member_yield yield;
     enum member_role_kind role;
     uint64_t role_hash; /* of what was told last */
     bool is_sync_proposed;
@@ -207,6 +245,7 @@ struct member {
     uint64_t make_way_ms;    /* it was asked last */
     struct member_wish hand; /* this primary makes way */
     struct raft_id hand_to;
+    uint64_t hand_linked_ms;   /* its replication link was last seen to work, or the wish began */
     uint64_t trouble_since_ms; /* the disk of this primary takes no writes; 0: it does */
     uint64_t relief_ms;        /* not before then does it hand over by itself again */
     struct member_wish leave;
@@ -221,8 +260,12 @@ void member_settle(struct member *member);
 /* A sentence for the log. */
 void member_say(struct member *member, enum member_weight weight, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Sends over the link to the node, or through relays. Drops the message if there is neither. */
 void member_send(struct member *member, const struct raft_id *target,
                  struct member_message *message);
+/* Sends over the link to the node, if there is one. */
+void member_send_direct(struct member *member, const struct raft_id *target,
+                        struct member_message *message);
 void member_answer(struct member *member, struct member_wish *wish, const char *error);
 void member_wish_begin(struct member *member, struct member_wish *wish, uint64_t ticket,
                        uint64_t timeout_ms);
@@ -304,8 +347,23 @@ void member_pulse_received(struct member *member, struct member_node *node,
 void member_pulse_own(struct member *member);
 void member_census_received(struct member *member, const struct member_message *message);
 void member_detector_beat(struct member *member);
+/* A worker of this node has not been seen to run for a while. */
+bool member_is_busy(const struct member *member);
 /* At the begin of an event. */
 void member_detector_run(struct member *member);
+
+/* ---- member_routes.c ---- */
+
+/* Whether there is a link to the node, or a path through relays. NULL is allowed. */
+bool member_reaches(const struct member_node *node);
+/* Messages for the node take the direct link again, and no other path is sought. */
+void member_route_end(struct member *member, struct member_node *node);
+/* With each heartbeat, before the pulses are sent. */
+void member_routes_beat(struct member *member);
+/* Takes a probe, its answer, or a relayed frame that has come over the link of `sender`. Returns
+ * the source of a frame that is for this node, else NULL. */
+struct member_node *member_route_received(struct member *member, const struct member_node *sender,
+                                          struct member_message *message);
 
 /* ---- member_lease.c ---- */
 
@@ -322,6 +380,10 @@ void member_lease_ask(const struct member *member, const struct member_node *nod
 /* The node's last pulse is the first one of its epoch. */
 void member_lease_epoch_heard(struct member *member, const struct member_node *node);
 void member_lease_settle(struct member *member);
+/* A read of the group's log, which was asked for at that time, is confirmed. */
+void member_lease_confirmed(struct member *member, uint64_t asked_ms);
+/* How long a lease of the voters may last, by the clock of another node. */
+uint64_t member_voters_promise_ms(void);
 /* Of a member of the in-sync set: it is asked, and does not promise any more. */
 bool member_holds_up_lease(const struct member *member, const struct member_node *node);
 /* A worker of this primary runs one command for so long that the node is to be replaced. */
@@ -336,6 +398,15 @@ bool member_role_settle(struct member *member);
 
 bool member_sync_settle(struct member *member);
 void member_sync_forget(struct member *member);
+
+/* ---- member_yield.c ---- */
+
+/* True: this primary has given up its epoch. */
+bool member_yield_settle(struct member *member);
+/* On a primary: the replica runs and is heard on the bus, but not on a replication link. */
+bool member_lacks_data_link(const struct member *member, const struct member_node *node);
+/* This node is no candidate in the election of its shard. */
+bool member_yields(const struct member *member);
 
 /* ---- member_spares.c ---- */
 
@@ -354,6 +425,8 @@ void member_refusal_settle(struct member *member);
 void member_reports_asked(struct member *member, const struct member_pulse *pulse);
 /* The leader misses the primary of that node's shard: it is to report. */
 uint64_t member_epoch_asked(struct member *member, const struct member_node *node);
+/* How many of so many members must report, so that one of them has each confirmed write. */
+uint32_t member_reports_needed(const struct map_shard *shard, uint32_t members);
 /* Tells once why a replica stays one though its primary has failed. */
 void member_failover_explain(struct member *member);
 void member_failover_lead(struct member *member);
@@ -377,6 +450,8 @@ bool member_spares(struct member *member, const struct member_node *node);
 bool member_is_voter(const struct member *member, const struct raft_id *id);
 /* How many voters there are, if this node is one; else 0. */
 size_t member_votes_with(const struct member *member);
+/* This node has heard the leader just now, or as the leader most of the voters. */
+bool member_hears_voters(const struct member *member);
 /* Too few voters are alive for a majority. */
 bool member_lacks_votes(const struct member *member);
 /* Most of the voters are other nodes, and linked. */
@@ -440,6 +515,8 @@ void member_weakness_beat(struct member *member);
 /* ---- member_join.c ---- */
 
 void member_hello_send(struct member *member, struct member_node *node);
+/* Sends the hello through relays, to a node of this group. */
+void member_hello_relay(struct member *member, const struct member_node *node);
 void member_foreign_received(struct member *member, struct member_node *node,
                              const struct member_message *message);
 /* An override founded a cluster anew, and the old one goes on: a node of the other is linked. */

@@ -106,10 +106,15 @@ static uint64_t census_beats(const struct member *member) {
 
 /* Two rounds of the census are cluster-node-timeout, except in a large cluster. */
 bool member_is_suspected(const struct member *member, const struct member_node *node) {
-    return !node->is_linked && node->known_ms != 0 &&
+    return !member_reaches(node) && node->known_ms != 0 &&
            member_is_silent(member, node, member->timing.failed_ms) &&
            member->now_ms - node->census_ms >=
                2 * census_beats(member) * member->timing.heartbeat_ms;
+}
+
+bool member_is_busy(const struct member *member) {
+    return member->now_ms >
+           member->replication.workers_ms + member->timing.silent_ms + member->timing.heartbeat_ms;
 }
 
 /* ---- pulses ---- */
@@ -134,6 +139,8 @@ static unsigned flags_of(struct member *member) {
                    replication->is_stopped && replication->role_epoch == member->epoch;
     return (serves_nothing ? (unsigned)MEMBER_PULSE_WAITS : 0) |
            (refuses ? (unsigned)MEMBER_PULSE_REFUSES : 0) |
+           (member_yields(member) ? (unsigned)MEMBER_PULSE_YIELDS : 0) |
+           (member_is_busy(member) ? (unsigned)MEMBER_PULSE_BUSY : 0) |
            (reports ? (unsigned)MEMBER_PULSE_REPORTS : 0) |
            (replication->is_loaded ? 0 : (unsigned)MEMBER_PULSE_LOADING) |
            (replication->disk == MEMBER_DISK_FULL ? (unsigned)MEMBER_PULSE_DISK_FULL : 0) |
@@ -185,7 +192,7 @@ void member_pulse_own(struct member *member) {
 }
 
 void member_pulse_send(struct member *member, const struct member_node *node) {
-    if (member->state.map == NULL || !node->is_linked) {
+    if (member->state.map == NULL || !member_reaches(node)) {
         return;
     }
     struct member_message message = {.kind = MEMBER_PULSE};
@@ -253,7 +260,7 @@ static void census_send(struct member *member) {
     uint64_t beats = census_beats(member);
     for (uint64_t i = member->beats % beats; i < map->nodes_count; i += beats) {
         const struct member_node *node = member_node_at(member, (uint16_t)i);
-        if (node != member_self(member) && node->is_linked) {
+        if (node != member_self(member) && member_reaches(node)) {
             member_send(member, &node->id, &message);
         }
     }
@@ -284,12 +291,22 @@ bool member_is_heard(const struct member *member, const struct member_node *node
             member->now_ms - node->heard_ms < member->timing.silent_ms);
 }
 
+/* How long a node may be silent before the map shows it as failed. The lease that the voters give a
+ * primary with reserves begins to run out only then, so such a primary gets less time. */
+static uint64_t failed_after_ms(const struct member *member, uint16_t node) {
+    const struct map *map = member->state.map;
+    return map_is_primary(map, node) && map_has_reserves(map, map->nodes[node].shard)
+               ? member->timing.silent_ms
+               : member->timing.failed_ms;
+}
+
+/* Proposes which nodes have failed, and which are heard again. */
 static void lead_health(struct member *member) {
     const struct map *map = member->state.map;
     struct buffer changes = BUFFER_EMPTY;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct member_node *node = member_node_at(member, i);
-        bool has_failed = member_is_silent(member, node, member->timing.failed_ms);
+        bool has_failed = member_is_silent(member, node, failed_after_ms(member, i));
         if ((map->nodes[i].has_failed ? !member_is_heard(member, node) : !has_failed) ||
             member->now_ms - node->proposed_ms < member->timing.election_ms) {
             continue;
@@ -346,13 +363,32 @@ static void send_pulses(struct member *member) {
     }
 }
 
+/* Whether this primary needs promises, and has heard neither its shard nor a leader for a whole
+ * lease. Its pulses may still arrive, and would keep the others from replacing it. */
+static bool is_deaf(struct member *member) {
+    if (member->role != MEMBER_PRIMARY || member->lease_until_ms == UINT64_MAX ||
+        member_self(member)->stops_ms != 0) {
+        return false;
+    }
+    struct raft_id id = member_leader(member);
+    const struct member_node *leader = member_node_find(member, &id);
+    bool is = leader == NULL || member_is_silent(member, leader, member->timing.lease_ms);
+    MEMBER_FOR_MATES(member, i) {
+        is = is && member_is_silent(member, member_node_at(member, i), member->timing.lease_ms);
+    }
+    return is;
+}
+
+/* Sends this heartbeat's pulses. The leader also judges the others, and tells what it hears. */
 void member_detector_beat(struct member *member) {
     if (member->state.map == NULL) {
         return;
     }
     member_pulse_own(member);
     member_moves_beat(member);
-    send_pulses(member);
+    if (!is_deaf(member)) {
+        send_pulses(member);
+    }
     if (member->leads_since_ms == 0) {
         return;
     }

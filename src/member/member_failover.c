@@ -1,5 +1,6 @@
 #include "base/memory.h"
 #include "member/member_core.h"
+#include "store/features.h"
 
 /* How an election goes:
  *
@@ -10,6 +11,10 @@
  *     -> reports, once what it holds does not grow any more
  *   the leader, when enough have reported
  *     -> one entry: the one that holds most succeeds, who holds less leaves the in-sync set
+ *
+ * If the in-sync set cannot elect anybody, the shard's reserves take part. They have promised
+ * nothing, so the primary's lease must be over: the primary has reported itself, or the map has
+ * shown it as failed for as long as the voters' lease lasts (member_lease.c).
  */
 
 /* ---- a node of the shard ---- */
@@ -29,10 +34,11 @@ void member_refuse_epoch(struct member *member, uint64_t map_index) {
     }
 }
 
-/* The map that this node knows is as new as that one, and has it in no set. */
+/* The map that this node knows is as new as that one, and has it neither in sync nor as a reserve. */
 static bool is_in_no_set(const struct member *member, uint64_t map_index) {
     const struct map *map = member->state.map;
-    return map->index >= map_index && !map->nodes[member_me(member)].is_in_sync;
+    const struct map_node *me = &map->nodes[member_me(member)];
+    return map->index >= map_index && !me->is_in_sync && !me->is_reserve;
 }
 
 void member_refusal_settle(struct member *member) {
@@ -42,6 +48,8 @@ void member_refusal_settle(struct member *member) {
     }
 }
 
+/* The leader asks for a report. A reserve waits until the primary has failed or yields: a primary
+ * that has only restarted goes on without an election among the reserves. */
 void member_reports_asked(struct member *member, const struct member_pulse *pulse) {
     const struct map_shard *shard = member_shard(member);
     if (shard == NULL || pulse->asked_epoch == 0 || pulse->asked_epoch != shard->epoch ||
@@ -51,7 +59,10 @@ void member_reports_asked(struct member *member, const struct member_pulse *puls
     const struct member_node *primary = member_node_at(member, shard->primary);
     bool is_gone = member_is_silent(member, primary, member->timing.silent_ms) ||
                    (primary->pulse.flags & MEMBER_PULSE_WAITS) != 0;
-    if (is_gone && member->now_ms >= member->promised_until_ms) {
+    const struct map_node *nodes = member->state.map->nodes;
+    bool is_needed = !nodes[member_me(member)].is_reserve || nodes[shard->primary].has_failed ||
+                     (primary->pulse.flags & MEMBER_PULSE_YIELDS) != 0;
+    if (is_gone && is_needed && member->now_ms >= member->promised_until_ms) {
         member_refuse_epoch(member, pulse->asked_index);
     }
 }
@@ -61,7 +72,8 @@ void member_failover_explain(struct member *member) {
     const struct map_shard *shard = member_shard(member);
     uint16_t me = member_me(member);
     if (shard == NULL || shard->primary == me || !map->nodes[shard->primary].has_failed ||
-        map->nodes[me].is_in_sync || shard->slots == 0 || member->explained_epoch == shard->epoch) {
+        map->nodes[me].is_in_sync || map->nodes[me].is_reserve || shard->slots == 0 ||
+        member->explained_epoch == shard->epoch) {
         return;
     }
     member->explained_epoch = shard->epoch;
@@ -77,7 +89,8 @@ struct election {
     const struct map *map;
     uint16_t shard;
     uint64_t epoch;
-    uint32_t members; /* of the in-sync set */
+    bool has_reserves; /* they count as members */
+    uint32_t members;  /* of the in-sync set */
     uint32_t reports;
     uint32_t above;   /* of these, hold more than the best: they take over by hand only */
     uint32_t awaited; /* could report, and have not */
@@ -112,20 +125,30 @@ static int compare(const struct member_node *a, const struct member_node *b) {
                                                    : 1;
 }
 
-/* Of two that hold the same the primary goes on. */
+/* Counts one member. Of two candidates that hold the same, the primary goes on. Otherwise a node
+ * that has yielded comes last: its links may still be broken. */
 static void look_at(struct member *member, struct election *election, uint16_t i) {
-    const struct member_node *node = member_node_at(member, i);
+    struct member_node *node = member_node_at(member, i);
     bool is_primary = election->map->shards[election->shard].primary == i;
     election->members++;
     if (has_reported(member, election, node)) {
         election->reports++;
+        if ((node->pulse.flags & MEMBER_PULSE_YIELDS) != 0) {
+            node->yielded_ms = member->now_ms;
+            return;
+        }
         if (election->map->nodes[i].no_failover && !is_primary) {
             return;
         }
-        int order = election->best == MAP_NOBODY
-                        ? 1
-                        : compare(node, member_node_at(member, election->best));
-        if (order > 0 || (order == 0 && is_primary)) {
+        if (election->best == MAP_NOBODY) {
+            election->best = i;
+            return;
+        }
+        const struct member_node *best = member_node_at(member, election->best);
+        int order = compare(node, best);
+        bool wins_tie = is_primary || (!map_is_primary(election->map, election->best) &&
+                                       node->yielded_ms < best->yielded_ms);
+        if (order > 0 || (order == 0 && wins_tie)) {
             election->best = i;
         }
     } else if (is_of_epoch(election, node) &&
@@ -137,7 +160,8 @@ static void look_at(struct member *member, struct election *election, uint16_t i
 }
 
 static bool is_of_set(const struct election *election, uint16_t i) {
-    return election->map->nodes[i].shard == election->shard && election->map->nodes[i].is_in_sync;
+    const struct map_node *node = &election->map->nodes[i];
+    return node->is_in_sync || (election->has_reserves && node->is_reserve);
 }
 
 static void election_hold(struct member *member, struct election *election) {
@@ -157,12 +181,17 @@ static void election_hold(struct member *member, struct election *election) {
 
 /* Every acknowledged write is held by `quorum` members, or by all; so of this many one holds it,
  * and if none of them holds more than the best, that does. */
-static uint32_t reports_needed(const struct election *election) {
-    uint32_t quorum = election->map->shards[election->shard].quorum;
-    if (election->map->shards[election->shard].lacks_member) {
-        return election->members;
+uint32_t member_reports_needed(const struct map_shard *shard, uint32_t members) {
+    if (shard->lacks_member) {
+        return members;
     }
-    return quorum <= 1 || quorum > election->members ? 1 : election->members - quorum + 1;
+    return shard->quorum <= 1 || shard->quorum > members ? 1 : members - shard->quorum + 1;
+}
+
+static bool has_result(const struct election *election) {
+    return election->best != MAP_NOBODY &&
+           election->reports - election->above >=
+               member_reports_needed(&election->map->shards[election->shard], election->members);
 }
 
 static void put_change(const struct election *election, struct map_change *change, uint16_t node,
@@ -172,29 +201,55 @@ static void put_change(const struct election *election, struct map_change *chang
     map_change_write(change, changes);
 }
 
-static void put_leavers(struct member *member, const struct election *election,
+/* Whether the node is in the successor's in-sync set: it has reported as much of the log. */
+static bool stays_in_sync(struct member *member, const struct election *election, uint16_t i) {
+    const struct member_node *node = member_node_at(member, i);
+    return is_of_set(election, i) && has_reported(member, election, node) &&
+           compare(node, member_node_at(member, election->best)) == 0;
+}
+
+/* Whether the members that leave the set become reserves. If the old primary has reported, links
+ * may be the trouble, and the successor may never reach a quorum. */
+static bool leaves_reserves(struct member *member, const struct election *election) {
+    const struct map_shard *shard = &election->map->shards[election->shard];
+    uint32_t staying = 0;
+    MAP_FOR_SHARD(election->map, election->shard, i) {
+        staying += stays_in_sync(member, election, i);
+    }
+    return staying < shard->quorum && staying < election->members && shard->slots > 0 &&
+           member_features(member).known_by_group >= FEATURES_LINKS &&
+           has_reported(member, election, member_node_at(member, shard->primary));
+}
+
+/* Writes the changes that make the successor's in-sync set. */
+static void put_members(struct member *member, const struct election *election,
                         struct map_change *change, struct buffer *changes) {
-    const struct member_node *best = member_node_at(member, election->best);
-    for (uint16_t i = 0; i < election->map->nodes_count; i++) {
-        const struct member_node *node = member_node_at(member, i);
-        if (election->map->nodes[i].shard == election->shard &&
-            election->map->nodes[i].is_in_sync &&
-            election->map->shards[election->shard].primary != i && i != election->best &&
-            !(has_reported(member, election, node) && compare(node, best) == 0)) {
-            change->kind = MAP_IN_SYNC;
-            change->flag = false;
+    const struct map *map = election->map;
+    const struct map_shard *shard = &map->shards[election->shard];
+    bool makes_reserves = leaves_reserves(member, election);
+    MAP_FOR_SHARD(map, election->shard, i) {
+        bool stays = stays_in_sync(member, election, i);
+        bool is_reserve = !stays && makes_reserves;
+        if (stays != map->nodes[i].is_in_sync && (i != shard->primary || is_reserve)) {
+            change->kind = is_reserve ? MAP_RESERVE : MAP_IN_SYNC;
+            change->flag = stays;
             put_change(election, change, i, changes);
         }
     }
 }
 
+/* Proposes the result of the election. Reserves need the group's agreement on their level first. */
 static void decide(struct member *member, const struct election *election) {
+    if (member->state.features < FEATURES_LINKS && leaves_reserves(member, election)) {
+        member_features_propose(member, FEATURES_LINKS);
+        return;
+    }
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     struct buffer changes = BUFFER_EMPTY;
     uint16_t was = election->map->shards[election->shard].primary;
     struct member_node *primary = member_node_at(member, was);
     const struct member_node *best = member_node_at(member, election->best);
-    put_leavers(member, election, change, &changes);
+    put_members(member, election, change, &changes);
     if (member_is_silent(member, primary, member->timing.silent_ms)) {
         change->kind = MAP_NODE_HEALTH;
         change->flag = true;
@@ -212,12 +267,37 @@ static void decide(struct member *member, const struct election *election) {
     member_lead_changes(member, &changes);
 }
 
+/* Notes since when the map shows the primary as failed, while this node leads. */
+static void note_failure(const struct member *member, struct member_node *primary,
+                         bool has_failed) {
+    if (!has_failed) {
+        primary->failed_ms = 0;
+    } else if (primary->failed_ms < member->leads_since_ms) {
+        primary->failed_ms = member->now_ms;
+    }
+}
+
+/* Whether the primary has no lease of the voters, and cannot get one before the next entry. An
+ * entry that is not applied yet may say that the primary is heard again. */
+static bool has_lost_voters(struct member *member, const struct election *election,
+                            const struct member_node *primary) {
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    return status.applied == status.last_index &&
+           (has_reported(member, election, primary) ||
+            (primary->failed_ms != 0 &&
+             member->now_ms - primary->failed_ms >= member_voters_promise_ms()));
+}
+
+/* Replaces the shard's primary if it is missing, and enough members have reported. */
 static void lead_shard(struct member *member, uint16_t shard) {
     struct election election = {.map = member->state.map,
                                 .shard = shard,
                                 .epoch = member->state.map->shards[shard].epoch,
                                 .best = MAP_NOBODY};
     struct member_node *primary = member_node_at(member, election.map->shards[shard].primary);
+    note_failure(member, primary,
+                 election.map->nodes[election.map->shards[shard].primary].has_failed);
     if (!is_missing(member, &election)) {
         primary->missing_epoch = 0;
         return;
@@ -228,14 +308,19 @@ static void lead_shard(struct member *member, uint16_t shard) {
         primary->proposed_ms = 0;
         member->is_beating = true;
     }
+    struct election wider = election;
     election_hold(member, &election);
+    if (!has_result(&election) && map_has_reserves(election.map, shard) &&
+        has_lost_voters(member, &election, primary)) {
+        election = wider;
+        election.has_reserves = true;
+        election_hold(member, &election);
+    }
     bool waits =
         election.awaited > 0 && member->now_ms - primary->missing_ms < 2 * member->timing.lease_ms;
     bool was_proposed = primary->proposed_ms != 0 &&
                         member->now_ms - primary->proposed_ms < member->timing.election_ms;
-    if (election.best != MAP_NOBODY &&
-        election.reports - election.above >= reports_needed(&election) && !waits &&
-        !election.is_contradicted && !was_proposed) {
+    if (has_result(&election) && !waits && !election.is_contradicted && !was_proposed) {
         decide(member, &election);
     }
 }

@@ -59,8 +59,7 @@ static bool machine_restore(void *context, uint64_t index, struct span state) {
 
 static void machine_send(void *context, const struct raft_message *message) {
     struct member *member = context;
-    const struct member_node *node = member_node_find(member, &message->target);
-    if (node == NULL || !node->is_linked) {
+    if (!member_reaches(member_node_find(member, &message->target))) {
         return;
     }
     struct buffer bytes = BUFFER_EMPTY;
@@ -78,9 +77,9 @@ static void machine_flush(void *context) {
 }
 
 static void machine_read(void *context, uint64_t id, bool is_confirmed) {
-    (void)context;
-    (void)id;
-    (void)is_confirmed;
+    if (is_confirmed) {
+        member_lease_confirmed(context, id);
+    }
 }
 
 void member_raft_received(struct member *member, struct span bytes) {
@@ -259,6 +258,7 @@ static void forget_group(struct member *member) {
         node->missing_epoch = 0;
         node->proposed_ms = 0;
         node->census_ms = 0;
+        node->route = (struct member_route){.heard_ms = member->now_ms};
     }
     member_self(member)->id = member->file.id;
     member_nodes_index(member);

@@ -2,6 +2,8 @@
 #include "member/member_core.h"
 
 #define ASK_MS 100
+/* Writes wait so long for a successor whose replication link does not work. */
+#define UNLINKED_MS 1000
 /* Shorter troubles of a disk pass: room that is set aside is given up, or a snapshot lets the log
  * go. */
 #define RELIEF_MS 2000
@@ -37,6 +39,7 @@ static void hand_begin(struct member *member, const struct raft_id *to) {
     member->hand = (struct member_wish){.is_active = true,
                                         .deadline_ms = member->now_ms + member_wish_ms(member)};
     member->hand_to = *to;
+    member->hand_linked_ms = member->now_ms;
 }
 
 static void make_way_answer(struct member *member, const struct raft_id *to, uint64_t epoch,
@@ -86,15 +89,22 @@ static bool hand_settle(struct member *member) {
     }
     const struct member_node *to = member_node_find(member, &member->hand_to);
     const struct member_replication *replication = &member->replication;
-    if (to != NULL && to->is_linked && map_of(member)->nodes[place].is_in_sync &&
-        replication->is_paused && to->is_follower && to->position == replication->position &&
-        to->is_heard && to->pulse.epoch == member->epoch && !member->is_sync_proposed) {
+    if (member_reaches(to) && map_of(member)->nodes[place].is_in_sync && replication->is_paused &&
+        to->is_follower && to->position == replication->position && to->is_heard &&
+        to->pulse.epoch == member->epoch && !member->is_sync_proposed) {
         give_place(member, to);
         return true;
     }
     /* A link that has just ended may come back. */
-    if (to != NULL && !to->is_linked && member_is_silent(member, to, member->timing.silent_ms)) {
+    if (to != NULL && !member_reaches(to) &&
+        member_is_silent(member, to, member->timing.silent_ms)) {
         hand_end(member, "ERR The replica is gone");
+        return true;
+    }
+    if (to == NULL || !member_lacks_data_link(member, to)) {
+        member->hand_linked_ms = member->now_ms;
+    } else if (member->now_ms - member->hand_linked_ms >= UNLINKED_MS) {
+        hand_end(member, "ERR The replica has no replication link to its primary");
         return true;
     }
     if (member->now_ms >= member->hand.deadline_ms) {
@@ -257,6 +267,7 @@ static const struct member_node *successor(struct member *member, bool must_be_t
         const struct member_node *node = member_node_at(member, i);
         if (!member_is_mate(member, i) || !map_of(member)->nodes[i].is_in_sync ||
             map_of(member)->nodes[i].no_failover || !node->is_follower || node->stops_ms != 0 ||
+            member_lacks_data_link(member, node) ||
             member_is_silent(member, node, member->timing.silent_ms)) {
             continue;
         }

@@ -41,13 +41,24 @@ static bool may_tell(struct member *member, struct member_node *node) {
     return true;
 }
 
-void member_hello_send(struct member *member, struct member_node *node) {
+static struct member_message hello_of(const struct member *member) {
     struct member_message message = {.kind = MEMBER_HELLO};
     message.hello.nodes = member->state.map == NULL ? 0 : member->state.map->nodes_count;
     message.hello.merge = member->state.merge.number;
-    memcpy(message.hello.seen_ip, node->ip, sizeof(node->ip));
     message.hello.facts = member->facts;
     message.hello.features = member_features(member);
+    return message;
+}
+
+/* Sends the hello over the link, with the address at which this node sees the other one. */
+void member_hello_send(struct member *member, struct member_node *node) {
+    struct member_message message = hello_of(member);
+    memcpy(message.hello.seen_ip, node->ip, sizeof(node->ip));
+    member_send_direct(member, &node->id, &message);
+}
+
+void member_hello_relay(struct member *member, const struct member_node *node) {
+    struct member_message message = hello_of(member);
     member_send(member, &node->id, &message);
 }
 

@@ -2,6 +2,9 @@
 
 /* Clocks that run apart by less than a part in so many do no harm: a promise lasts longer. */
 #define DRIFT_PART 16
+/* The lease of the voters is no option: the primary and each later leader must agree on it. */
+#define VOTERS_LEASE_MS 750
+#define VOTERS_ASK_MS 125
 
 static bool is_required(struct member *member, uint16_t node) {
     return member_is_mate(member, node) &&
@@ -122,7 +125,7 @@ void member_lease_granted(struct member *member, struct member_node *node,
         return;
     }
     if ((pulse->flags & MEMBER_PULSE_REFUSES) != 0) {
-        if (is_required(member, place)) {
+        if (is_required(member, place) || member->state.map->nodes[place].is_reserve) {
             member_refuse_epoch(member, member->state.map->index);
         }
     } else if (pulse->granted_ms != 0 && pulse->granted_ms <= member->now_ms) {
@@ -141,11 +144,50 @@ bool member_holds_up_lease(const struct member *member, const struct member_node
     return member->asks_since_ms != 0 && member->now_ms >= until_ms + member->timing.silent_ms;
 }
 
+/* ---- the lease of the voters ----
+ *
+ * A reserve is out of the primary's reach, so it promises nothing, and yet it may be elected. That
+ * happens only after the map has shown the primary as failed for member_voters_promise_ms(). So the
+ * primary may serve for VOTERS_LEASE_MS from a moment at which the newest map did not show that. A
+ * read of the group's log proves such a moment.
+ */
+
+static bool has_reserves(const struct member *member) {
+    uint16_t me = member_me(member);
+    return me != MAP_NOBODY &&
+           map_has_reserves(member->state.map, member->state.map->nodes[me].shard);
+}
+
+uint64_t member_voters_promise_ms(void) {
+    return promise_of(VOTERS_LEASE_MS);
+}
+
+static void voters_ask(struct member *member) {
+    if (!asks_for_lease(member) || member->log == NULL || !has_reserves(member)) {
+        member->voters_ask_ms = 0;
+    } else if (member->now_ms >= member->voters_ask_ms) {
+        member->voters_ask_ms = member->now_ms + VOTERS_ASK_MS;
+        raft_member_read(member->log, member->now_ms);
+    }
+}
+
+void member_lease_confirmed(struct member *member, uint64_t asked_ms) {
+    const struct map_shard *shard = member_shard(member);
+    if (shard != NULL && shard->epoch == member->epoch && shard->primary == member_me(member) &&
+        !member->state.map->nodes[shard->primary].has_failed &&
+        asked_ms + VOTERS_LEASE_MS > member->voters_until_ms) {
+        member->voters_until_ms = asked_ms + VOTERS_LEASE_MS;
+    }
+}
+
+/* ---- all leases together ---- */
+
+/* The end of the shortest promise that this primary needs. */
 static uint64_t lease_until(struct member *member) {
     if (!may_lease(member)) {
         return 0;
     }
-    uint64_t until = UINT64_MAX;
+    uint64_t until = has_reserves(member) ? member->voters_until_ms : UINT64_MAX;
     MEMBER_FOR_MATES(member, i) {
         if (is_required(member, i)) {
             uint64_t granted = member_node_at(member, i)->granted_until_ms;
@@ -161,6 +203,7 @@ void member_lease_settle(struct member *member) {
     } else if (member->asks_since_ms == 0) {
         member->asks_since_ms = member->now_ms;
     }
+    voters_ask(member);
     /* On its way into another group, what it was promised in the old one still counts. */
     uint64_t until = member_me(member) == MAP_NOBODY ? member->lease_until_ms : lease_until(member);
     if (until != member->lease_until_ms) {

@@ -113,8 +113,7 @@ static void send_first(struct member *member) {
     } else if (member_leads(member)) {
         is_sent = lead_propose(member, buffer_span(&bytes));
     } else if (!raft_id_is_none(&leader)) {
-        const struct member_node *node = member_node_find(member, &leader);
-        is_sent = node != NULL && node->is_linked;
+        is_sent = member_reaches(member_node_find(member, &leader));
         member_send(member, &leader,
                     &(struct member_message){.kind = MEMBER_FORWARD, .bytes = buffer_span(&bytes)});
     }

@@ -8,6 +8,8 @@
 static void epoch_set(struct member *member, uint64_t epoch) {
     member->epoch = epoch;
     member->asks_since_ms = 0;
+    member->voters_until_ms = 0;
+    member->voters_ask_ms = 0;
     if (member->hand.is_active) {
         member->hand.is_active = false; /* it was done, or somebody else was faster */
     }

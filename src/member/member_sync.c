@@ -1,6 +1,7 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "member/member_core.h"
+#include "store/features.h"
 
 #define SPARE_LOOK_NODES 100u
 
@@ -120,14 +121,16 @@ static bool is_gone(const struct member *member, const struct member_node *node)
            member_holds_up_lease(member, node);
 }
 
-static void put_in_sync(struct member *member, uint16_t node, bool flag, struct buffer *changes) {
+/* Writes the change by which the replica joins the in-sync set or leaves it, and logs it. */
+static void put_in_sync(struct member *member, uint16_t node, enum map_change_kind kind, bool flag,
+                        struct buffer *changes) {
     static const char *const reasons[] = {
         [MEMBER_DISK_WRITES] = "",
         [MEMBER_DISK_FULL] = ": its disk is full",
         [MEMBER_DISK_FAILS] = ": its disk fails",
     };
     const struct member_node *who = member_node_at(member, node);
-    struct map_change change = {.kind = MAP_IN_SYNC, .flag = flag};
+    struct map_change change = {.kind = kind, .flag = flag};
     memcpy(change.node, member->state.map->nodes[node].id, MAP_ID_BYTES);
     put_change(member, &change, changes);
     char text[MAP_ID_TEXT_BYTES];
@@ -146,12 +149,12 @@ static bool is_stuck(const struct member *member, const struct member_node *node
 }
 
 /* A member that is gone leaves once the others hold what it held, and until then there is no lease.
- * So one that is stuck leaves with it. If its disk takes no writes, it leaves before that, unless
- * the quorum needs it. `left`: members that are not gone. */
+ * So one that is stuck leaves with it. If its disk takes no writes, or only relays reach it, it leaves
+ * before that, unless the quorum needs it. `left`: members that are not gone. */
 static bool must_leave(const struct member *member, const struct member_node *node,
                        bool is_any_gone, uint32_t left) {
-    bool is_spare =
-        member_disk_of(node) != MEMBER_DISK_WRITES && left > member_shard(member)->quorum;
+    bool has_cause = member_disk_of(node) != MEMBER_DISK_WRITES || node->route.is_used;
+    bool is_spare = has_cause && left > member_shard(member)->quorum;
     return is_gone(member, node) || (is_stuck(member, node) && (is_any_gone || is_spare));
 }
 
@@ -184,13 +187,34 @@ static bool mark_leaving(struct member *member) {
     return has_changed;
 }
 
+/* Writes the changes by which the leaving members leave. If the `staying` members are too few to
+ * confirm a write, the others become reserves, once the group has agreed on the level for that. */
+static void put_leavers(struct member *member, uint32_t staying, struct buffer *changes) {
+    const struct map *map = member->state.map;
+    const struct map_shard *shard = member_shard(member);
+    bool are_reserves = staying < shard->quorum && shard->slots > 0 &&
+                        member_features(member).known_by_group >= FEATURES_LINKS;
+    if (are_reserves && member->state.features < FEATURES_LINKS) {
+        member_features_propose(member, FEATURES_LINKS);
+        return;
+    }
+    MEMBER_FOR_MATES(member, i) {
+        if (map->nodes[i].is_in_sync && member_node_at(member, i)->is_leaving) {
+            put_in_sync(member, i, are_reserves ? MAP_RESERVE : MAP_IN_SYNC, false, changes);
+        }
+    }
+}
+
 /* They leave once those that stay hold all that they held when they counted last: that is known
  * from the next reading on, or if they do not follow the log any more it is no more than there was
- * of it. */
+ * of it. A primary that does not hear the voters either removes nobody: probably it hears nothing
+ * at all, and a member must succeed it. */
 static void remove_leaving(struct member *member, struct buffer *changes) {
     const struct map *map = member->state.map;
     uint64_t held = 0;
     uint64_t stays = UINT64_MAX;
+    uint32_t staying = 1; /* this node */
+    uint32_t leaving = 0;
     MEMBER_FOR_MATES(member, i) {
         if (map->nodes[i].is_in_sync) {
             struct member_node *node = member_node_at(member, i);
@@ -203,12 +227,12 @@ static void remove_leaving(struct member *member, struct buffer *changes) {
             uint64_t most = node->is_follower ? node->position : node->leaving_mark;
             held = node->is_leaving && most > held ? most : held;
             stays = !node->is_leaving && node->position < stays ? node->position : stays;
+            staying += !node->is_leaving;
+            leaving += node->is_leaving;
         }
     }
-    MEMBER_FOR_MATES(member, i) {
-        if (stays >= held && map->nodes[i].is_in_sync && member_node_at(member, i)->is_leaving) {
-            put_in_sync(member, i, false, changes);
-        }
+    if (leaving > 0 && stays >= held && member_hears_voters(member)) {
+        put_leavers(member, staying, changes);
     }
 }
 
@@ -258,7 +282,7 @@ static void add_followers(struct member *member, struct buffer *changes) {
             has_moved_slots(member, node)) {
             node->is_joining = true;
             node->heir_reading = 0;
-            put_in_sync(member, i, true, changes);
+            put_in_sync(member, i, MAP_IN_SYNC, true, changes);
         }
     }
 }

@@ -323,7 +323,7 @@ bool member_transfer(struct member *member) {
     for (size_t i = 0; i < status.config->count; i++) {
         const struct raft_config_member *voter = &status.config->members[i];
         const struct member_node *node = member_node_find(member, &voter->id);
-        if (voter->is_voter && node != NULL && node != member_self(member) && node->is_linked &&
+        if (voter->is_voter && node != member_self(member) && member_reaches(node) &&
             !is_going(member, &voter->id) &&
             !member_is_silent(member, node, member->timing.silent_ms) &&
             raft_member_transfer(member->log, &voter->id) == RAFT_ACCEPTED) {
@@ -437,6 +437,26 @@ size_t member_votes_with(const struct member *member) {
     return member_is_voter(member, &member->file.id) ? raft_config_voters(config_of(member)) : 0;
 }
 
+static bool is_just_heard(const struct member *member, const struct raft_id *id) {
+    const struct member_node *node = member_node_find(member, id);
+    return node == member_self(member) ||
+           (node != NULL && node->is_heard &&
+            member->now_ms - node->heard_ms < 2 * member->timing.heartbeat_ms);
+}
+
+bool member_hears_voters(const struct member *member) {
+    struct raft_id leader = member_leader(member);
+    if (!raft_id_equal(&leader, &member->file.id)) {
+        return is_just_heard(member, &leader);
+    }
+    const struct raft_config *config = config_of(member);
+    size_t heard = 0;
+    for (size_t i = 0; i < config->count; i++) {
+        heard += config->members[i].is_voter && is_just_heard(member, &config->members[i].id);
+    }
+    return 2 * heard > raft_config_voters(config);
+}
+
 bool member_lacks_votes(const struct member *member) {
     const struct raft_config *config = config_of(member);
     size_t dead = 0;
@@ -453,7 +473,7 @@ bool member_has_votes_without(const struct member *member) {
     size_t linked = 0;
     for (size_t i = 0; config != NULL && i < config->count; i++) {
         const struct member_node *node = member_node_find(member, &config->members[i].id);
-        linked += config->members[i].is_voter && node != NULL && node->is_linked;
+        linked += config->members[i].is_voter && member_reaches(node);
     }
     return config == NULL || 2 * linked > raft_config_voters(config);
 }

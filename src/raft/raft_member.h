@@ -70,8 +70,7 @@ enum raft_answer raft_member_propose(struct raft_member *member, const struct sp
 enum raft_answer raft_member_change(struct raft_member *member, const struct raft_change *change,
                                     struct raft_position *position);
 enum raft_answer raft_member_transfer(struct raft_member *member, const struct raft_id *target);
-/* machine.read tells when what is applied may be read. No part of the server asks yet: what a
- * node knows of the map is enough for it. */
+/* machine.read tells when what is applied may be read. */
 enum raft_answer raft_member_read(struct raft_member *member, uint64_t id);
 
 /* ---- state ---- */

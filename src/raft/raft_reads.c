@@ -20,11 +20,16 @@ static void read_add(struct raft *raft, const struct raft_waiting_read *read) {
 
 /* ---- asking ---- */
 
-/* Confirmed by answers to a round that begins now; who votes alone needs none. */
+/* A read is confirmed by the voters' answers to a round that begins now. A single voter needs none.
+ * The learners may be a thousand, so they get the round with the next heartbeat. */
 static void leader_read(struct raft *raft, struct raft_waiting_read *read) {
     if (raft_config_voters(&raft->config) > 1 || !raft_is_voter(raft)) {
-        raft_beat(raft);
-        read->round = raft->round;
+        read->round = ++raft->round;
+        for (size_t i = 0; i < raft->progress_count; i++) {
+            if (raft->progress[i].is_voter) {
+                raft_replicate(raft, &raft->progress[i], RAFT_URGE_BEAT);
+            }
+        }
     }
     read_add(raft, read);
 }

@@ -11,6 +11,7 @@
  *   3      0.2.0  streams with ids of producers (XADD IDMP) or released entries (XNACK): their
  *                 effects, elements of images and payloads
  *   4      0.2.0  moves of slots: their changes of the map, effects and messages; read leases
+ *   5      0.2.0  broken links: relayed messages of the bus; reserves of a shard in the map
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -25,7 +26,8 @@ enum {
     FEATURES_COLLECTIONS = 2,
     FEATURES_STREAMS_8_8 = 3,
     FEATURES_MOVES = 4,
-    FEATURES_KNOWN = FEATURES_MOVES, /* by this version */
+    FEATURES_LINKS = 5,
+    FEATURES_KNOWN = FEATURES_LINKS, /* by this version */
 };
 
 #endif
