@@ -67,7 +67,7 @@ static void follow(struct node *node) {
     struct copy *copy = &node->server.copy;
     struct node *primary = find(world, &node->server.follows);
     if (primary == NULL || primary == node || primary->member == NULL ||
-        primary->server.is_replica || world_is_cut(world, node->number, primary->number) ||
+        primary->server.is_replica || world_is_data_cut(world, node->number, primary->number) ||
         primary->paused_until > world->now_ms || world_below(world, 8) == 0) {
         return;
     }
@@ -81,11 +81,13 @@ static void follow(struct node *node) {
         static const struct replica_slots no_images;
         replica_copy_complete(&node->server.state, 0, &no_images);
     }
-    copy->history = from->history;
     bool lags = node->server.lags_until > world->now_ms;
     size_t room = node->state_of_disk == MEMBER_DISK_WRITES && !lags ? COPY_WRITES : 0;
     for (size_t i = 0; i < room && copy->count < from->count; i++) {
         copy_push(copy, from->writes[copy->count]);
+    }
+    if (copy->count >= primary->server.began) {
+        copy->history = from->history;
     }
     primary->server.follower_position[node->number] = copy->count;
     primary->server.follower_heard[node->number] = world->now_ms;
@@ -168,7 +170,10 @@ static void acknowledge(struct node *node) {
             if (holders(node, server->acknowledged) < quorum) {
                 break;
             }
-            world->acknowledged += server->acknowledged >= server->began;
+            if (server->acknowledged >= server->began) {
+                world->acknowledged++;
+                server->confirmed_ms = world->now_ms;
+            }
             if (quorum >= 2) {
                 mark(world, write, world_shard(node));
             }

@@ -64,9 +64,10 @@ struct server {
     uint64_t workers_ms; /* on the node's clock: a tick began last */
     uint64_t follower_position[NETWORK_NODES_MAX];
     uint64_t follower_heard[NETWORK_NODES_MAX];
-    bool is_new;         /* as a primary: nobody has read yet */
-    size_t began;        /* where its log ended when it became a primary */
-    size_t acknowledged; /* of its log, since then */
+    uint64_t confirmed_ms; /* it last acknowledged a write of its own */
+    bool is_new;           /* as a primary: nobody has read yet */
+    size_t began;          /* where its log ended when it became a primary */
+    size_t acknowledged;   /* of its log, since then */
 };
 
 struct node;

@@ -21,7 +21,8 @@
  * In a second cluster the balancer runs under the same faults, while weights and hot slots change.
  * When the faults stop, each shard comes to its share, and nothing moves any more
  * (cluster_balancing.h). In a third one, slots with data move all the time under these faults, and
- * nothing is lost or served twice (cluster_moves.h).
+ * nothing is lost or served twice (cluster_moves.h). In a fourth one the faults never end, and each
+ * shard that can take writes does so within three seconds (cluster_lasting.h).
  *
  * cluster_simulation [--seed N] [--seeds COUNT]
  */
@@ -30,6 +31,7 @@
 #include "tests/simulation/cluster_balancing.h"
 #include "tests/simulation/cluster_disks.h"
 #include "tests/simulation/cluster_features.h"
+#include "tests/simulation/cluster_lasting.h"
 #include "tests/simulation/cluster_losses.h"
 #include "tests/simulation/cluster_moves.h"
 #include "tests/simulation/cluster_override.h"
@@ -50,6 +52,7 @@
 #define LARGE_SHARDS 10
 #define LARGE_SEEDS_EACH 100 /* one large cluster for so many seeds */
 #define BALANCING_SEEDS_EACH 4
+#define LASTING_RUNS 4 /* for each seed */
 #define BEAT_MS 50
 #define TICKET 1
 
@@ -64,6 +67,7 @@ struct figures {
     uint64_t views_ms;       /* the longest until all saw a change that was acknowledged */
     uint64_t large_views_ms; /* in a large cluster */
     struct moves_figures moves;
+    struct lasting_figures lasting;
 };
 
 static struct node *any_node(struct world *world) {
@@ -287,12 +291,16 @@ static bool all_in_sync(const struct world *world) {
     return is_all;
 }
 
-static void changes_follow(struct world *world, uint64_t beats, uint64_t *longest_ms) {
+static void await_in_sync(struct world *world) {
     uint64_t until = world->now_ms + CALM_MS_MAX;
     while (world->broken == NULL && !all_in_sync(world)) {
         world_turn(world);
         world_that(world, world->now_ms < until, "where nothing fails, all replicas are in sync");
     }
+}
+
+static void changes_follow(struct world *world, uint64_t beats, uint64_t *longest_ms) {
+    await_in_sync(world);
     struct node *source = node_of_role(world, MEMBER_PRIMARY, true, NULL);
     struct node *target = node_of_role(world, MEMBER_PRIMARY, false, source);
     struct node *replica = node_of_role(world, MEMBER_REPLICA, false, NULL);
@@ -590,6 +598,53 @@ static bool run_moves(uint64_t seed, struct figures *figures) {
     return end(world, figures);
 }
 
+/* ---- a cluster whose faults never end ---- */
+
+/* Up to FAULTY_MS / 2 of faults that come and go; in one run of three there are none. */
+static void faults_before_freeze(struct world *world) {
+    uint64_t until = world->now_ms + world_below(world, FAULTY_MS / 2);
+    uint64_t faults = world_below(world, 3) * 4;
+    world->is_faulty = faults != 0;
+    while (world->broken == NULL && world->now_ms < until) {
+        if (world_below(world, 1000) < faults) {
+            fault(world);
+        }
+        if (world_below(world, 2000) < faults) {
+            lasting_break_links(world);
+        }
+        world_turn(world);
+    }
+    for (size_t i = 0; i < world->count; i++) {
+        disk_set(&world->nodes[i], MEMBER_DISK_WRITES);
+    }
+}
+
+static bool run_lasting(uint64_t seed, struct figures *figures) {
+    struct world *world = world_new(seed, 3 + seed % (NODES_MAX - 2));
+    for (size_t i = 0; i < world->count; i++) {
+        world->nodes[i].features = FEATURES_KNOWN;
+    }
+    size_t primaries = 1 + world_below(world, world->count / 3);
+    world->network.keeps_order = true;
+    world->quorum = (uint16_t[]){1, 2, 2, 3}[world_below(world, 4)];
+    world->voters = (uint16_t[]){0, 3, 5}[world_below(world, 3)];
+    world->ends_silent_links = true;
+    world->refuses_cut_links = world_below(world, 4) == 0;
+    meet_all(world, primaries);
+    form_shards(world, primaries);
+    await_in_sync(world);
+    await_votes(world, CALM_MS_MAX);
+    faults_before_freeze(world);
+    lasting_freeze(world, &figures->lasting);
+    if (world->broken == NULL) {
+        memset(world->is_data_cut, 0, sizeof(world->is_data_cut));
+        heal(world);
+        turns_until_agreed(world, CALM_MS_MAX, true, "when the links are mended, all serve");
+        await_in_sync(world);
+    }
+    return end(world, figures);
+}
+
 /* ---- a large cluster ---- */
 
 /* The last node joins when all others are there. */
@@ -692,6 +747,9 @@ static bool run_seed(uint64_t seed, void *context) {
     bool is_whole = figures->seeds++ % LARGE_SEEDS_EACH != 0 || run_large(seed, figures);
     is_whole &= seed % BALANCING_SEEDS_EACH != 0 || run_balancing(seed, figures);
     is_whole &= run_moves(seed, figures);
+    for (uint64_t i = 0; i < LASTING_RUNS; i++) {
+        is_whole &= run_lasting(seed * LASTING_RUNS + i, figures);
+    }
     return run(seed, figures) && is_whole;
 }
 
@@ -708,6 +766,9 @@ static void figures_print(const void *context) {
     printf("%llu times a slot moved, under %llu aimed faults; %llu reads of such slots\n",
            (unsigned long long)figures->moves.slots, (unsigned long long)figures->moves.aimed,
            (unsigned long long)figures->moves.reads);
+    printf("%llu shards went on under faults that never end, after at most %llu ms\n",
+           (unsigned long long)figures->lasting.shards,
+           (unsigned long long)figures->lasting.pause_ms);
 }
 
 int main(int count, char **arguments) {

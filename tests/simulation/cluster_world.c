@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "member/member_core.h"
+#include "store/features.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,6 +55,10 @@ static void outlet_send(void *context, const struct raft_id *target, struct span
                member == NULL || !member->hand.is_active || !member->hand.is_done ||
                    node->server.lease.until_ms == 0,
                "a primary's lease ends before anybody hears of its successor");
+    bool is_about_routes = bytes.bytes[1] >= MEMBER_PROBE;
+    node->world->route_messages += is_about_routes;
+    world_that(node->world, !is_about_routes || to == NULL || to->features >= FEATURES_LINKS,
+               "a node of an earlier version gets no message about routes");
     if (to != NULL && to->member != NULL && node->is_linked[to->number]) {
         network_send(&node->world->network, node->number, to->number, bytes, node->world->now_ms);
     }
@@ -276,6 +281,30 @@ bool world_is_cut(const struct world *world, size_t a, size_t b) {
     return world->network.is_cut[a][b] || world->network.is_cut[b][a];
 }
 
+bool world_is_data_cut(const struct world *world, size_t a, size_t b) {
+    return world_is_cut(world, a, b) || world->is_data_cut[a][b] || world->is_data_cut[b][a];
+}
+
+/* Ends the node's links that are cut. TCP does not outlive the loss of one direction either. */
+static void links_end(struct node *node) {
+    struct world *world = node->world;
+    for (size_t i = 0; i < world->count; i++) {
+        struct node *other = &world->nodes[i];
+        if (!world_is_cut(world, node->number, i)) {
+            node->whole_ms[i] = world->now_ms;
+        } else if (world->refuses_cut_links ||
+                   (node->is_linked[i] &&
+                    world->now_ms - node->whole_ms[i] >= WORLD_LINK_SILENCE_MS)) {
+            if (other->is_linked[node->number]) {
+                other->is_linked[node->number] = false;
+                member_link_down(other->member, &node->id, false, world_clock(other));
+            }
+            node->is_linked[i] = false;
+            member_link_down(node->member, &other->id, world->refuses_cut_links, world_clock(node));
+        }
+    }
+}
+
 static void link_make(struct node *a, struct node *b) {
     char ip[MAP_IP_BYTES];
     a->is_linked[b->number] = true;
@@ -409,6 +438,9 @@ static void node_turn(struct node *node) {
     machine_gauge_step(&node->gauge, &now);
     learn_name(node);
     if (world->now_ms % 50 == 0) {
+        if (world->ends_silent_links) {
+            links_end(node);
+        }
         links_make(node);
     }
     if (world_clock(node) >= member_tick_ms(node->member)) {

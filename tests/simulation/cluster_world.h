@@ -4,6 +4,7 @@
  * What holds at all times is checked at each turn
  *   - of a shard, no two nodes may serve at the same time
  *   - while a lease holds, nobody has succeeded
+ *   - a node of an earlier version gets no message about routes
  *   - maps of the same group and index are the same, and no node's goes back: cluster_history.h
  * One thread.
  */
@@ -21,6 +22,7 @@
 #define WORLD_NODES_MAX NETWORK_NODES_MAX
 #define WORLD_TURN_MS 5
 #define WORLD_ANSWERS_MAX 64
+#define WORLD_LINK_SILENCE_MS 2000
 
 struct answer {
     bool is_there;
@@ -47,6 +49,7 @@ struct node {
     uint64_t hangs_until; /* its workers; the other threads run */
     uint64_t down_until;
     bool is_linked[WORLD_NODES_MAX];
+    uint64_t whole_ms[WORLD_NODES_MAX]; /* the link to that node was last seen not to be cut */
     struct map *map;
     enum member_role_kind role; /* as its member tells */
     uint64_t epoch;
@@ -75,7 +78,11 @@ struct world {
     bool is_split;        /* there are, or were, and both took writes for the same slots */
     bool is_faulty;       /* threads are held up */
     struct network network;
-    uint64_t writes; /* the number of the last */
+    bool is_data_cut[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* from, to: for replication alone */
+    bool ends_silent_links;  /* a link of the bus ends after WORLD_LINK_SILENCE_MS of being cut */
+    bool refuses_cut_links;  /* ... or at once, and each dial is refused, as by some firewalls */
+    uint64_t route_messages; /* probes, their answers and relayed messages that were sent */
+    uint64_t writes;         /* the number of the last */
     /* By number of the write: the shard in which a quorum of two or more acknowledged it, or 0. */
     uint64_t *promised;
     size_t promised_count;
@@ -110,6 +117,8 @@ struct node *world_leader(const struct world *world);
  * without breaking. */
 void world_greet(struct world *world);
 bool world_is_cut(const struct world *world, size_t a, size_t b);
+/* Whether no replication link works between the two. */
+bool world_is_data_cut(const struct world *world, size_t a, size_t b);
 /* The name of its shard, as the node knows it. */
 uint64_t world_shard(const struct node *node);
 

@@ -103,11 +103,51 @@ START_TEST(parts_are_bounded_in_bytes_and_in_nodes) {
 }
 END_TEST
 
+/* Relays a message of three pieces, except those whose bit is set in `lost`. Returns whether the
+ * message has arrived. */
+static bool relay_three_pieces(struct bus_parts *parts, uint64_t number, unsigned lost) {
+    struct buffer text = filled(2 * MEMBER_RELAYED_BYTES_MAX);
+    struct buffer whole = BUFFER_EMPTY;
+    struct buffer body = BUFFER_EMPTY;
+    struct bus_publication publication;
+    bus_publication_write(&whole, span_of_string("channel"), buffer_span(&text));
+    struct bus_relayed message = {.whole = buffer_span(&whole), .number = number};
+    bool has_arrived = false;
+    for (unsigned bit = 1; bus_publication_next_relayed(&message, &body); bit *= 2) {
+        ck_assert_uint_le(body.length, MEMBER_RELAYED_BYTES_MAX);
+        if ((lost & bit) == 0 && bus_parts_receive_relayed(parts, &source, buffer_span(&body),
+                                                           &publication) == BUS_ARRIVED) {
+            ck_assert(span_equal(publication.text, buffer_span(&text)));
+            has_arrived = true;
+        }
+    }
+    buffer_free(&text);
+    buffer_free(&whole);
+    buffer_free(&body);
+    return has_arrived;
+}
+
+START_TEST(a_relayed_message_arrives_only_with_all_of_its_own_pieces) {
+    struct bus_parts *parts = bus_parts_new();
+    struct bus_publication publication;
+    ck_assert(relay_three_pieces(parts, 1, 0));
+    ck_assert(!relay_three_pieces(parts, 2, 2));
+    ck_assert(!relay_three_pieces(parts, 3, 6));
+    ck_assert(!relay_three_pieces(parts, 4, 1));
+    ck_assert(!relay_three_pieces(parts, 5, 4));
+    ck_assert(relay_three_pieces(parts, 6, 0));
+    ck_assert_int_eq(bus_parts_receive_relayed(parts, &source, span_of_string("x"), &publication),
+                     BUS_NO_SENSE);
+    bus_parts_free(parts);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         messages_come_back_whole_in_as_many_frames_as_they_need,
         pieces_of_two_nodes_are_not_mixed_and_what_a_link_left_is_dropped,
         what_makes_no_sense_is_told,
+        a_relayed_message_arrives_only_with_all_of_its_own_pieces,
         parts_are_bounded_in_bytes_and_in_nodes,
     };
     return unit_run(unit_suite("bus_publication", tests, UNIT_COUNT(tests)));

@@ -124,6 +124,26 @@ START_TEST(addresses_are_of_nodes_and_no_more_than_there_are_voters) {
 }
 END_TEST
 
+START_TEST(a_path_has_two_to_six_different_nodes) {
+    struct member_message message = {.kind = MEMBER_PROBE};
+    struct buffer bytes = BUFFER_EMPTY;
+    for (uint8_t count = 1; count <= MEMBER_PATH_NODES_MAX; count++) {
+        message.relay.path.nodes[count - 1].bytes[0] = count;
+        message.relay.path.count = count;
+        buffer_clear(&bytes);
+        member_message_write(&message, &bytes);
+        ck_assert(takes_message(bytes.bytes, bytes.length) == (count >= 2));
+    }
+    bounds_check_length(buffer_span(&bytes), takes_message);
+    bytes.bytes[CONTENT_AT + 1] = 2;
+    ck_assert(!takes_message(bytes.bytes, bytes.length));
+    bytes.bytes[CONTENT_AT + 1] = 1;
+    bytes.bytes[CONTENT_AT]++;
+    ck_assert(!takes_message(bytes.bytes, bytes.length));
+    buffer_free(&bytes);
+}
+END_TEST
+
 /* ---- the file ---- */
 
 static bool takes_file(char *bytes, size_t length) {
@@ -169,6 +189,7 @@ int main(void) {
         a_verdict_is_one_of_two,
         an_address_fits_its_room_and_a_census_has_whole_rows,
         addresses_are_of_nodes_and_no_more_than_there_are_voters,
+        a_path_has_two_to_six_different_nodes,
         a_nodes_file_has_a_possible_phase_and_promise,
     };
     return unit_run(unit_suite("member_bounds", tests, UNIT_COUNT(tests)));
