@@ -120,8 +120,8 @@ bool member_yield_settle(struct member *member) {
     state->doublings = lacks_links ? state->doublings : 0;
     /* A replica that is being copied has a link, and will count soon. */
     if (!lacks_links || member->replication.is_copying || shard->slots == 0 ||
-        member->replication.role_epoch != member->epoch || member->hand.is_active ||
-        member_is_busy(member) || !others_could_serve(member)) {
+        member->replication.role_epoch != member->epoch || member_is_busy(member) ||
+        !others_could_serve(member)) {
         state->lacks_ms = 0;
         return false;
     }
@@ -129,7 +129,7 @@ bool member_yield_settle(struct member *member) {
         state->lacks_ms = member->now_ms;
     }
     if (member->now_ms - state->lacks_ms < patience_ms(member) || !leader_understands(member) ||
-        !member_hears_voters(member) || member->state.merge.number != 0) {
+        !member_hears_voters(member) || member->hand.is_active || member->state.merge.number != 0) {
         return false;
     }
     yield(member);
