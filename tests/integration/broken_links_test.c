@@ -1,0 +1,135 @@
+/* A cluster of three nodes goes on while links between them stay broken. */
+#define _GNU_SOURCE 1
+
+#include "tests/integration/networks.h"
+
+#define NODES 3
+#define TEXT_BYTES 160
+#define LARGE_BYTES ((size_t)3 * 1024 * 1024) /* of a message that needs several frames */
+
+/* One shard, whose primary is node 0. */
+struct shard {
+    struct networks networks;
+    struct server nodes[NODES];
+};
+
+static const struct server *node_at(const struct shard *shard, size_t i) {
+    networks_enter(&shard->networks, i);
+    return &shard->nodes[i];
+}
+
+/* False: this machine allows no networks. */
+static bool shard_begin(struct shard *shard) {
+    char text[TEXT_BYTES];
+    if (!networks_make(&shard->networks, NODES)) {
+        return false;
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        networks_enter(&shard->networks, i);
+        shard->nodes[i] = node_start("--cluster-secret hush --protected-mode no --bind * "
+                                     "--write-quorum 2 --write-quorum-timeout 500");
+    }
+    node_expect_soon(node_at(shard, 0), "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    struct reply_text id = node_id(node_at(shard, 0));
+    for (size_t i = 1; i < NODES; i++) {
+        snprintf(text, sizeof(text), "CLUSTER MEET 10.123.0.1 %d", shard->nodes[0].port);
+        node_expect_soon(node_at(shard, i), "+OK", text);
+        snprintf(text, sizeof(text), "CLUSTER REPLICATE %.40s", id.bytes);
+        node_expect_soon(node_at(shard, i), "+OK", text);
+    }
+    server_expect_log(&shard->nodes[0], "In sync with this primary: 2 replicas.");
+    for (size_t i = 0; i < NODES; i++) {
+        node_expect_soon(node_at(shard, i), "voters:3", "INFO cluster");
+    }
+    node_expect_soon(node_at(shard, 0), "+OK", "SET key before");
+    return true;
+}
+
+/* A hand-over over broken links would only wait for its timeout. */
+static void shard_end(struct shard *shard) {
+    for (size_t i = 0; i < NODES; i++) {
+        server_kill(&shard->nodes[i]);
+        server_remove_folder(shard->nodes[i].folder);
+    }
+}
+
+/* Asks the nodes from `first` on in turn, until one of them gives this reply. Returns that node. */
+static size_t expect_of_any(const struct shard *shard, size_t first, const char *reply,
+                            const char *command) {
+    for (size_t i = 0;; i++) {
+        size_t node = first + i % (NODES - first);
+        if (strcmp(node_ask(node_at(shard, node), command).bytes, reply) == 0) {
+            return node;
+        }
+        ck_assert_uint_lt(i, (size_t)SERVER_PATIENCE_SECONDS * 20);
+        server_sleep_ms(50);
+    }
+}
+
+/* Adds or deletes a rule that drops what one node sends to another. */
+static void drop_packets(const struct shard *shard, const char *verb, size_t source,
+                         size_t target) {
+    networks_enter(&shard->networks, source);
+    networks_ip("rule %s to 10.123.0.%zu blackhole", verb, target + 1);
+}
+
+static void expect_large_message(redisContext *subscriber) {
+    redisReply *message = NULL;
+    ck_assert_int_eq(redisGetReply(subscriber, (void **)&message), REDIS_OK);
+    ck_assert_uint_eq(message->elements, 3);
+    ck_assert_uint_eq((size_t)message->element[2]->len, LARGE_BYTES);
+    ck_assert_uint_eq(strspn(message->element[2]->str, "x"), LARGE_BYTES);
+    freeReplyObject(message);
+}
+
+START_TEST(two_nodes_without_a_link_speak_through_the_third) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    bool leads = strstr(node_ask(node_at(&shard, 2), "INFO cluster").bytes, "is_leader:1") != NULL;
+    size_t cut = leads ? 2 : 1;
+    drop_packets(&shard, "add", cut, 0);
+    server_expect_log(&shard.nodes[0], "does not work: messages go through node");
+    server_expect_log(&shard.nodes[cut], "does not work: messages go through node");
+    server_expect_log(&shard.nodes[0], "nothing is heard of the node"); /* TCP has given up. */
+    expect_of_any(&shard, 0, "+OK", "SET key value");
+    node_expect_soon(node_at(&shard, cut), "cluster_state:ok", "CLUSTER INFO");
+
+    redisContext *subscriber = server_connect(node_at(&shard, cut));
+    redisContext *publisher = server_connect(node_at(&shard, 0));
+    EXPECT(subscriber, "[subscribe news :1]", "SUBSCRIBE news");
+    ck_assert_str_eq(client_ask_with(publisher, "PUBLISH news", LARGE_BYTES).bytes, ":0");
+    expect_large_message(subscriber);
+    redisFree(subscriber);
+    redisFree(publisher);
+
+    drop_packets(&shard, "del", cut, 0);
+    server_expect_log(&shard.nodes[0], "works again");
+    shard_end(&shard);
+}
+END_TEST
+
+START_TEST(a_replica_takes_over_when_only_the_replication_links_are_broken) {
+    struct shard shard;
+    if (!shard_begin(&shard)) {
+        return;
+    }
+    for (size_t i = 1; i < NODES; i++) {
+        networks_enter(&shard.networks, i);
+        networks_ip("rule add to 10.123.0.1 ipproto tcp dport %d blackhole", shard.nodes[0].port);
+    }
+    size_t successor = expect_of_any(&shard, 1, "+OK", "SET other value");
+    node_expect_soon(node_at(&shard, successor), "before", "GET key");
+    server_expect_log(&shard.nodes[0], "cannot reach its write-quorum of 2");
+    shard_end(&shard);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        two_nodes_without_a_link_speak_through_the_third,
+        a_replica_takes_over_when_only_the_replication_links_are_broken,
+    };
+    return unit_run(unit_suite("broken_links", tests, UNIT_COUNT(tests)));
+}
