@@ -513,7 +513,8 @@ START_TEST(a_replica_that_is_whole_then_stale) {
     redisContext *client = server_connect(&replica);
     follow(client, primary.port);
     wait_for_link(client, true);
-    expect_soon(client, ":0", "DBSIZE");
+    tell(&primary, "SET copied 1");
+    expect_soon(client, "1", "GET copied");
     prove(&replica, table, (struct state){.probe = "SET k 1", .reply = "-READONLY"});
     prove(&replica, table,
           (struct state){.before = "CLIENT CAPA redirect", .probe = "GET k", .reply = "-REDIRECT"});
@@ -636,6 +637,7 @@ START_TEST(a_replica_of_a_cluster) {
     start_pair(nodes, server_worker_options[_i]);
     redisReply *table = read_table(&nodes[0]);
     tell_with_id(&nodes[1], "CLUSTER REPLICATE", &nodes[0]);
+    server_expect_log(&nodes[0], "In sync with this primary: 1 replicas.");
     prove_in_cluster(&nodes[1], table,
                      (struct state){.before = "READONLY", .probe = "GET x", .reply = "nil"});
     prove_in_cluster(&nodes[1], table, (struct state){.probe = "GET x", .reply = "-MOVED"});
