@@ -5,6 +5,8 @@
 #define COUNT_DISK_FULL 4
 #define COUNT_DISK_FAILS 8
 #define COUNT_DISK_LOW 16
+#define PROBE_SPREADS 1u
+#define PROBE_IS_REACTION 2u
 
 /* ---- writing ---- */
 
@@ -65,7 +67,8 @@ static void put_relay(struct buffer *out, const struct member_message *message) 
         fields_put_span(out, relay->body);
     } else {
         fields_put_u64(out, relay->sent_ms);
-        fields_put_u8(out, relay->spreads);
+        fields_put_u8(out, (relay->spreads ? PROBE_SPREADS : 0u) |
+                               (relay->is_reaction ? PROBE_IS_REACTION : 0u));
     }
 }
 
@@ -212,9 +215,9 @@ static void take_relay(struct fields *fields, struct member_message *message) {
         fields->is_bad |= relay->body.length > MEMBER_RELAYED_BYTES_MAX;
     } else {
         relay->sent_ms = fields_take_u64(fields);
-        unsigned spreads = fields_take_u8(fields);
-        relay->spreads = spreads == 1;
-        fields->is_bad |= spreads > 1;
+        unsigned flags = fields_take_u8(fields);
+        relay->spreads = (flags & PROBE_SPREADS) != 0;
+        relay->is_reaction = (flags & PROBE_IS_REACTION) != 0;
     }
 }
 

@@ -33,7 +33,8 @@
  *   20    where          nothing: the sender knows no leader, and asks for addresses
  *   21    addresses      count 1; for each voter: id 20, ip (length 1 before it), bus port 2
  *   22    probe          path: count 1, ids 20 each, from the source over the relays to the
- *                        target; the source's time 8; 1: relays try further relays, else 0
+ *                        target; the source's time 8; flags 1 (1: relays try further relays, 2:
+ *                        the source only reacts to a probe of the target)
  *   23    probe answer   the probe's path backwards, the probe's time 8, 0
  *   24    relayed        path, kind of a frame 1 (bus_link.h), its body (length 4 before it)
  *
@@ -155,6 +156,7 @@ struct member_relay {
     struct member_path path;
     uint64_t sent_ms; /* of a probe and its answer: by the clock of the probe's source */
     bool spreads;     /* of a probe */
+    bool is_reaction; /* of a probe: it starts no search at its target */
     unsigned kind;    /* of a relayed frame */
     struct span body;
 };

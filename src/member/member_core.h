@@ -31,6 +31,7 @@ struct member_route {
     uint64_t probed_ms;   /* probes were sent last; 0: the next heartbeat sends them */
     uint64_t found_ms;    /* a probe came back on `path`; 0: none did */
     uint32_t unanswered;  /* rounds of probes since then */
+    bool has_own_doubt;   /* false: this node only reacts to probes of the other one */
     bool is_used;         /* messages take `path` */
     struct member_path path;
 };

@@ -136,10 +136,11 @@ static bool is_small(const struct member *member) {
     return member->state.map != NULL && member->state.map->nodes_count <= SMALL_NODES;
 }
 
-static void probe_send(struct member *member, const struct member_path *path) {
-    struct member_message probe = {.kind = MEMBER_PROBE,
-                                   .relay = {.path = *path, .sent_ms = member->now_ms}};
-    pass_on(member, &probe, 0);
+static void probe_send(struct member *member, const struct member_relay *probe,
+                       const struct member_path *path) {
+    struct member_message message = {.kind = MEMBER_PROBE, .relay = *probe};
+    message.relay.path = *path;
+    pass_on(member, &message, 0);
 }
 
 /* Sends copies of a probe, each with another relay before the target. This node is the last but
@@ -240,10 +241,12 @@ static void probes_send(struct member *member, struct member_node *node, bool ha
     if (seeks && survey->seeks_left == 0) {
         return;
     }
-    struct member_relay probe = {.path = path_direct(member, node), .sent_ms = member->now_ms};
-    probe_send(member, &probe.path);
+    struct member_relay probe = {.path = path_direct(member, node),
+                                 .sent_ms = member->now_ms,
+                                 .is_reaction = !route->has_own_doubt};
+    probe_send(member, &probe, &probe.path);
     if (route->path.count != 0) {
-        probe_send(member, &route->path);
+        probe_send(member, &probe, &route->path);
     }
     if (seeks) {
         probe.spreads = is_small(member) && route->unanswered > 0 &&
@@ -276,6 +279,7 @@ static bool look_at(struct member *member, uint16_t place, struct survey *survey
     uint64_t since_ms = route->heard_ms > node->known_ms ? route->heard_ms : node->known_ms;
     bool is_long_down = !node->is_linked && member->now_ms - since_ms >= member->timing.failed_ms;
     if (is_urgent ? is_link_doubtful(member, node, sends_pulses) : is_long_down) {
+        route->has_own_doubt = true;
         seek_begin(member, route);
     }
     if (route->seeks_ms == 0) {
@@ -330,7 +334,8 @@ static bool note_probe(struct member_routes *routes, const struct member_relay *
 }
 
 /* A probe that has come through relays means that its sender doubts the link. Then this node doubts
- * it, too, and tries the probe's path first. */
+ * it, too, and tries the probe's path first. A reaction starts no search: two nodes would go on
+ * for ever. */
 static void probe_received(struct member *member, struct member_node *source,
                            const struct member_relay *probe) {
     struct member_message answer = {
@@ -338,7 +343,7 @@ static void probe_received(struct member *member, struct member_node *source,
         .relay = {.path = path_reversed(&probe->path), .sent_ms = probe->sent_ms},
     };
     pass_on(member, &answer, 0);
-    if (probe->path.count > 2) {
+    if (probe->path.count > 2 && !probe->is_reaction) {
         struct member_route *route = &source->route;
         route->sought_ms = member->now_ms;
         seek_begin(member, route);

@@ -17,7 +17,7 @@ struct layout {
     size_t old; /* so many of the last nodes are of the version before relays */
 };
 
-/* All nodes vote. */
+/* As many nodes vote as can. */
 static void form(struct layout layout) {
     world = world_new(2, layout.count);
     world->network.keeps_order = true;
@@ -33,7 +33,8 @@ static void form(struct layout layout) {
         replicate(at(i), at(0));
         AWAIT(in_sync(at(0), at(i)));
     }
-    AWAIT(world_status(at(0)).voters == layout.count);
+    AWAIT(world_status(at(0)).voters ==
+          (layout.count < RAFT_VOTERS_MAX ? layout.count : RAFT_VOTERS_MAX));
     pass_ms(1000);
 }
 
@@ -67,8 +68,12 @@ static void expect_undisturbed(const struct node *primary) {
     ck_assert_uint_eq(primary->epoch, epoch);
 }
 
-START_TEST(healthy_cluster_sends_nothing_about_routes) {
+START_TEST(healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut) {
     form((struct layout){.count = 5, .members = 3, .quorum = 2});
+    cut(0, 1, true);
+    pass_ms(500);
+    cut(0, 1, false);
+    pass_ms(2000);
     uint64_t before = world->route_messages;
     expect_undisturbed(at(0));
     ck_assert_uint_eq(world->route_messages, before);
@@ -110,6 +115,18 @@ START_TEST(nodes_in_a_chain_all_reach_each_other_and_agree_on_changes) {
         ck_assert_str_eq(give_slot(at(i), (uint16_t)(1 + i)), "");
         ck_assert(!at(i)->map->nodes[i].has_failed);
     }
+    end();
+}
+END_TEST
+
+START_TEST(large_cluster_finds_the_only_relay_of_a_primary) {
+    form((struct layout){.count = 20, .members = 2, .quorum = 1});
+    isolate(0, true);
+    cut(0, 1, false);
+    pass_ms(3000);
+    ck_assert(world_may_serve(at(0)) || world_may_serve(at(1)));
+    AWAIT(member_is_relayed(at(0)->member, &at(19)->id));
+    ck_assert_str_eq(give_slot(at(world_may_serve(at(0)) ? 0 : 1), 1), "");
     end();
 }
 END_TEST
@@ -255,9 +272,10 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        healthy_cluster_sends_nothing_about_routes,
+        healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut,
         no_single_broken_link_disturbs_the_primary_and_a_mended_one_is_used_again,
         nodes_in_a_chain_all_reach_each_other_and_agree_on_changes,
+        large_cluster_finds_the_only_relay_of_a_primary,
         old_node_is_no_relay_and_its_cluster_gets_no_reserves,
         primary_that_receives_nothing_is_replaced_whether_it_leads_or_not,
         last_replica_that_left_succeeds_a_primary_that_is_cut_off,
