@@ -88,11 +88,10 @@ static inline struct soak_plan soak_plan_make(uint64_t round, struct random *ran
     return plan;
 }
 
-/* The loss of one whole node leaves most voters, and two members of each shard, in contact. So with
- * a quorum of 2, all shards must take writes while the fault lasts. */
+/* A single fault leaves most voters, and two members of each shard, in contact. So with a quorum of
+ * 2, all shards must take writes while the fault lasts. */
 static inline bool soak_plan_is_survivable(const struct soak_plan *plan) {
-    return plan->quorum == SOAK_STEADY && plan->faults[1].harm == SOAK_NO_HARM &&
-           plan->faults[0].harm <= SOAK_ISOLATE;
+    return plan->quorum == SOAK_STEADY && plan->faults[1].harm == SOAK_NO_HARM;
 }
 
 static inline struct soak_text soak_plan_describe(const struct soak_plan *plan) {
