@@ -1,6 +1,7 @@
 """Scripts and functions in a cluster: redirections, and keys that a script does not name, byte for byte."""
 
 import hashlib
+import re
 
 from .cluster_down import Shards
 from .resp import Connection
@@ -16,6 +17,11 @@ FLAGS = ("", "#!lua\n", "#!lua flags=no-writes\n", "#!lua flags=allow-cross-slot
 LIBRARY = """#!lua name=%s
 local function get(keys, args) return redis.call('GET', args[1] or keys[1]) end
 redis.register_function{function_name='%s', callback=get%s}"""
+
+# Redis 7.4 tells these two cases apart from a key of another node.
+LATER_ERRORS = re.compile(r"Command '\w+' in script attempted to access keys that don't hash to the same slot|"
+                          r"Unable to execute command '\w+' in script because .* of the slot")
+NOT_LOCAL = "Script attempted to access a non local key in a cluster node"
 
 
 def library(name, flags):
@@ -100,6 +106,6 @@ def scripts_in_a_cluster(program):
     wanted = answers(REDIS_SERVER, None)
     for workers in (None,) if program == REDIS_SERVER else (1, 3):
         for (step, text), (_, got) in zip(wanted, answers(program, workers)):
-            if got != text:
+            if text not in (got, LATER_ERRORS.sub(NOT_LOCAL, got)):
                 raise SmokeError("%s workers, node %d, %s:\n%r, but redis-server: %r" % (
                     workers, *step, got, text))

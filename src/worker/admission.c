@@ -721,12 +721,15 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
         return false;
     }
-    const char *error = worker->node->cluster == NULL
-                            ? NULL
-                            : cluster_refuses_script(worker, connection, command,
-                                                     script->allows_cross_slot, script->slot);
+    struct buffer text = BUFFER_EMPTY;
+    const char *error =
+        worker->node->cluster == NULL
+            ? NULL
+            : cluster_refuses_script(worker, connection, command, script->allows_cross_slot,
+                                     script->slot, &text);
     if (UNLIKELY(error != NULL)) {
         admission_reject(worker, connection, command->command, error);
+        buffer_free(&text);
     }
     return error == NULL && has_level(worker, connection, command);
 }

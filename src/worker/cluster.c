@@ -465,7 +465,7 @@ bool cluster_moves_script(const struct connection *connection, uint16_t slot,
 
 const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
                                    const struct queued_command *command, bool allows_cross_slot,
-                                   int32_t *slot) {
+                                   int32_t *slot, struct buffer *text) {
     struct inquiry inquiry = {.worker = worker, .connection = connection, .command = command};
     look_at_all(&inquiry);
     if (inquiry.names == 0) {
@@ -473,7 +473,15 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     }
     const struct cluster *cluster = worker->node->cluster;
     if (crosses_too_much(&inquiry, cluster)) {
-        return SCRIPT_IS_NOT_LOCAL; /* So redis-server 7.0 says it of the keys of one command. */
+        if (cluster->allows_cross_slot) {
+            return SCRIPT_IS_NOT_LOCAL; /* Several slots are allowed, but not several shards. */
+        }
+        buffer_format(
+            text,
+            "ERR Command '%s' in script attempted to access keys that don't hash to the same slot",
+            command->command->full_name);
+        buffer_append_byte(text, '\0');
+        return text->bytes;
     }
     uint16_t target = MAP_NOBODY;
     switch (is_for_owner(&inquiry, cluster) ? REDIRECT_NONE : decide(&inquiry, cluster, &target)) {
@@ -484,6 +492,15 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     case REDIRECT_DOWN_FOR_WRITES:
         return "ERR Script attempted to execute a write command while the cluster is down and "
                "readonly";
+    case REDIRECT_NOT_SERVED:
+        return "ERR Script attempted to access a slot not served";
+    case REDIRECT_TRY_AGAIN:
+        buffer_format(text,
+                      "ERR Unable to execute command '%s' in script because undeclared keys were "
+                      "accessed during rehashing of the slot",
+                      command->command->full_name);
+        buffer_append_byte(text, '\0');
+        return text->bytes;
     default:
         return SCRIPT_IS_NOT_LOCAL;
     }

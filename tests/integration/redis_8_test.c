@@ -132,6 +132,23 @@ END_TEST
 
 /* ---- scripts ---- */
 
+START_TEST(a_script_hears_why_a_cluster_refuses_its_keys) {
+    struct server node = node_start(server_worker_options[_i]);
+    redisContext *client = server_connect(&node);
+    EXPECT(client, "+OK", "CONFIG SET cluster-require-full-coverage no");
+    EXPECT(client, "+OK", "CLUSTER ADDSLOTSRANGE 0 10000"); /* With b and c, without a. */
+    node_expect_soon(&node, "+OK", "SET b 1");
+    EXPECT(
+        client,
+        "-ERR Command 'mget' in script attempted to access keys that don't hash to the same slot",
+        "EVAL return(redis.pcall('MGET','b','c')) 0");
+    EXPECT(client, "-ERR Script attempted to access a slot not served",
+           "EVAL return(redis.pcall('GET','a')) 0");
+    redisFree(client);
+    nodes_stop(&node, 1);
+}
+END_TEST
+
 #define ROUND_TRIP "return(cjson.encode(cjson.decode(ARGV[1]))) 0 [[],{},[1,[]]]"
 
 START_TEST(cjson_keeps_empty_arrays_for_a_script_that_asks) {
@@ -146,7 +163,8 @@ START_TEST(cjson_keeps_empty_arrays_for_a_script_that_asks) {
 }
 END_TEST
 
-/* The question is sent before the server is busy, so it is the first one that is answered. */
+/* The question is sent before the server is busy, so it is the first one that is answered. With
+ * several workers it waits for a stop meanwhile, which cannot begin before the function ends. */
 START_TEST(a_busy_function_has_a_duration_from_the_first_answer_on) {
     static const char library[] = "#!lua name=spinning\n"
                                   "redis.register_function('spin', function() while true do end "
@@ -157,6 +175,7 @@ START_TEST(a_busy_function_has_a_duration_from_the_first_answer_on) {
     redisContext *asker = server_connect(&server);
     freeReplyObject(redisCommand(asker, "FUNCTION LOAD %s", library));
     client_send(caller, "FCALL spin 0");
+    server_sleep_ms(100);
     struct reply_text stats;
     do {
         stats = client_ask(asker, "FUNCTION STATS");
@@ -333,6 +352,7 @@ int main(void) {
         errors_have_the_words_of_redis_8,
         coordinates_have_few_digits_and_numbers_are_not_shared,
         sort_in_a_cluster_takes_patterns_of_its_own_slot,
+        a_script_hears_why_a_cluster_refuses_its_keys,
         cjson_keeps_empty_arrays_for_a_script_that_asks,
         a_busy_function_has_a_duration_from_the_first_answer_on,
         a_replaced_value_is_published_and_so_is_its_new_type,
