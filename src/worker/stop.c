@@ -133,18 +133,22 @@ static void end_alone(struct worker *executor) {
     locks_end_alone(executor);
 }
 
-/* Runs the calls and visits that waited when the stop began. Clients that wait for a ready key come
- * before each call. The stores of a replica are first brought to one moment. */
+/* Takes the next connection that waits for the stop, or returns NULL. The others stay in the list,
+ * where a script that becomes busy finds them (busy.h). */
+static struct connection *take_call(struct stop *stop) {
+    pthread_mutex_lock(&stop->mutex);
+    struct list *link = list_pop_front(&stop->waiting);
+    pthread_mutex_unlock(&stop->mutex);
+    return link == NULL ? NULL : LIST_ENTRY(link, struct connection, run_link);
+}
+
+/* Runs the waiting calls, and the visits that waited when the stop began. Clients that wait for a
+ * ready key come before each call. The stores of a replica are first brought to one moment. */
 static void execute(struct stop *stop, struct worker *worker) {
-    struct list calls;
     struct list visits;
     struct list done;
-    list_init(&calls);
     list_init(&visits);
     list_init(&done);
-    for (struct list *link; (link = list_pop_front(&stop->waiting)) != NULL;) {
-        list_push_back(&calls, link);
-    }
     for (struct list *link; (link = list_pop_front(&stop->visits)) != NULL;) {
         list_push_back(&visits, link);
     }
@@ -161,8 +165,8 @@ static void execute(struct stop *stop, struct worker *worker) {
         applying_catch_up(worker, node_all_workers(worker->node));
     }
     serving_step(worker);
-    for (struct list *link; (link = list_pop_front(&calls)) != NULL;) {
-        worker_run_stopped(worker, LIST_ENTRY(link, struct connection, run_link));
+    for (struct connection *connection; (connection = take_call(stop)) != NULL;) {
+        worker_run_stopped(worker, connection);
         serving_step(worker);
     }
     gate_append(worker);

@@ -307,8 +307,8 @@ START_TEST(a_script_that_was_killed_does_not_begin_anew) {
 }
 END_TEST
 
-START_TEST(commands_that_wait_for_a_stop_run_behind_a_long_script) {
-    struct server server = server_start("--workers 3", NULL);
+START_TEST(commands_that_wait_for_a_stop_hear_that_a_script_is_busy) {
+    struct server server = server_start("--workers 3", "--busy-reply-threshold 300", NULL);
     redisContext *running = server_connect(&server);
     redisContext *waiting[3];
     for (size_t i = 0; i < 3; i++) {
@@ -316,27 +316,18 @@ START_TEST(commands_that_wait_for_a_stop_run_behind_a_long_script) {
     }
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "SET a 1");
-    /* A request that is read when the script is busy is refused: a slow machine needs more time. */
-    size_t served = 0;
-    for (int threshold_ms = 300; served == 0; threshold_ms *= 2) {
-        char text[64];
-        ck_assert_int_lt(threshold_ms, SERVER_PATIENCE_SECONDS * 1000);
-        snprintf(text, sizeof(text), "CONFIG SET busy-reply-threshold %d", threshold_ms);
-        EXPECT(client, "+OK", text);
-        snprintf(text, sizeof(text), "1 a busy-after-%d", threshold_ms);
-        send_script(running, "redis.log(redis.LOG_WARNING, ARGV[1]) while true do end", text);
-        server_expect_log(&server, text + strlen("1 a "));
-        for (size_t i = 0; i < 3; i++) {
-            client_send(waiting[i], "RANDOMKEY");
-        }
-        kill_when_busy(client);
-        ck_assert_ptr_nonnull(strstr(client_read(running).bytes, "Script killed by user"));
-        for (size_t i = 0; i < 3; i++) {
-            struct reply_text answer = client_read(waiting[i]);
-            served += strcmp(answer.bytes, "a") == 0;
-            ck_assert_msg(answer.bytes[0] == 'a' || strncmp(answer.bytes, "-BUSY", 5) == 0,
-                          "got %s", answer.bytes);
-        }
+    send_script(running, "redis.log(redis.LOG_WARNING, 'has begun') while true do end", "1 a");
+    server_expect_log(&server, "has begun");
+    for (size_t i = 0; i < 3; i++) {
+        client_send(waiting[i], "RANDOMKEY");
+    }
+    for (size_t i = 0; i < 3; i++) {
+        ck_assert_ptr_nonnull(strstr(client_read(waiting[i]).bytes, "-BUSY"));
+    }
+    kill_when_busy(client);
+    ck_assert_ptr_nonnull(strstr(client_read(running).bytes, "Script killed by user"));
+    for (size_t i = 0; i < 3; i++) {
+        EXPECT(waiting[i], "a", "RANDOMKEY");
     }
     for (size_t i = 0; i < 3; i++) {
         redisFree(waiting[i]);
@@ -751,7 +742,7 @@ int main(void) {
         exec_with_a_long_script_leaves_other_workers_alone,
         endless_scripts_of_two_workers_can_be_killed_one_after_the_other,
         a_script_that_was_killed_does_not_begin_anew,
-        commands_that_wait_for_a_stop_run_behind_a_long_script,
+        commands_that_wait_for_a_stop_hear_that_a_script_is_busy,
         a_write_before_an_endless_script_holds_up_no_reply,
         commands_that_wait_for_the_store_of_a_long_script_hear_that_it_is_busy,
         scripts_that_write_wait_for_one_that_writes_long,

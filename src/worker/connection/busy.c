@@ -1,10 +1,35 @@
 #include "worker/connection/busy.h"
 
 #include "worker/gate.h"
+#include "worker/mail.h"
 
 static void put_aside(struct worker *worker, struct connection *connection) {
     list_remove(&connection->write_link);
     list_push_back(&worker->put_aside, &connection->write_link);
+}
+
+/* Hands each connection of the list back to its home, which runs the pending request again. */
+static void send_home(struct list *connections) {
+    for (struct list *link; (link = list_pop_front(connections)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        mail_send(connection->home, connection, connection->home->index);
+    }
+}
+
+/* No stop begins or goes on before the script has ended. So requests that wait for a stop go home,
+ * and are answered like all others while the script is busy. */
+static void recall_from_stop(struct worker *worker) {
+    struct stop *stop = &worker->node->stop;
+    ASSERT(worker_is_alone(worker));
+    pthread_mutex_lock(&stop->mutex);
+    send_home(&stop->waiting);
+    pthread_mutex_unlock(&stop->mutex);
+    if (oplog_batch_bytes(&worker->batch) == 0) { /* Else their replies may depend on the batch. */
+        LIST_FOR_EACH(link, &worker->stopping) {
+            gate_carry(worker, LIST_ENTRY(link, struct connection, run_link));
+        }
+        send_home(&worker->stopping);
+    }
 }
 
 void busy_begin(struct worker *worker, const char *error, bool has_written) {
@@ -15,6 +40,7 @@ void busy_begin(struct worker *worker, const char *error, bool has_written) {
     } else if (worker->node->log != NULL) {
         oplog_seal(worker->node->log, OPLOG_NOW); /* It has nothing of the script. */
     }
+    recall_from_stop(worker);
     if (oplog_batch_bytes(&worker->batch) != 0) {
         while (!list_is_empty(&worker->writable)) {
             put_aside(worker, LIST_ENTRY(worker->writable.next, struct connection, write_link));
