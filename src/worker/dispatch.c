@@ -514,13 +514,19 @@ static bool notes_own_wait(const struct command_entry *entry) {
                                      (row->flags & COMMAND_PUBSUB) == 0 && !shows_data(row)));
 }
 
+/* Whether the node is a primary of a cluster, whose replies about data need its lease. A node that
+ * is loading has no lease, and only runs commands that show no data, such as WATCH. */
+static inline bool serves_under_lease(const struct worker *worker) {
+    const struct node *node = worker->node;
+    return UNLIKELY(node->cluster != NULL) && node->cluster->is_primary &&
+           (LIKELY(!worker->lacks_lease) || !atomic_load(&node->is_loading));
+}
+
 /* Notes what the reply of EXEC has to wait for: as much as the queued commands would alone, and the
  * whole log if keys are watched. */
 __attribute__((noinline)) static void note_queue_reply(const struct worker *worker,
                                                        struct connection *connection) {
-    const struct cluster *cluster = worker->node->cluster;
-    if (cluster != NULL && cluster->is_primary &&
-        admission_queue_relies_on_lease(worker, connection)) {
+    if (serves_under_lease(worker) && admission_queue_relies_on_lease(worker, connection)) {
         connection->flags |= CONNECTION_SERVED;
     }
     const bool has_quorum = (connection->flags & CONNECTION_QUORUM) != 0;
@@ -539,8 +545,7 @@ __attribute__((noinline)) static void note_queue_reply(const struct worker *work
  * may leave" in ARCHITECTURE.md. */
 static inline void note_reply(const struct worker *worker, struct connection *connection,
                               const struct command *row) {
-    const struct cluster *cluster = worker->node->cluster;
-    if (UNLIKELY(cluster != NULL) && cluster->is_primary && cluster_needs_lease(row) &&
+    if (serves_under_lease(worker) && cluster_needs_lease(row) &&
         LIKELY(!cluster_reads_without_lease(worker, row))) {
         connection->flags |= CONNECTION_SERVED;
     }

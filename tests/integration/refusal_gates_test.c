@@ -211,6 +211,29 @@ START_TEST(a_source_that_is_loading_calls_no_key_missing) {
 }
 END_TEST
 
+/* WATCH and EXEC are allowed during the load, when the node has no lease yet. */
+START_TEST(a_primary_that_is_loading_refuses_a_transaction_and_keeps_the_connection) {
+    struct server node = node_start("--enable-debug-command yes");
+    node_expect_soon(&node, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    node_expect_soon(&node, "+OK", "DEBUG POPULATE 100000");
+    node_expect_soon(&node, "+OK", "SET late 1");
+    server_kill(&node);
+    redisContext *client = restart_and_connect(&node, "--cluster-enabled yes", NODE_TIMEOUT, NULL);
+    for (int i = 0;; i++) {
+        client_ask(client, "WATCH late");
+        EXPECT(client, "+OK", "MULTI");
+        client_ask(client, "GET late");
+        if (strcmp(client_ask(client, "EXEC").bytes, "[1]") == 0) {
+            break;
+        }
+        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+        server_sleep_ms(10);
+    }
+    redisFree(client);
+    server_stop(&node);
+}
+END_TEST
+
 START_TEST(changes_of_functions_and_their_refusals_wait_for_the_quorum) {
     struct server server = server_start(WORKERS, "--write-quorum-timeout 20", NULL);
     redisContext *client = connect_with_quorum(&server);
@@ -243,6 +266,7 @@ int main(void) {
         a_busy_script_sends_no_client_after_a_key_that_it_has_deleted,
         a_primary_without_its_lease_calls_no_key_missing,
         a_source_that_is_loading_calls_no_key_missing,
+        a_primary_that_is_loading_refuses_a_transaction_and_keeps_the_connection,
         changes_of_functions_and_their_refusals_wait_for_the_quorum,
         a_node_without_slots_takes_functions_without_a_quorum,
     };
