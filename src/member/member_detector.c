@@ -392,6 +392,8 @@ void member_detector_beat(struct member *member) {
     if (member->leads_since_ms == 0) {
         return;
     }
-    lead_health(member);
+    if (member_hears_voters(member)) {
+        lead_health(member);
+    }
     census_send(member);
 }

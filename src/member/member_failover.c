@@ -289,7 +289,9 @@ static bool has_lost_voters(struct member *member, const struct election *electi
              member->now_ms - primary->failed_ms >= member_voters_promise_ms()));
 }
 
-/* Replaces the shard's primary if it is missing, and enough members have reported. */
+/* Replaces the shard's primary if it is missing, and enough members have reported. A leader that
+ * receives nothing decides nothing: its entries may still arrive, and the next leader would commit
+ * them. */
 static void lead_shard(struct member *member, uint16_t shard) {
     struct election election = {.map = member->state.map,
                                 .shard = shard,
@@ -320,7 +322,8 @@ static void lead_shard(struct member *member, uint16_t shard) {
         election.awaited > 0 && member->now_ms - primary->missing_ms < 2 * member->timing.lease_ms;
     bool was_proposed = primary->proposed_ms != 0 &&
                         member->now_ms - primary->proposed_ms < member->timing.election_ms;
-    if (has_result(&election) && !waits && !election.is_contradicted && !was_proposed) {
+    if (has_result(&election) && !waits && !election.is_contradicted && !was_proposed &&
+        member_hears_voters(member)) {
         decide(member, &election);
     }
 }

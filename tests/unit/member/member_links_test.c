@@ -160,6 +160,24 @@ START_TEST(primary_that_receives_nothing_is_replaced_whether_it_leads_or_not) {
 }
 END_TEST
 
+/* The primary asks for short promises, so that the leader's promise ends before its leadership. */
+START_TEST(leader_that_receives_nothing_does_not_make_itself_the_primary) {
+    form((struct layout){.count = 3, .members = 3, .quorum = 1});
+    if (world_leader(world) == at(0)) {
+        ck_assert(member_transfer(at(0)->member));
+    }
+    configure(at(0), 400, false);
+    pass_ms(1000);
+    size_t leader = world_leader(world)->number;
+    for (size_t i = 0; i < world->count; i++) {
+        world->network.is_cut[i][leader] = true;
+    }
+    pass_ms(LONG_MS);
+    AWAIT(confirms(at(0)) || confirms(at(3 - leader)));
+    end();
+}
+END_TEST
+
 /* Node 2 leaves while node 1 makes the quorum, so it lacks writes. Node 1 leaves last. */
 static void lose_both_replicas(void) {
     form((struct layout){.count = 7, .members = 3, .quorum = 2});
@@ -278,6 +296,7 @@ int main(void) {
         large_cluster_finds_the_only_relay_of_a_primary,
         old_node_is_no_relay_and_its_cluster_gets_no_reserves,
         primary_that_receives_nothing_is_replaced_whether_it_leads_or_not,
+        leader_that_receives_nothing_does_not_make_itself_the_primary,
         last_replica_that_left_succeeds_a_primary_that_is_cut_off,
         replica_that_lacks_confirmed_writes_does_not_succeed,
         restarted_primary_goes_on_without_its_reserve_and_keeps_it,
