@@ -143,8 +143,8 @@ struct member_addresses {
     size_t count;
 };
 
-/* A source, up to four relays, and a target. */
-#define MEMBER_PATH_NODES_MAX 6
+/* A source, up to seven relays, and a target. */
+#define MEMBER_PATH_NODES_MAX 9
 
 struct member_path {
     struct raft_id nodes[MEMBER_PATH_NODES_MAX];

@@ -124,7 +124,7 @@ START_TEST(addresses_are_of_nodes_and_no_more_than_there_are_voters) {
 }
 END_TEST
 
-START_TEST(a_path_has_two_to_six_different_nodes) {
+START_TEST(a_path_has_two_to_nine_different_nodes) {
     struct member_message message = {.kind = MEMBER_PROBE};
     struct buffer bytes = BUFFER_EMPTY;
     for (uint8_t count = 1; count <= MEMBER_PATH_NODES_MAX; count++) {
@@ -189,7 +189,7 @@ int main(void) {
         a_verdict_is_one_of_two,
         an_address_fits_its_room_and_a_census_has_whole_rows,
         addresses_are_of_nodes_and_no_more_than_there_are_voters,
-        a_path_has_two_to_six_different_nodes,
+        a_path_has_two_to_nine_different_nodes,
         a_nodes_file_has_a_possible_phase_and_promise,
     };
     return unit_run(unit_suite("member_bounds", tests, UNIT_COUNT(tests)));

@@ -103,15 +103,15 @@ START_TEST(no_single_broken_link_disturbs_the_primary_and_a_mended_one_is_used_a
 END_TEST
 
 START_TEST(nodes_in_a_chain_all_reach_each_other_and_agree_on_changes) {
-    form((struct layout){.count = 5, .members = 1, .quorum = 1});
-    for (size_t i = 0; i < 5; i++) {
-        for (size_t j = i + 2; j < 5; j++) {
+    form((struct layout){.count = MEMBER_PATH_NODES_MAX, .members = 1, .quorum = 1});
+    for (size_t i = 0; i < world->count; i++) {
+        for (size_t j = i + 2; j < world->count; j++) {
             cut(i, j, true);
         }
     }
-    AWAIT(member_is_relayed(at(0)->member, &at(4)->id));
+    AWAIT(member_is_relayed(at(0)->member, &at(world->count - 1)->id));
     pass_ms(LONG_MS);
-    for (size_t i = 0; i < 5; i++) {
+    for (size_t i = 0; i < world->count; i++) {
         ck_assert_str_eq(give_slot(at(i), (uint16_t)(1 + i)), "");
         ck_assert(!at(i)->map->nodes[i].has_failed);
     }
