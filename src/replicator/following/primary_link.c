@@ -224,12 +224,19 @@ static void connect_step(struct primary_link *link) {
  * the name is looked up again: its address may have changed while the node ran. */
 #define NAMED_SILENCE_MS 10000
 
-/* Ends a link that brings nothing any more. */
+/* The kernel repeats a lost SYN at doubling intervals, so it would notice a mended network late. A
+ * node of a cluster dials anew instead, because its shard may take no writes without this link. */
+#define NODE_DIAL_MS 1500
+
+/* Ends a link that brings nothing any more, or that does not come about. */
 static void check_silence(struct primary_link *link) {
     int64_t timeout_ms = link->replicator->settings.timeout_ms;
     if (link->stage > LINK_RESOLVING &&
         following_step_is_silent(&link->step, timeout_ms, link->replicator->now_ms)) {
         primary_link_fail(link, "it has been silent for longer than repl-timeout");
+    } else if (link->stage == LINK_CONNECTING && !raft_id_is_none(&link->replica->primary) &&
+               following_step_is_silent(&link->step, NODE_DIAL_MS, link->replicator->now_ms)) {
+        primary_link_fail(link, "it does not answer. Check the network to its client port");
     } else if (link->stage > LINK_RESOLVING && !raft_id_is_none(&link->replica->primary) &&
                following_step_is_silent(&link->step, NAMED_SILENCE_MS, link->replicator->now_ms) &&
                !network_is_address(link->replica->host)) {
