@@ -8,9 +8,9 @@
 #include "worker/cluster.h"
 #include "worker/gate.h"
 
-/* Libraries are data, so the reply to a change or its refusal waits for the quorum. A node of a
+/* Libraries are data, so a reply that shows or changes them waits for the quorum. A node of a
  * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */
-static void note_change(const struct session *session) {
+static void note_libraries(const struct session *session) {
     const struct cluster *cluster = session_node(session)->cluster;
     if (cluster == NULL ||
         cluster->map->shards[cluster->map->nodes[cluster->myself].shard].slots > 0) {
@@ -59,7 +59,7 @@ static struct function_library *find_library(const struct machine *machine, stru
 
 /* FUNCTION LOAD [REPLACE] source */
 static void load_command(struct session *session) {
-    note_change(session);
+    note_libraries(session);
     struct machine *machine = scripts_machine(session->worker);
     const struct libraries *libraries = scripts_libraries(session_node(session));
     struct span source = session->args[session->args_count - 1];
@@ -103,7 +103,7 @@ static void load_command(struct session *session) {
 }
 
 static void delete_command(struct session *session) {
-    note_change(session);
+    note_libraries(session);
     struct span name = session->args[2];
     if (libraries_find(scripts_libraries(session_node(session)), name) == NULL) {
         reply_error(session->reply, "ERR Library not found");
@@ -115,7 +115,7 @@ static void delete_command(struct session *session) {
 
 /* FUNCTION FLUSH [SYNC|ASYNC]: deletes all libraries. */
 static void flush_command(struct session *session) {
-    note_change(session);
+    note_libraries(session);
     if (session->args_count > 3) {
         session_reply_usage_error(session);
         return;
@@ -130,7 +130,9 @@ static void flush_command(struct session *session) {
 
 /* ---- dumps ---- */
 
+/* FUNCTION DUMP: replies with all libraries, as a payload for FUNCTION RESTORE. */
 static void dump_command(struct session *session) {
+    note_libraries(session);
     struct buffer payload = BUFFER_EMPTY;
     LIST_FOR_EACH(link, &scripts_libraries(session_node(session))->list) {
         library_dump_append(&payload, LIST_ENTRY(link, struct library, link)->source);
@@ -195,7 +197,7 @@ static void copy_libraries(struct libraries *target, const struct libraries *sou
 
 /* FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]: all libraries or none. */
 static void restore_command(struct session *session) {
-    note_change(session);
+    note_libraries(session);
     struct span payload = session->args[2];
     enum restore_policy policy;
     unsigned version;
@@ -284,6 +286,7 @@ static void reply_library(struct reply *reply, const struct function_library *li
 
 /* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */
 static void list_command(struct session *session) {
+    note_libraries(session);
     const struct span *pattern = NULL;
     bool has_code = false;
     for (uint32_t i = 2; i < session->args_count; i++) {
@@ -319,8 +322,8 @@ static void list_command(struct session *session) {
     reply_array_at(session->reply, mark, count);
 }
 
-/* Replies with the name, the command and the age of the function that keeps the server busy, or with
- * null. */
+/* Replies with the name, the command and the age of the function that keeps the server busy, or
+ * with null. */
 static void reply_running(struct session *session) {
     struct reply *reply = session->reply;
     const struct script_run *run = session_node(session)->scripts->busy;

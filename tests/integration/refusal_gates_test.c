@@ -243,6 +243,8 @@ START_TEST(changes_of_functions_and_their_refusals_wait_for_the_quorum) {
         ck_assert_ptr_nonnull(strstr(reply->str, "NOQUORUM"));
         freeReplyObject(reply);
     }
+    EXPECT_PART(client, "-NOQUORUM", "FUNCTION LIST");
+    EXPECT_PART(client, "-NOQUORUM", "FUNCTION DUMP");
     EXPECT_PART(client, UNKNOWN, "FUNCTION DELETE one");
     EXPECT_PART(client, "-NOQUORUM", "FUNCTION DELETE one");
     EXPECT_PART(client, UNKNOWN, "FUNCTION FLUSH");
