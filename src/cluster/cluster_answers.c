@@ -59,7 +59,8 @@ static bool is_served(const struct cluster *face) {
     return cluster_is_ok(face) && has_lease;
 }
 
-/* Returns the number of running moves that bring slots to this node's shard or take slots from it. */
+/* Returns the number of running moves that bring slots to this node's shard or take slots from
+ * it. */
 static unsigned count_own_moves(const struct map_view *view) {
     const struct map *map = view->map;
     const uint16_t shard = map->nodes[view->myself].shard;

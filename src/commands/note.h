@@ -1,4 +1,5 @@
-/* Notes: facts that a primary writes into its log, most of them for a later undo. They change no data.
+/* Notes: facts that a primary writes into its log, most of them for a later undo. They change no
+ * data.
  *
  *   KIND     TELLS
  *   change   which command, client and user made a large change. It ends the change's group

@@ -1,8 +1,8 @@
 /* The lines about modules: `loadmodule`, and the options of modules.
  *
  * This server loads no module. The official images of Redis and Valkey load some by default, so
- * CONFIG REWRITE puts their lines into files whose owners never used a module. Those modules only add
- * commands and types, and a client that needs one gets an error. So their lines are accepted.
+ * CONFIG REWRITE puts their lines into files whose owners never used a module. Those modules only
+ * add commands and types, and a client that needs one gets an error. So their lines are accepted.
  * Any other module might check logins or filter commands, and its line is refused.
  */
 #include "config/config_loading.h"

@@ -1,4 +1,5 @@
-/* Short forms for the rows of options that have no field. Only the tables of such rows include it. */
+/* Short forms for the rows of options that have no field. Only the tables of such rows include
+ * it. */
 #ifndef TARN_CONFIG_UNUSED_ROWS_H
 #define TARN_CONFIG_UNUSED_ROWS_H
 

@@ -34,7 +34,8 @@ void member_refuse_epoch(struct member *member, uint64_t map_index) {
     }
 }
 
-/* The map that this node knows is as new as that one, and has it neither in sync nor as a reserve. */
+/* The map that this node knows is as new as that one, and has it neither in sync nor as a
+ * reserve. */
 static bool is_in_no_set(const struct member *member, uint64_t map_index) {
     const struct map *map = member->state.map;
     const struct map_node *me = &map->nodes[member_me(member)];

@@ -149,8 +149,8 @@ static bool is_stuck(const struct member *member, const struct member_node *node
 }
 
 /* A member that is gone leaves once the others hold what it held, and until then there is no lease.
- * So one that is stuck leaves with it. If its disk takes no writes, or only relays reach it, it leaves
- * before that, unless the quorum needs it. `left`: members that are not gone. */
+ * So one that is stuck leaves with it. If its disk takes no writes, or only relays reach it, it
+ * leaves before that, unless the quorum needs it. `left`: members that are not gone. */
 static bool must_leave(const struct member *member, const struct member_node *node,
                        bool is_any_gone, uint32_t left) {
     bool has_cause = member_disk_of(node) != MEMBER_DISK_WRITES || node->route.is_used;

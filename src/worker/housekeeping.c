@@ -36,7 +36,8 @@ static void trim(struct connection *connection) {
     }
 }
 
-/* Closes the connection if its client has left, is idle for too long, or is over its output limit. */
+/* Closes the connection if its client has left, is idle for too long, or is over its output
+ * limit. */
 static void sweep_one(struct worker *worker, struct connection *connection) {
     int64_t timeout_ms = worker->node->options->timeout * 1000;
     if (connection->is_away) {

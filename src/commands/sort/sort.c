@@ -43,8 +43,8 @@ static uint32_t option_words(struct span option) {
     return span_is(option, "by") || span_is(option, "get") || span_is(option, "store") ? 2 : 1;
 }
 
-/* In a cluster a pattern must stay in the slot of the sorted key. A user with patterns must have the
- * right to read all keys. False: the reply says which rule is broken. */
+/* In a cluster a pattern must stay in the slot of the sorted key. A user with patterns must have
+ * the right to read all keys. False: the reply says which rule is broken. */
 static bool allow_pattern(struct call *call, const struct sort_pattern *pattern,
                           const char *option) {
     if (call->environment->keyspace->has_one_database &&

@@ -85,8 +85,8 @@ static bool parse_set_id(struct call *call, const struct stream_value *stream,
     return parse_last_id(call, stream, id);
 }
 
-/* Limits ENTRIESREAD to the number of entries that the stream ever had, so that the lag of the group
- * is never negative. A NULL stream is a new one. */
+/* Limits ENTRIESREAD to the number of entries that the stream ever had, so that the lag of the
+ * group is never negative. A NULL stream is a new one. */
 static int64_t limit_entries_read(const struct stream_value *stream, int64_t entries_read) {
     uint64_t added = stream == NULL ? 0 : stream->entries_added;
     return entries_read > 0 && (uint64_t)entries_read > added ? (int64_t)added : entries_read;

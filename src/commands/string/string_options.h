@@ -44,8 +44,8 @@ bool set_options_parse(struct call *call, uint32_t i, unsigned allowed,
 /* Returns the one of SET_COMPARISONS that argument i names, or 0. */
 unsigned set_options_comparison(const struct call *call, uint32_t i);
 
-/* Checks the form of the digest of IFDEQ or IFDNE. As in Redis, any digest is taken if the first key
- * has no string to compare it with. False: the reply says that it is no digest. */
+/* Checks the form of the digest of IFDEQ or IFDNE. As in Redis, any digest is taken if the first
+ * key has no string to compare it with. False: the reply says that it is no digest. */
 bool set_options_check_digest(struct call *call, const struct set_options *options);
 
 /* The moment that the expiry argument means, or ENTRY_NO_EXPIRY without one. False: the reply says

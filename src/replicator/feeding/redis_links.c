@@ -124,7 +124,8 @@ static bool has_readers(const struct redis_links *links) {
 }
 
 /* A stream that nobody reads is replaced: counting up to the position would take as long as
- * sending. A backup does not start the shared stream, because the log is not padded for a backup. */
+ * sending. A backup does not start the shared stream, because the log is not padded for a
+ * backup. */
 static struct redis_stream *source_stream(void *context, uint64_t position) {
     struct link *link = context;
     struct redis_links *links = link->links;

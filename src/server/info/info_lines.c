@@ -181,7 +181,8 @@ void info_append_worker(struct buffer *text, const struct worker *worker) {
     buffer_format(text, ",busy_usec=%llu\r\n", (unsigned long long)(worker->busy_ns / 1000));
 }
 
-/* Redis has a line for each I/O thread. Here the workers read and write the sockets. Under a stop. */
+/* Redis has a line for each I/O thread. Here the workers read and write the sockets. Under a
+ * stop. */
 void info_threads(struct buffer *text, struct server *server) {
     for (uint32_t i = 0; i < server->node.worker_count; i++) {
         const struct worker *worker = server->node.workers[i];

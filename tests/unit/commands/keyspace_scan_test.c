@@ -71,7 +71,7 @@ START_TEST(the_first_cursor_leads_to_the_slot_that_is_asked_for) {
         snprintf(option, sizeof(option), "SLOT %u", slot);
         ck_assert_uint_eq(scan_on(&harness, option, &tally), 0);
         ck_assert_uint_eq(slot_of(&tally), slot);
-        ck_assert_uint_eq(scan_slot(span_of_string(tally.cursor)), slot);
+        ck_assert_uint_eq(slot_of_key(span_of_string(tally.cursor)), slot);
     }
     call_harness_close(&harness);
 }
