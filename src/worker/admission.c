@@ -134,7 +134,7 @@ static bool authorise_protected(struct worker *worker, struct connection *connec
 }
 
 /* Whether the connection is logged in, and its user may run the request. False: the reply says why
- * not. A gather that has begun runs to its end, since a part of its reply is written. */
+ * not. A gather that has begun runs to its end, since some subscribers have its message. */
 static bool authorise_user(struct worker *worker, struct connection *connection,
                            const struct request *request) {
     const struct command_entry *entry = request->command;

@@ -10,6 +10,7 @@
 #include "worker/notes.h"
 #include "worker/pubsub/monitor.h"
 #include "worker/pubsub/notices.h"
+#include "worker/pubsub/pubsub.h"
 #include "worker/session/transactions.h"
 #include "worker/slots/long_restore.h"
 #include "worker/slots/removal.h"
@@ -171,7 +172,8 @@ static void know_key(struct call *call, const struct connection *connection) {
 }
 
 /* Notes what the reply waits for after a data command that is no request with one key. With a
- * quorum, a command of EXEC with one key waits only for its slot, as the same command does alone. */
+ * quorum, a command of EXEC with one key waits only for its slot, as the same command does
+ * alone. */
 static inline void gate_other_run(const struct worker *worker, struct connection *connection,
                                   const struct queued_command *command) {
     const struct command_entry *entry = command->command;
@@ -275,19 +277,21 @@ static void run_gather_part(struct worker *worker, struct connection *connection
     command->command->command->run(&call);
 }
 
-/* All parts at once: the other workers stand still, or there are none. Or a script publishes, and
- * no other worker has subscribers: route_reach(). */
+/* Runs all parts at once. DBSIZE and KEYS have all stores. PUBLISH comes here if the other workers
+ * stand still, or from a script if no other worker has subscribers: route_reach(). */
 static void run_gather(struct worker *worker, struct connection *connection,
                        const struct queued_command *command) {
     const struct node *node = worker->node;
     bool is_alone = worker_is_alone(worker);
+    bool is_pubsub = (command->command->command->flags & COMMAND_PUBSUB) != 0;
+    ASSERT(is_pubsub || worker->locks.usable == node_all_workers(node));
     struct execution_timer timer =
         executor_begin(&worker->executor, command->command, &connection->reply, false);
     struct gather gather = {
-        .store_count = is_alone ? node->worker_count : 1,
+        .store_count = is_alone || !is_pubsub ? node->worker_count : 1,
         .mark = reply_mark_here(&connection->reply),
     };
-    if ((command->command->command->flags & COMMAND_PUBSUB) != 0 && gather.store_count > 1) {
+    if (is_pubsub && gather.store_count > 1) {
         notices_exchange(node); /* Events of earlier writes come before the message. */
     }
     for (; gather.store_index < gather.store_count; gather.store_index++) {
@@ -297,7 +301,7 @@ static void run_gather(struct worker *worker, struct connection *connection,
     finish(worker, connection, command, &timer);
 }
 
-/* Runs the next part of a gather: that of one store, or of this worker's subscribers. */
+/* Runs the next part of PUBLISH or its like: that of this worker's subscribers. */
 static enum dispatch_outcome gather_step(struct worker *worker, struct connection *connection,
                                          const struct queued_command *command,
                                          const struct route *route, struct reply_mark *mark) {
@@ -310,7 +314,7 @@ static enum dispatch_outcome gather_step(struct worker *worker, struct connectio
         };
     }
     *mark = gather->mark;
-    uint32_t next = route_next_part(node, command->command->command, route->target + 1);
+    uint32_t next = pubsub_next_worker(node, route->target + 1);
     gather->store_index = next == node->worker_count ? node->worker_count - 1 : route->target;
     struct execution_timer timer =
         executor_begin(&worker->executor, command->command, &connection->reply, false);
@@ -572,7 +576,8 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     } else {
         note_reply(worker, connection, request->command->command);
     }
-    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && !is_stopped && worker->node->worker_count > 1) {
+    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && (flags & COMMAND_PUBSUB) != 0 && !is_stopped &&
+        worker->node->worker_count > 1) {
         return gather_step(worker, connection, &command, route, mark);
     }
     if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {

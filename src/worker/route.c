@@ -42,10 +42,6 @@ uint64_t route_key_stores(const struct node *node, const struct command *command
     return stores;
 }
 
-uint32_t route_next_part(const struct node *node, const struct command *command, uint32_t from) {
-    return (command->flags & COMMAND_PUBSUB) != 0 ? pubsub_next_worker(node, from) : from;
-}
-
 /* ---- requests ---- */
 
 /* Has the request run on the worker with this index. */
@@ -69,18 +65,18 @@ static bool plan_exec(const struct worker *worker, const struct connection *conn
     return needs.home;
 }
 
-/* The next part of DBSIZE or KEYS needs a store, that of PUBLISH a worker with subscribers. */
+/* DBSIZE and KEYS need all stores at once, so that they show one moment. The next part of PUBLISH
+ * needs a worker with subscribers. */
 static void plan_gather(const struct worker *worker, const struct connection *connection,
                         const struct command *command, struct route *route) {
     const struct node *node = worker->node;
-    uint32_t part = connection->gather.store_count == 0 ? route_next_part(node, command, 0)
-                                                        : connection->gather.store_index;
-    if ((command->flags & COMMAND_PUBSUB) != 0) {
-        to_worker(worker, part == node->worker_count ? worker->index : part, route);
-    } else {
-        route->target = part;
-        route->stores = UINT64_C(1) << part;
+    if ((command->flags & COMMAND_PUBSUB) == 0) {
+        route->stores = node_all_workers(node);
+        return;
     }
+    uint32_t part = connection->gather.store_count == 0 ? pubsub_next_worker(node, 0)
+                                                        : connection->gather.store_index;
+    to_worker(worker, part == node->worker_count ? worker->index : part, route);
 }
 
 /* The stores that SCAN or CLUSTERSCAN needs, as far as the locked stores tell. */

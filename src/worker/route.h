@@ -41,16 +41,14 @@ void route_find(struct worker *worker, const struct connection *connection, stru
                 struct route *route);
 
 /* For a command of a script: locks its stores, too. Answers ROUTE_HERE if it can run now,
- * ROUTE_WAIT if a store is busy or shows another moment than the script has seen, and ROUTE_STOP if it always needs a stop. */
+ * ROUTE_WAIT if a store is busy or shows another moment than the script has seen, and ROUTE_STOP
+ * if it always needs a stop. */
 enum route_kind route_reach(struct worker *worker, const struct queued_command *queued);
 
 /* The stores (bits) of the keys in these arguments. All stores if the call may read other keys,
  * too, or if there is no memory to look at so many. */
 uint64_t route_key_stores(const struct node *node, const struct command *command,
                           const struct span *args, uint32_t args_count);
-
-/* The first part from `from` on that a gather has to run, or worker_count. */
-uint32_t route_next_part(const struct node *node, const struct command *command, uint32_t from);
 
 /* The request's only key is the first one: first_key, first_slot. */
 static inline bool request_has_one_key(const struct request *request) {

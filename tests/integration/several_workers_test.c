@@ -6,6 +6,7 @@
 #define ROUNDS (240 / SEEDS_PART)
 #define WRITES_AT_ONCE 20
 #define READS_AT_ONCE 10
+#define RENAMES_AT_ONCE 1000
 #define TEXT_BYTES 256
 
 /* ---- a replica ---- */
@@ -191,7 +192,67 @@ START_TEST(scripts_that_write_or_run_long_work_on_a_replica) {
 }
 END_TEST
 
-/* ---- SCAN ---- */
+/* Reads the next reply, and notes whether an invalidation came before it. */
+static struct reply_text reply_behind_pushes(redisContext *client, bool *is_invalidated) {
+    struct reply_text text = client_read(client);
+    for (; text.bytes[0] == '>'; text = client_read(client)) {
+        *is_invalidated |= strstr(text.bytes, "data") != NULL;
+    }
+    return text;
+}
+
+START_TEST(a_replica_invalidates_earlier_writes_before_it_shows_a_later_one) {
+    struct couple couple = couple_start();
+    EXPECT_PART(couple.reader, "proto", "HELLO 3");
+    EXPECT(couple.reader, "+OK", "CLIENT TRACKING ON");
+    for (int round = 0; round < ROUNDS / 2; round++) {
+        char command[TEXT_BYTES];
+        char wanted[TEXT_BYTES];
+        bool is_invalidated = false;
+        snprintf(command, sizeof(command), "GET data%d", round % PAIRS);
+        client_send(couple.reader, command);
+        reply_behind_pushes(couple.reader, &is_invalidated);
+        is_invalidated = false;
+        snprintf(command, sizeof(command), "GET flag%d", round % PAIRS);
+        snprintf(wanted, sizeof(wanted), "%d", round);
+        redisAppendCommand(couple.writer, "SET data%d %d", round % PAIRS, round);
+        redisAppendCommand(couple.writer, "SET flag%d %d", round % PAIRS, round);
+        flush(couple.writer);
+        do {
+            client_send(couple.reader, command);
+        } while (strcmp(reply_behind_pushes(couple.reader, &is_invalidated).bytes, wanted) != 0);
+        ck_assert_msg(is_invalidated, "round %d: the new flag came before the invalidation", round);
+        skip_replies(couple.writer, 2);
+    }
+    couple_stop(&couple);
+}
+END_TEST
+
+/* ---- all keys ---- */
+
+START_TEST(keys_and_dbsize_count_a_key_once_while_it_is_renamed) {
+    struct server server = server_start("--workers 4", "--appendonly no", NULL);
+    redisContext *reader = server_connect(&server);
+    redisContext *writer = server_connect(&server);
+    EXPECT(writer, "+OK", "SET a v"); /* The slots of a and b are in the last and first store. */
+    for (int round = 0; round < ROUNDS / 4; round++) {
+        for (int i = 0; i < RENAMES_AT_ONCE; i++) {
+            redisAppendCommand(writer, i % 2 == 0 ? "RENAME a b" : "RENAME b a");
+            redisAppendCommand(reader, i % 2 == 0 ? "DBSIZE" : "KEYS *");
+        }
+        flush(writer);
+        for (int i = 0; i < RENAMES_AT_ONCE; i++) {
+            redisReply *reply = next_reply(reader);
+            ck_assert_int_eq(i % 2 == 0 ? reply->integer : (long long)reply->elements, 1);
+            freeReplyObject(reply);
+        }
+        skip_replies(writer, RENAMES_AT_ONCE);
+    }
+    redisFree(reader);
+    redisFree(writer);
+    server_stop(&server);
+}
+END_TEST
 
 static void fill(redisContext *client, int count) {
     for (int i = 0; i < count; i++) {
@@ -257,6 +318,8 @@ int main(void) {
         a_replica_tells_keyspace_events_in_the_order_of_the_writes,
         a_blocked_xread_at_a_replica_gets_the_earlier_entry_first,
         scripts_that_write_or_run_long_work_on_a_replica,
+        a_replica_invalidates_earlier_writes_before_it_shows_a_later_one,
+        keys_and_dbsize_count_a_key_once_while_it_is_renamed,
         one_scan_answers_all_keys_if_they_are_fewer_than_count,
         each_scan_but_the_last_answers_count_keys,
     };

@@ -315,7 +315,7 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     connection->flags &= ~of_one;
 }
 
-/* The connection entered the gate in the middle of a reply, of EXEC or of a gather. Ends the
+/* The connection entered the gate in the middle of the reply of EXEC. Ends the
  * earlier output at `begin`, where that reply starts. Later writes of EXEC wait for the quorum. */
 static void split_earlier_output(struct connection *connection, struct reply_mark begin) {
     struct held_reply *earlier = &connection->quorum->marks[0];

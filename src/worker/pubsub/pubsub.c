@@ -544,7 +544,7 @@ void pubsub_notify_configure(struct worker *worker) {
     /* Without one of these there is no channel to tell. */
     observer->event_classes =
         (classes & (EVENT_KEYSPACE | EVENT_KEYEVENT | EVENT_SUBKEYS)) != 0 ? classes : 0;
-    applying_note_events(worker);
+    applying_note_listeners(worker);
 }
 
 /* A channel that begins so, or a pattern that does not begin otherwise. */

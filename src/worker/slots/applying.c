@@ -57,8 +57,9 @@ struct applying {
     struct lane *lanes;
     struct visit visit; /* for joint parts */
     atomic_bool is_visiting;
-    atomic_bool has_events;         /* keyspace events are switched on */
-    pthread_mutex_t handing_over;   /* a part goes into all its lanes, or into none */
+    _Atomic(const struct trackers *) trackers; /* the node's, or NULL */
+    atomic_bool has_events;                    /* keyspace events are switched on */
+    pthread_mutex_t handing_over;              /* a part goes into all its lanes, or into none */
     atomic_uint_least64_t released; /* the number of the last part that is in all its lanes */
     atomic_uint_least64_t frontier;
 
@@ -119,13 +120,15 @@ static void effect_applied(void *context, const struct effect_record *record) {
 
 static void run_joint(void *context);
 
-static bool has_events(const struct worker *worker) {
-    return worker->executor.environment.observer.event_classes != 0;
+/* Copies what the link's thread must know of listeners, since that thread does not stand still. */
+static void copy_listeners(struct applying *applying, const struct worker *worker) {
+    atomic_store(&applying->has_events, worker->executor.environment.observer.event_classes != 0);
+    atomic_store(&applying->trackers, worker->node->trackers);
 }
 
-void applying_note_events(const struct worker *worker) {
+void applying_note_listeners(const struct worker *worker) {
     if (worker->node->applying != NULL) {
-        atomic_store(&worker->node->applying->has_events, has_events(worker));
+        copy_listeners(worker->node->applying, worker);
     }
 }
 
@@ -136,7 +139,7 @@ struct applying *applying_new(struct node *node, void (*progress)(void *context)
     applying->context = context;
     applying->visit.run = run_joint;
     applying->visit.context = applying;
-    atomic_init(&applying->has_events, has_events(node->workers[0]));
+    copy_listeners(applying, node->workers[0]);
     list_init(&applying->parts);
     pthread_mutex_init(&applying->handing_over, NULL);
     pthread_mutex_init(&applying->mutex, NULL);
@@ -344,11 +347,13 @@ static bool frame_concerns(const struct node *node, struct span content, struct 
     return status == EFFECT_READ_END;
 }
 
-/* Whether a client may be listening to the keyspace events of several stores. */
-static bool events_need_order(const struct applying *applying) {
+/* Whether a client may be listening to the keyspace events or invalidations of several stores. */
+static bool pushes_need_order(const struct applying *applying) {
     const struct node *node = applying->node;
-    return node->worker_count > 1 && atomic_load(&applying->has_events) &&
-           atomic_load(&node->subscriber_workers) != 0;
+    const struct trackers *trackers = atomic_load(&applying->trackers);
+    return node->worker_count > 1 &&
+           ((trackers != NULL && atomic_load(&trackers->open_count) != 0) ||
+            (atomic_load(&applying->has_events) && atomic_load(&node->subscriber_workers) != 0));
 }
 
 bool applying_frame(struct applying *applying, const struct message_frame *frame,
@@ -366,7 +371,7 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
         applying->open = part;
     }
     part->workers |= concern.workers;
-    part->is_joint = part->is_joint || concern.is_joint || events_need_order(applying);
+    part->is_joint = part->is_joint || concern.is_joint || pushes_need_order(applying);
     part->needs_stop |= concern.is_joint && concern.is_of_node;
     char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);
     bytes_store_u64(head, frame->position);
@@ -651,7 +656,7 @@ void applying_catch_up(struct worker *worker, uint64_t stores) {
         return;
     }
     const uint64_t frontier = atomic_load(&applying->frontier);
-    if (applying->lanes[worker->index].view != frontier) {
+    if (applying->lanes[worker->index].view != frontier) { /* Spares a shared cache line. */
         applying->lanes[worker->index].view = frontier;
     }
     for (; stores != 0; stores &= stores - 1) {

@@ -12,7 +12,8 @@
  * Parts are numbered, and the frontier is the last part with frames that any store has begun. A
  * request that has locked its stores first applies what these lack up to the frontier. So workers
  * apply in parallel and wait for nobody, and only a reader pays for the order. Keyspace events
- * cannot be put in order later, so all frames are joint while a client may listen to them.
+ * and invalidations cannot be put in order later. So all frames are joint while a client may listen
+ * to them.
  *
  * Small frames that come together are one part: applying_flush() hands it over.
  *
@@ -107,8 +108,8 @@ void applying_catch_up(struct worker *worker, uint64_t stores);
 bool applying_is_in_view(const struct worker *worker, uint64_t stores);
 /* On a replica: whether these usable stores are at the frontier. */
 bool applying_is_caught_up(const struct node *node, uint64_t stores);
-/* Under a stop: the worker's keyspace events were switched on or off. */
-void applying_note_events(const struct worker *worker);
+/* Under a stop: the worker's keyspace events were switched on or off, or tracking has begun. */
+void applying_note_listeners(const struct worker *worker);
 /* Under a stop of all: everything that has been handed over is applied; answers the position. */
 uint64_t applying_drain(struct node *node);
 /* On a replica: the data of this worker's slots is what the log holds before this position. */

@@ -1,5 +1,7 @@
 #include "worker/tracking/trackers.h"
 
+#include "worker/slots/applying.h"
+
 #include <stdlib.h>
 
 /* ---- the table ---- */
@@ -89,6 +91,7 @@ struct tracker *tracker_of(struct connection *connection) {
     struct node *node = connection->home->node;
     if (node->trackers == NULL) {
         node->trackers = trackers_new();
+        applying_note_listeners(connection->home);
     }
     struct trackers *trackers = node->trackers;
     struct tracker *tracker = memory_alloc_zeroed(sizeof(*tracker));

@@ -167,7 +167,7 @@ START_TEST(nobody_travels_to_a_stalled_worker_or_heeds_its_reservation) {
 }
 END_TEST
 
-START_TEST(a_push_does_not_come_in_the_middle_of_a_gather_that_waits_for_a_store) {
+START_TEST(keys_writes_nothing_while_it_waits_for_a_store) {
     struct workers *workers = three_workers();
     struct peer peer = peer_new(workers, 1);
     peer_say(&peer, "SET b 1\r\n");
@@ -180,7 +180,7 @@ START_TEST(a_push_does_not_come_in_the_middle_of_a_gather_that_waits_for_a_store
     connection_take_deferred(peer.connection);
     make_free(workers);
     tick_two(workers);
-    peer_expect(&peer, "+OK\r\n*1\r\n$1\r\nb\r\n+push\r\n");
+    peer_expect(&peer, "+OK\r\n+push\r\n*1\r\n$1\r\nb\r\n");
     workers_free(workers);
     close(peer.fd);
 }
@@ -382,7 +382,7 @@ int main(void) {
         a_busy_store_holds_up_only_requests_that_need_it,
         a_store_that_its_worker_waits_for_goes_to_that_worker_next,
         nobody_travels_to_a_stalled_worker_or_heeds_its_reservation,
-        a_push_does_not_come_in_the_middle_of_a_gather_that_waits_for_a_store,
+        keys_writes_nothing_while_it_waits_for_a_store,
         a_command_over_several_stores_keeps_none_while_it_waits,
         a_read_in_steps_that_meets_a_busy_store_answers_and_counts_once,
         a_read_in_steps_runs_again_if_a_key_has_changed_behind_it,

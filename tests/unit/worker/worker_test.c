@@ -362,42 +362,37 @@ START_TEST(a_connection_goes_to_the_workers_of_busy_stores_and_comes_home) {
 }
 END_TEST
 
-/* Home is asked second of three: then the answer so far is there, and must not leave. */
-START_TEST(an_answer_gathered_from_all_workers_is_not_held_or_written_halfway) {
+/* Home is asked second of three. A pause that begins then lets the PUBLISH run to its end. */
+START_TEST(an_answer_gathered_from_all_workers_is_not_held_halfway) {
     struct workers *workers = workers_new(3);
     struct peer peer = peer_new(workers, 1);
-    peer_say(&peer, "SET a 1\r\nSET b 2\r\nSET c 3\r\nSET d 4\r\nCLIENT REPLY OFF\r\n"
-                    "KEYS *\r\nCLIENT REPLY ON\r\n");
+    struct peer listeners[3];
+    for (uint32_t i = 0; i < 3; i++) {
+        listeners[i] = peer_new(workers, i);
+        peer_say(&listeners[i], "SUBSCRIBE c\r\n");
+    }
+    peer_say(&peer, "CLIENT REPLY OFF\r\nKEYS *\r\nPUBLISH c m\r\nCLIENT REPLY ON\r\n");
     workers_settle(workers);
-    peer_expect(&peer, "+OK\r\n+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
-    peer_say(&peer, "KEYS *\r\n");
-    workers_reserve(workers, 0);
-    workers_reserve(workers, 2);
+    peer_expect(&peer, "+OK\r\n");
+    peer_say(&peer, "PUBLISH c m\r\n");
     workers_tick(workers, 1);
-    workers_reserve(workers, 1);
     workers_tick(workers, 0);
     atomic_store(&workers->node.pause_mode, PAUSE_ALL);
     atomic_store(&workers->node.pause_until_ms, INT64_MAX);
     workers_at(workers, 1)->is_paused = true;
-    /* It comes home, but the tick has no time left for it. */
-    ck_assert_ptr_eq(mailbox_take_all(&workers_at(workers, 1)->travellers), &peer.connection->mail);
-    connection_arrived(peer.connection);
-    ck_assert_uint_gt(reply_bytes(&peer.connection->reply), 0);
-    connection_write(peer.connection);
-    list_push_back(&workers_at(workers, 1)->runnable, &peer.connection->run_link);
     workers_tick(workers, 1);
     peer_expect(&peer, "");
     workers_tick(workers, 2);
     workers_tick(workers, 1);
-    char got[256];
-    ssize_t length = recv(peer.fd, got, sizeof(got), 0);
-    ck_assert_int_eq(length, (ssize_t)strlen("*4\r\n$1\r\na\r\n$1\r\nb\r\n$1\r\nc\r\n$1\r\nd\r\n"));
-    ck_assert_int_eq(memcmp(got, "*4\r\n", 4), 0);
+    peer_expect(&peer, ":3\r\n");
     peer_say(&peer, "PING\r\n");
     workers_settle(workers);
     peer_expect(&peer, "");
     workers_free(workers);
     close(peer.fd);
+    for (uint32_t i = 0; i < 3; i++) {
+        close(listeners[i].fd);
+    }
 }
 END_TEST
 
@@ -604,7 +599,7 @@ int main(void) {
         a_command_costs_nothing_more_when_the_last_monitor_has_gone,
         a_command_that_is_noted_touches_no_connection_that_is_away,
         a_connection_goes_to_the_workers_of_busy_stores_and_comes_home,
-        an_answer_gathered_from_all_workers_is_not_held_or_written_halfway,
+        an_answer_gathered_from_all_workers_is_not_held_halfway,
         workers_end_while_connections_are_anywhere,
         who_leaves_during_a_pause_goes_at_once,
         more_connections_than_a_group_run_and_a_bounded_number_of_spares_is_kept,
