@@ -26,7 +26,7 @@ QUEUES = (
     ("EVAL return#1 1 {b}1",),
     ("EVAL return#1 1 {b}2",),
     ("EVAL return#1 2 {b}1 {b}2",),
-    ("SPUBLISH {b}channel text",),
+    # SPUBLISH is not here: Tarn runs it in a transaction as it does alone, and redis-server 7.0 answers ASK.
     ("WATCH {b}1",),
 )
 

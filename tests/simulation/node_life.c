@@ -92,6 +92,8 @@ void node_end_step(struct node *node) {
     case SHUTDOWN_AWAIT_REPLICAS:
         result = world_below(node->world, 8) == 0 ? SHUTDOWN_IS_CALLED_OFF : SHUTDOWN_IS_DONE;
         break;
+    case SHUTDOWN_CHECK_SLOTS:
+        break; /* These nodes are in no cluster. */
     case SHUTDOWN_HOLD_WRITES:
         node->holds_writes = true;
         break;
