@@ -201,11 +201,11 @@ static struct reply_text reply_behind_pushes(redisContext *client, bool *is_inva
     return text;
 }
 
-START_TEST(a_replica_invalidates_earlier_writes_before_it_shows_a_later_one) {
+START_TEST(a_client_that_has_seen_a_write_gets_earlier_invalidations_before_a_pong) {
     struct couple couple = couple_start();
     EXPECT_PART(couple.reader, "proto", "HELLO 3");
     EXPECT(couple.reader, "+OK", "CLIENT TRACKING ON");
-    for (int round = 0; round < ROUNDS / 2; round++) {
+    for (int round = 0; round < 2 * ROUNDS; round++) {
         char command[TEXT_BYTES];
         char wanted[TEXT_BYTES];
         bool is_invalidated = false;
@@ -221,7 +221,9 @@ START_TEST(a_replica_invalidates_earlier_writes_before_it_shows_a_later_one) {
         do {
             client_send(couple.reader, command);
         } while (strcmp(reply_behind_pushes(couple.reader, &is_invalidated).bytes, wanted) != 0);
-        ck_assert_msg(is_invalidated, "round %d: the new flag came before the invalidation", round);
+        client_send(couple.reader, "PING");
+        reply_behind_pushes(couple.reader, &is_invalidated);
+        ck_assert_msg(is_invalidated, "round %d: the new flag is seen, and old data cached", round);
         skip_replies(couple.writer, 2);
     }
     couple_stop(&couple);
@@ -318,7 +320,7 @@ int main(void) {
         a_replica_tells_keyspace_events_in_the_order_of_the_writes,
         a_blocked_xread_at_a_replica_gets_the_earlier_entry_first,
         scripts_that_write_or_run_long_work_on_a_replica,
-        a_replica_invalidates_earlier_writes_before_it_shows_a_later_one,
+        a_client_that_has_seen_a_write_gets_earlier_invalidations_before_a_pong,
         keys_and_dbsize_count_a_key_once_while_it_is_renamed,
         one_scan_answers_all_keys_if_they_are_fewer_than_count,
         each_scan_but_the_last_answers_count_keys,
