@@ -52,7 +52,7 @@ static bool settle_host_name(const struct option *row, void *place, struct buffe
     return true;
 }
 
-/* What has no place in a line of CLUSTER NODES, between its commas. */
+/* Refuses bytes that have no place in a line of CLUSTER NODES. The map cuts a long name. */
 static bool settle_word(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     char *const *name = place;
@@ -63,7 +63,7 @@ static bool settle_word(const struct option *row, void *place, struct buffer *er
             return false;
         }
     }
-    return fits(*name, MAP_ZONE_BYTES, error);
+    return true;
 }
 
 /* An address, or a name. A long name travels as the hostname (map/map.h), so it must be a valid
@@ -155,7 +155,7 @@ static const struct option rows[] = {
         "Host name that a node gives of itself. Other nodes look for it there if it is silent at "
         "its address."),
     STRING("cluster-announce-human-nodename", announce_human_nodename, settle_word,
-           "Name for people that a node gives of itself."),
+           "Name for people that a node gives of itself. Other nodes see up to 255 bytes of it."),
     STRING("availability-zone", availability_zone, settle_zone,
            "Where the node stands: what fails together has one name. Its first 63 bytes count."),
     {ROW("cluster-preferred-endpoint-type", preferred_endpoint_type, 0, "ip",

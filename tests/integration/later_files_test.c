@@ -44,6 +44,8 @@ static const char *const settings[][2] = {
     {"shutdown-on-sigint", "safe failover"},
     {"slot-migration-max-failover-repl-bytes", "-1"},
     {"availability-zone", "eu/west (a)"},
+    {"cluster-announce-human-nodename",
+     "sessions-cluster-0.sessions-cluster-headless.production.svc.cluster.local"},
     {"io-threads", "256"},
     {"save", "9999999999 1"},
 };
