@@ -343,18 +343,12 @@ START_TEST(a_cursor_names_the_slot_that_a_scan_goes_on_with) {
     static struct tally tally;
     struct call_harness harness;
     call_harness_open(&harness, families, 3);
-    put(&harness, "{tag}%u", 1);
-    uint64_t cursor = 0;
-    uint32_t slots[4];
-    uint32_t count = 0;
-    do {
-        slots[count++] = (uint32_t)cursor & (SLOTS - 1);
-        cursor = scan(&harness, cursor, "", &tally);
-    } while (cursor != 0 && count < UNIT_COUNT(slots));
-    ck_assert_uint_eq(count, 3);
-    for (uint32_t i = 0; i < count; i++) {
-        ck_assert_uint_eq(slots[i], harness.keyspace->stores[i]->slot_first);
-    }
+    put(&harness, "{b}%u", 1); /* in the first store */
+    put(&harness, "{a}%u", 1); /* in the last store */
+    put(&harness, "{x}%u", 1);
+    uint64_t cursor = scan(&harness, 0, "COUNT 2", &tally);
+    ck_assert_uint_eq(cursor, slot_of_key(span_of_string("x")));
+    ck_assert_uint_eq(scan(&harness, cursor, "COUNT 2", &tally), 0);
     call_harness_close(&harness);
 }
 END_TEST

@@ -90,7 +90,7 @@ START_TEST(clusterscan_meets_every_key_once_while_nothing_changes) {
             ck_assert_uint_eq(tally.seen[i], 1);
         }
         scan_all(&harness, "COUNT 100000", &tally);
-        ck_assert_uint_eq(tally.calls, 1 + stores);
+        ck_assert_uint_eq(tally.calls, 2);
         call_harness_close(&harness);
     }
 }

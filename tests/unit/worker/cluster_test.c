@@ -122,11 +122,11 @@ START_TEST(sharded_channels_have_slots) {
 }
 END_TEST
 
-/* As in redis-server: what is published is no write, and a transaction is no channel. */
+/* A published message is no write, alone or in a transaction. */
 START_TEST(a_replica_serves_the_channels_of_its_shard) {
     begin(1, 'c');
     expect("SPUBLISH {a} x\r\nSPUBLISH {b} x\r\nMULTI\r\nSPUBLISH {a} x\r\nEXEC\r\nSET {a} 1\r\n",
-           ":0\r\n-MOVED 3300 10.0.0.2:6379\r\n+OK\r\n+QUEUED\r\n-MOVED 15495 10.0.0.1:6379\r\n"
+           ":0\r\n-MOVED 3300 10.0.0.2:6379\r\n+OK\r\n+QUEUED\r\n*1\r\n:0\r\n"
            "-MOVED 15495 10.0.0.1:6379\r\n");
     end();
 }

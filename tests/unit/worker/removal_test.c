@@ -350,14 +350,14 @@ START_TEST(no_room_refuses_what_needs_some_and_lets_the_rest_run) {
 }
 END_TEST
 
-START_TEST(no_room_refuses_to_queue_and_to_run_what_is_queued) {
+START_TEST(no_room_refuses_to_queue_and_to_run_what_needs_memory) {
     struct workers *workers = workers_full(1, MAXMEMORY_VOLATILE_LRU, 10);
     struct peer peer = peer_new(workers, 0);
     workers->store_options.maxmemory = 1;
-    peer_say(&peer, "MULTI\r\nGET k1\r\nEXEC\r\n");
+    peer_say(&peer, "MULTI\r\nGET k1\r\nSET a b\r\nEXEC\r\n");
     workers_settle(workers);
-    peer_expect(&peer,
-                "+OK\r\n" OOM "-EXECABORT Transaction discarded because of previous errors.\r\n");
+    peer_expect(&peer, "+OK\r\n+QUEUED\r\n" OOM
+                       "-EXECABORT Transaction discarded because of previous errors.\r\n");
     workers->store_options.maxmemory = 0;
     peer_say(&peer, "MULTI\r\nSET a b\r\n");
     workers_settle(workers);
@@ -526,7 +526,7 @@ int main(void) {
         what_is_flushed_is_freed_before_anything_is_refused,
         memory_is_measured_anew_before_anything_is_evicted_or_refused,
         no_room_refuses_what_needs_some_and_lets_the_rest_run,
-        no_room_refuses_to_queue_and_to_run_what_is_queued,
+        no_room_refuses_to_queue_and_to_run_what_needs_memory,
         a_worker_asks_those_of_busy_stores_for_room_and_refuses_when_they_have_none,
         a_worker_evicts_from_the_store_with_the_best_keys_if_that_is_free,
         the_worker_of_a_busy_store_with_the_best_keys_makes_room_for_others,
