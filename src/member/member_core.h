@@ -69,7 +69,8 @@ struct member_node {
     uint64_t granted_until_ms;
     bool is_joining;          /* perhaps it is in the in-sync set: a proposal is on its way */
     bool is_leaving;          /* it does not count for the quorum, and is to be removed */
-    uint64_t leaving_reading; /* of member.readings, when it ceased to count */
+    uint64_t leaving_ms;      /* when it ceased to count */
+    uint64_t leaving_reading; /* of member.readings, at that time */
     uint64_t leaving_mark;    /* where the log ended at the next one, 0: not read yet */
     bool is_follower;
     bool has_mark;

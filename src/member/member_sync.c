@@ -179,6 +179,7 @@ static bool mark_leaving(struct member *member) {
         left -= is_leaving && !is_gone(member, node);
         if (is_leaving != node->is_leaving) {
             node->is_leaving = is_leaving;
+            node->leaving_ms = member->now_ms;
             node->leaving_reading = member->readings;
             node->leaving_mark = 0;
             has_changed = true;
@@ -187,8 +188,35 @@ static bool mark_leaving(struct member *member) {
     return has_changed;
 }
 
+/* Counts the staying members whose replication links have outlasted the leaver's trouble. That
+ * trouble began before the leaver ceased to count, and before its next two heartbeats were due. */
+static uint32_t count_linked(struct member *member, const struct member_node *leaver) {
+    const struct map *map = member->state.map;
+    uint64_t since_ms = leaver->heard_ms + 2 * member->timing.heartbeat_ms;
+    since_ms = leaver->leaving_ms < since_ms ? leaver->leaving_ms : since_ms;
+    uint32_t linked = 1; /* this node */
+    for (size_t i = 0; i < member->replication.follower_count; i++) {
+        const struct member_follower *follower = &member->replication.followers[i];
+        uint16_t place = map_find(map, follower->id.bytes);
+        linked += place != MAP_NOBODY && member_is_mate(member, place) &&
+                  map->nodes[place].is_in_sync && !member_node_at(member, place)->is_leaving &&
+                  follower->heard_ms >= since_ms;
+    }
+    return linked;
+}
+
+/* Whether the shard can do without the leaver as a successor. If the staying members lack the links
+ * for a quorum, the leaver may be the only node that has them. A member that is gone holds up the
+ * lease, so the primary waits only until a relay to that member would have been found. */
+static bool is_dispensable(struct member *member, const struct member_node *leaver) {
+    return count_linked(member, leaver) >= member_shard(member)->quorum ||
+           (is_gone(member, leaver) &&
+            member->now_ms - leaver->leaving_ms >= member->timing.silent_ms);
+}
+
 /* Writes the changes by which the leaving members leave. If the `staying` members are too few to
- * confirm a write, the others become reserves, once the group has agreed on the level for that. */
+ * confirm a write, the others become reserves, once the group has agreed on the level for that.
+ * Otherwise a leaver can no longer be elected, so only dispensable members leave. */
 static void put_leavers(struct member *member, uint32_t staying, struct buffer *changes) {
     const struct map *map = member->state.map;
     const struct map_shard *shard = member_shard(member);
@@ -199,7 +227,9 @@ static void put_leavers(struct member *member, uint32_t staying, struct buffer *
         return;
     }
     MEMBER_FOR_MATES(member, i) {
-        if (map->nodes[i].is_in_sync && member_node_at(member, i)->is_leaving) {
+        const struct member_node *node = member_node_at(member, i);
+        if (map->nodes[i].is_in_sync && node->is_leaving &&
+            (staying < shard->quorum || is_dispensable(member, node))) {
             put_in_sync(member, i, are_reserves ? MAP_RESERVE : MAP_IN_SYNC, false, changes);
         }
     }

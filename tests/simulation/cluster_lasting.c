@@ -15,6 +15,7 @@ enum breakage {
     BREAK_MUTE,        /* a primary sends nothing */
     BREAK_MATES,       /* all links between a primary and its replicas */
     BREAK_MATES_DATA,  /* only their data links */
+    BREAK_MATES_RELAY, /* all links to the replicas, but for the bus of one without data links */
     BREAK_ANY,         /* each direction of each link by chance */
     BREAK_ANY_DATA,
     BREAK_CHAIN, /* each node reaches only the two before it and the two behind it */
@@ -49,12 +50,27 @@ static bool breaks(enum breakage kind, const struct node *primary, const struct 
         return source == primary;
     case BREAK_MATES:
     case BREAK_MATES_DATA:
+    case BREAK_MATES_RELAY:
         return (source == primary && follows(target, primary)) ||
                (target == primary && follows(source, primary));
     case BREAK_CHAIN:
         return source->number > target->number + 2 || target->number > source->number + 2;
     default:
         return world_below(world, 5) == 0;
+    }
+}
+
+/* Mends the bus between the primary and one replica, and breaks all data links of that replica. */
+static void make_relay(struct world *world, const struct node *primary) {
+    size_t from = world_below(world, world->count);
+    for (size_t i = 0; i < world->count; i++) {
+        size_t relay = (from + i) % world->count;
+        if (follows(&world->nodes[relay], primary)) {
+            world->network.is_cut[relay][primary->number] = false;
+            world->network.is_cut[primary->number][relay] = false;
+            memset(world->is_data_cut[relay], true, sizeof(world->is_data_cut[relay]));
+            return;
+        }
     }
 }
 
@@ -68,6 +84,9 @@ void lasting_break_links(struct world *world) {
                 *(is_data ? &world->is_data_cut[i][j] : &world->network.is_cut[i][j]) = true;
             }
         }
+    }
+    if (kind == BREAK_MATES_RELAY) {
+        make_relay(world, primary);
     }
 }
 
@@ -147,12 +166,29 @@ static bool is_leaving(const struct node *node) {
     return is;
 }
 
-static bool must_go_on(const struct world *world, const struct map *map, uint16_t shard,
-                       const struct core *core) {
+/* Whether no other replica of the shard holds more of the log, or another log. */
+static bool holds_most(const struct node *node, const struct map *map) {
+    const struct world *world = node->world;
+    const struct copy *own = &node->server.copy;
+    bool holds = true;
+    for (size_t i = 0; i < world->count; i++) {
+        const struct node *other = &world->nodes[i];
+        const struct copy *copy = &other->server.copy;
+        holds &= shard_of(map, other) != shard_of(map, node) ||
+                 (copy->history == own->history &&
+                  (other->role == MEMBER_PRIMARY || copy->count <= own->count));
+    }
+    return holds;
+}
+
+/* How long the shard may go without a confirmed write; 0: for ever. */
+static uint64_t pause_allowed_ms(const struct world *world, const struct map *map, uint16_t shard,
+                                 const struct core *core) {
     uint32_t members = 0;
     uint32_t reports = 0;
+    uint32_t useless = 0; /* successors without the links for a quorum */
     bool primary_has_quorum = false;
-    bool all_have_quorum = true;
+    bool has_successor = false;
     bool is_settled = true;
     for (size_t i = 0; i < world->count; i++) {
         const struct node *node = &world->nodes[i];
@@ -169,11 +205,17 @@ static bool must_go_on(const struct world *world, const struct map *map, uint16_
             primary_has_quorum = node->role == MEMBER_PRIMARY && has_quorum(node, map, core);
         } else if (core->has[i]) {
             reports += !is_leaving(node);
-            all_have_quorum &= has_quorum(node, map, core);
+            useless += !has_quorum(node, map, core);
+            has_successor |=
+                has_quorum(node, map, core) && holds_most(node, map) && !is_leaving(node);
         }
     }
     bool can_elect = reports >= member_reports_needed(&map->shards[shard], members);
-    return (primary_has_quorum && is_settled) || (can_elect && all_have_quorum);
+    if ((primary_has_quorum && is_settled) || (can_elect && useless == 0)) {
+        return LASTING_PAUSE_MS_MAX;
+    }
+    bool finds_successor = can_elect && has_successor && is_settled && world->quorum == 2;
+    return finds_successor ? LASTING_PAUSE_MS_MAX + useless * LASTING_ATTEMPT_MS : 0;
 }
 
 /* NULL: all nodes are down. */
@@ -247,11 +289,15 @@ void lasting_freeze(struct world *world, struct lasting_figures *figures) {
     map_borrow(map);
     struct core core = core_of(world);
     uint64_t confirmed_ms[NODES_MAX] = {0}; /* by shard; 0: it need not go on */
+    uint64_t allowed_ms[NODES_MAX] = {0};
+    uint64_t longest_ms = LASTING_PAUSE_MS_MAX;
     for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        confirmed_ms[shard] = must_go_on(world, map, shard, &core) ? world->now_ms : 0;
+        allowed_ms[shard] = pause_allowed_ms(world, map, shard, &core);
+        longest_ms = allowed_ms[shard] > longest_ms ? allowed_ms[shard] : longest_ms;
+        confirmed_ms[shard] = allowed_ms[shard] != 0 ? world->now_ms : 0;
         figures->shards += confirmed_ms[shard] != 0;
     }
-    uint64_t until = world->now_ms + UINT64_C(2) * LASTING_PAUSE_MS_MAX;
+    uint64_t until = world->now_ms + 2 * longest_ms;
     while (world->broken == NULL && world->now_ms < until) {
         world_turn(world);
         for (size_t i = 0; i < world->count; i++) {
@@ -259,7 +305,7 @@ void lasting_freeze(struct world *world, struct lasting_figures *figures) {
             uint64_t *last_ms = &confirmed_ms[shard_of(map, node)];
             uint64_t pause_ms = *last_ms == 0 ? 0 : world->now_ms - *last_ms;
             figures->pause_ms = pause_ms > figures->pause_ms ? pause_ms : figures->pause_ms;
-            world_that(world, pause_ms <= LASTING_PAUSE_MS_MAX,
+            world_that(world, pause_ms <= allowed_ms[shard_of(map, node)],
                        "a shard that can take writes does, though the faults never end");
             *last_ms = *last_ms != 0 && node->server.confirmed_ms == world->now_ms ? world->now_ms
                                                                                    : *last_ms;

@@ -10,8 +10,12 @@
  *   2. its primary is in the core and has data links to enough nodes of the core for its quorum;
  *      or the core has enough other members for an election, and each of them has such links.
  *
- * Both are judged at the moment of the freeze. So a cluster cannot get rid of its duty by dropping
- * members. The idea is that of the liveness mode of TigerBeetle's simulator.
+ * With a quorum of 2 it is enough that one of these members has such a link, if no replica holds
+ * more of the log. Successors are tried in turn, so each member without a link adds
+ * LASTING_ATTEMPT_MS.
+ *
+ * All this is judged at the moment of the freeze. So a cluster cannot get rid of its duty by
+ * dropping members. The idea is that of the liveness mode of TigerBeetle's simulator.
  */
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_LASTING_H
 #define TARN_TESTS_SIMULATION_CLUSTER_LASTING_H
@@ -19,6 +23,7 @@
 #include "tests/simulation/cluster_world.h"
 
 #define LASTING_PAUSE_MS_MAX 3000
+#define LASTING_ATTEMPT_MS UINT64_C(1200)
 
 struct lasting_figures {
     uint64_t shards;   /* that had to go on */

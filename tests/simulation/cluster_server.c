@@ -8,6 +8,7 @@
 #define STALL_MS 1000
 #define CUT_MS 50
 #define SILENT_MS 200
+#define LINK_TIMEOUT_MS 5000
 /* In world.promised: the reply did not leave. */
 #define WITHHELD UINT64_MAX
 
@@ -386,16 +387,24 @@ void server_lease(struct node *node, uint64_t until_ms, bool is_hand_over) {
     }
 }
 
+/* How long a primary lists a silent follower. A link that only loses its packets ends late. */
+static uint64_t link_lasts_ms(const struct node *node, size_t follower) {
+    const struct world *world = node->world;
+    bool drops = world->ends_silent_links && !world->refuses_cut_links &&
+                 world_is_data_cut(world, node->number, follower);
+    return drops ? LINK_TIMEOUT_MS : SILENT_MS;
+}
+
 static size_t list_followers(const struct node *node, struct member_follower *followers) {
     const struct world *world = node->world;
     const struct server *server = &node->server;
     size_t count = 0;
     for (size_t i = 0; !server->is_replica && i < world->count; i++) {
-        if (server->follower_heard[i] != 0 &&
-            world->now_ms - server->follower_heard[i] < SILENT_MS) {
+        uint64_t ago_ms = world->now_ms - server->follower_heard[i];
+        if (server->follower_heard[i] != 0 && ago_ms < link_lasts_ms(node, i)) {
             followers[count++] = (struct member_follower){.id = world->nodes[i].id,
                                                           .position = server->follower_position[i],
-                                                          .heard_ms = world_clock(node)};
+                                                          .heard_ms = world_clock(node) - ago_ms};
         }
     }
     return count;

@@ -263,6 +263,52 @@ START_TEST(shard_without_any_replication_link_comes_to_rest_and_finds_a_mended_o
 }
 END_TEST
 
+/* All replicas get the same writes. Then nodes 1 and 2 lose their replication links, and nodes 3
+ * and 4 lose all links to the primary. So only nodes 3 and 4 can form a quorum. */
+static void leave_primary_useless_replicas(void) {
+    form((struct layout){.count = 5, .members = 5, .quorum = 2});
+    at(0)->server.holds_writes = true;
+    pass_ms(500);
+    memset(world->is_data_cut[1], true, sizeof(world->is_data_cut[1]));
+    memset(world->is_data_cut[2], true, sizeof(world->is_data_cut[2]));
+    cut(0, 3, true);
+    cut(0, 4, true);
+}
+
+/* The primary is as patient as after a yield in vain, so its replicas get stuck first. */
+START_TEST(relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link) {
+    leave_primary_useless_replicas();
+    at(0)->server.holds_writes = false;
+    AWAIT(at(0)->member->yield.lacks_ms != 0);
+    at(0)->member->yield.doublings = 1;
+    AWAIT(confirms(at(3)) || confirms(at(4)));
+    end();
+}
+END_TEST
+
+static void cut_relays(bool is_cut) {
+    for (size_t relay = 1; relay <= 2; relay++) {
+        cut(relay, 3, is_cut);
+        cut(relay, 4, is_cut);
+    }
+}
+
+START_TEST(briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replication_link) {
+    leave_primary_useless_replicas();
+    ck_assert_uint_lt(world_leader(world)->number, 3);
+    /* The links to nodes 3 and 4 are closed, so these cannot join the set again. */
+    at(0)->server.follower_heard[3] = 0;
+    at(0)->server.follower_heard[4] = 0;
+    cut_relays(true);
+    AWAIT(member_node_find(at(0)->member, &at(3)->id)->is_leaving);
+    pass_ms(50);
+    cut_relays(false);
+    at(0)->server.holds_writes = false;
+    AWAIT(confirms(at(3)) || confirms(at(4)));
+    end();
+}
+END_TEST
+
 /* Node 1 sends a probe to node 0 that names these nodes as its path. */
 static bool is_probe_passed_on(size_t first, size_t second, size_t third) {
     struct member_message probe = {
@@ -304,6 +350,8 @@ int main(void) {
         primary_without_replication_links_yields,
         primary_stays_if_the_others_could_not_form_a_quorum,
         shard_without_any_replication_link_comes_to_rest_and_finds_a_mended_one,
+        relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link,
+        briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         relay_passes_on_only_what_comes_from_the_node_before_it,
     };
     return unit_run(unit_suite("member_links", tests, UNIT_COUNT(tests)));
