@@ -10,8 +10,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
                                   .value = span_of(bytes, length),
                                   .number = 1};
     struct note note;
-    if (!note_read(&effect, &note)) {
-        return 0;
+    if (!note_read(&effect, &note) || note.kind == NOTE_PADDING) {
+        return 0; /* Padding has no content that could be written again. */
     }
     struct buffer room = BUFFER_EMPTY;
     struct buffer text = BUFFER_EMPTY;

@@ -302,6 +302,7 @@ START_TEST(info_counts_evicted_scripts_and_dates_the_peak_of_memory) {
     enum { KEPT_SCRIPTS = 500, EVICTED_SCRIPTS = 3 };
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET k v"); /* With a sanitizer, only data counts as used memory. */
     for (int i = 0; i < KEPT_SCRIPTS + EVICTED_SCRIPTS; i++) {
         char command[64];
         snprintf(command, sizeof(command), "EVAL return(%d) 0", i);

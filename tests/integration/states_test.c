@@ -362,8 +362,10 @@ static void expect_taken(const struct trial *trial, const redisReply *rows) {
 }
 
 START_TEST(a_full_server_takes_what_a_full_redis_takes) {
-    struct server server = server_start(server_worker_options[_i], COMMON, "--maxmemory 1", NULL);
+    struct server server = server_start(server_worker_options[_i], COMMON, NULL);
     redisReply *table = read_table(&server);
+    tell(&server, "SET kept 1"); /* With a sanitizer, only data counts as used memory. */
+    tell(&server, "CONFIG SET maxmemory 1");
     const struct trial trial = {.client = server_connect(&server)};
     ck_assert(try_request(&trial, "SET x 1", false).is_refused);
     expect_taken(&trial, table);
