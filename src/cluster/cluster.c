@@ -533,7 +533,6 @@ void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, 
 /* The step comes behind each iteration. */
 static void timer_is_due(void *context) {
     grace_step(context);
-    (void)context;
 }
 
 /* Whether NOTES_MARK is there, or could be made. Losing it is safe, so it is not synced. */

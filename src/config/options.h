@@ -35,9 +35,8 @@ enum shutdown_flag {
     SHUTDOWN_FLAG_NOSAVE = 1 << 1,
     SHUTDOWN_FLAG_NOW = 1 << 2,
     SHUTDOWN_FLAG_FORCE = 1 << 3,
-    SHUTDOWN_FLAG_SAFE = 1 << 5, /* a primary that still has slots does not end */
-    SHUTDOWN_FLAG_FAILOVER =
-        1 << 6, /* Valkey's word for the hand-over, which is the default here */
+    SHUTDOWN_FLAG_SAFE = 1 << 5,     /* a primary that still has slots does not end */
+    SHUTDOWN_FLAG_FAILOVER = 1 << 6, /* Valkey's word; a hand-over is the default here */
 };
 
 struct save_points {

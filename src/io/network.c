@@ -21,7 +21,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Room for one word of a bind list: a host name of DNS, and more than any address. */
 #define PORT_TEXT_BYTES sizeof("65535")
 
 #define KEEPALIVE_PROBES 3

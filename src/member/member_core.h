@@ -251,9 +251,8 @@ struct member {
     uint64_t trouble_since_ms; /* the disk of this primary takes no writes; 0: it does */
     uint64_t relief_ms;        /* not before then does it hand over by itself again */
     struct member_wish leave;
-    uint64_t
-        coming_ms;  /* a replica that `leave` waits for last made progress; 0: none is awaited */
-    bool is_spared; /* the leader can go on without this node, which is about to stop */
+    uint64_t coming_ms; /* last progress of a replica that `leave` waits for; 0: none */
+    bool is_spared;     /* the leader can go on without this node, which is about to stop */
 };
 
 /* ---- member.c ---- */

@@ -2,7 +2,7 @@
 #include "member/member_core.h"
 
 #define ASK_MS 100
-/* Writes wait so long for a successor whose replication link does not work. */
+/* A hand-over fails if the successor's replication link has not worked for this time. */
 #define UNLINKED_MS 1000
 /* Shorter troubles of a disk pass: room that is set aside is given up, or a snapshot lets the log
  * go. */

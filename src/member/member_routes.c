@@ -169,7 +169,7 @@ static uint64_t patience_ms(const struct member *member) {
     return is_small(member) ? 2 * member->timing.heartbeat_ms : member->timing.silent_ms;
 }
 
-/* What one heartbeat knows about the whole group. */
+/* Facts about the whole group, computed once for each heartbeat. */
 struct survey {
     struct raft_id leader;
     bool needs_voters; /* this node votes, and an election may come */

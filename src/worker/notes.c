@@ -234,16 +234,14 @@ void notes_learn(const struct node *node, const struct effect *effect) {
     }
 }
 
-/* This note only saves a reader time. So it leaves the log alone while writes are paused or
- * refused. */
 /* Whether the worker may append a note that no request has caused. */
 static bool may_write_unasked(const struct worker *worker) {
     return worker->node->log != NULL && !worker->is_paused && !worker->log_has_failed &&
            !worker->lacks_lease && !node_log_is_at_max(worker->node);
 }
 
-/* While a client waits for replicas, each frame is followed by a GETACK, which would be owed
- * again. */
+/* Writes nothing while a client waits for replicas. A GETACK follows each frame then, so the log
+ * would owe padding again at once. */
 void notes_pay_padding(const struct worker *worker) {
     struct node *node = worker->node;
     if (!may_write_unasked(worker) || !oplog_owes_padding(node->log) || node_is_led(node) ||
@@ -257,6 +255,8 @@ void notes_pay_padding(const struct worker *worker) {
     gate_progress(node);
 }
 
+/* This note only saves a reader time. So it leaves the log alone while writes are paused or
+ * refused. */
 void notes_look(const struct worker *worker) {
     struct node *node = worker->node;
     if (!may_write_unasked(worker)) {

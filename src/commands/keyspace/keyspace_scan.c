@@ -369,7 +369,7 @@ uint64_t scan_stores(const struct keyspace *keyspace, const struct scan_request 
     uint32_t index = keyspace->owners[slot];
     uint64_t stores = UINT64_C(1) << index;
     uint64_t missing = count_of(request);
-    /* The cursor may stand behind the last key of its own slot. */
+    /* The cursor's own slot is not counted, because the scan may have passed all of its keys. */
     uint32_t from = slot + UINT32_C(1);
     while ((stores & ~usable) == 0 && index + 1 < keyspace->store_count) {
         missing -= keys_from(keyspace->stores[index], request->database, from, missing);

@@ -160,7 +160,7 @@ void quorum_gate_configure(struct connection *connection) {
         return; /* It leaves the gate when nothing is held any more. */
     }
     gate_of(connection);
-    /* A connection at the log's gate runs no requests. That gate calls again when it opens. */
+    /* A connection that waits for the log enters this gate later, in let_go() of gate.c. */
     if (!connection->is_gated) {
         connection->flags |= CONNECTION_QUORUM;
         mark_earlier_output(connection);

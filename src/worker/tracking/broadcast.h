@@ -13,7 +13,7 @@
  * stop of all workers. */
 void broadcast_enlist(struct tracker *tracker);
 
-/* Who changed a key, and where. It is copied as bytes, so it has no padding. */
+/* The writer and the database of a change. The struct is copied as bytes, and has no padding. */
 struct broadcast_origin {
     uint64_t author; /* the id of a NOLOOP writer to skip, or 0 */
     uint64_t database;
