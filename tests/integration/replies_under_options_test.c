@@ -25,7 +25,7 @@ static const struct step data_steps[] = {
     {"EXISTS {c}1 {c}2", ":0" OR_REFUSED},
     {"CLIENT REPLY SKIP", NULL},
     {"INCR {b}count", NULL},
-    {"KEYS {d}*", "[]" OR_REFUSED},
+    {"KEYS {b}missing*", "[]" OR_REFUSED},
     {"MULTI", "+OK"},
     {"GET {a}count", "+QUEUED"},
     {"DBSIZE", "+QUEUED"},
