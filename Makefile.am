@@ -1,74 +1,51 @@
-# One convenience library per layer, listed in src/<layer>/sources.am; one line per test program in
-# tests/**/tests.am. Paths are relative to this file, everywhere.
+# Each folder at the top of src/ is one library. A layer lists its files in its sources.am, and each test
+# program is one line in a tests.am. Paths are relative to this file, everywhere.
 
 AM_CFLAGS = $(TARN_CFLAGS) $(JEMALLOC_CFLAGS) $(LZ4_CFLAGS) $(CRYPTO_CFLAGS) $(LUA_CFLAGS) $(CHECK_CFLAGS) $(HIREDIS_CFLAGS)
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)
 AM_LDFLAGS = -Wl,--as-needed
 
 bin_PROGRAMS =
-noinst_LIBRARIES =
 EXTRA_DIST =
 CLEANFILES =
 
-# In the linker's order: each layer before those that it uses. A program that is not a test names
+# In the linker's order: each library before the libraries that it uses. A program that is not a test names
 # what it is linked with: tarn_server_LDADD = $(LAYERS) $(SYSTEM_LIBS).
-LAYERS = \
-	libserver.a \
-	libcluster.a \
-	libreplicator.a \
-	libundo.a \
-	libmigrate.a \
-	libscripts.a \
-	libsaving.a \
-	libconfig.a \
-	libworker.a \
-	libtools.a \
-	libpast.a \
-	libmember.a \
-	libmove.a \
-	libmap.a \
-	libraft.a \
-	libreplication.a \
-	libexecute.a \
-	libsnapshot.a \
-	libaccess.a \
-	libcommands.a \
-	liboplog.a \
-	libstore.a \
-	libio.a \
-	libprotocol.a \
-	libinterpreter.a \
-	libstructures.a \
-	libbase.a
+LAYERS = libnode.a libtools.a libcore.a libbase.a
+noinst_LIBRARIES = $(LAYERS)
+libbase_a_SOURCES =
+libcore_a_SOURCES =
+libtools_a_SOURCES =
+libnode_a_SOURCES =
 SYSTEM_LIBS = $(EV_LIBS) $(JEMALLOC_LIBS) $(LZ4_LIBS) $(CRYPTO_LIBS) $(LUA_LIBS) -lm
 
 include src/base/sources.am
-include src/structures/sources.am
-include src/protocol/sources.am
-include src/interpreter/sources.am
-include src/io/sources.am
-include src/store/sources.am
-include src/oplog/sources.am
-include src/commands/sources.am
-include src/access/sources.am
-include src/snapshot/sources.am
-include src/execute/sources.am
-include src/replication/sources.am
-include src/past/sources.am
-include src/raft/sources.am
-include src/map/sources.am
-include src/member/sources.am
-include src/move/sources.am
+include src/base/structures/sources.am
+include src/base/protocol/sources.am
+include src/base/interpreter/sources.am
+include src/base/io/sources.am
+include src/core/store/sources.am
+include src/core/oplog/sources.am
+include src/core/commands/sources.am
+include src/core/access/sources.am
+include src/core/snapshot/sources.am
+include src/core/execute/sources.am
+include src/core/replication/sources.am
+include src/core/undo/sources.am
+include src/core/cluster/raft/sources.am
+include src/core/cluster/map/sources.am
+include src/core/cluster/member/sources.am
+include src/core/moves/sources.am
 include src/tools/sources.am
-include src/worker/sources.am
-include src/config/sources.am
-include src/scripts/sources.am
-include src/saving/sources.am
-include src/migrate/sources.am
-include src/replicator/sources.am
-include src/undo/sources.am
-include src/cluster/sources.am
-include src/server/sources.am
+include src/node/worker/sources.am
+include src/node/config/sources.am
+include src/node/scripts/sources.am
+include src/node/snapshot/sources.am
+include src/node/moves/sources.am
+include src/node/replication/sources.am
+include src/node/undo/sources.am
+include src/node/cluster/sources.am
+include src/node/server/sources.am
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.
@@ -77,31 +54,31 @@ LDADD = $(LAYERS) $(CHECK_LIBS) $(HIREDIS_LIBS) $(SYSTEM_LIBS)
 unit_tests =
 integration_tests =
 include tests/unit/base/tests.am
-include tests/unit/structures/tests.am
-include tests/unit/protocol/tests.am
-include tests/unit/interpreter/tests.am
-include tests/unit/io/tests.am
-include tests/unit/store/tests.am
-include tests/unit/oplog/tests.am
-include tests/unit/commands/tests.am
-include tests/unit/access/tests.am
-include tests/unit/snapshot/tests.am
-include tests/unit/execute/tests.am
-include tests/unit/replication/tests.am
-include tests/unit/past/tests.am
-include tests/unit/raft/tests.am
-include tests/unit/map/tests.am
-include tests/unit/member/tests.am
-include tests/unit/move/tests.am
+include tests/unit/base/structures/tests.am
+include tests/unit/base/protocol/tests.am
+include tests/unit/base/interpreter/tests.am
+include tests/unit/base/io/tests.am
+include tests/unit/core/store/tests.am
+include tests/unit/core/oplog/tests.am
+include tests/unit/core/commands/tests.am
+include tests/unit/core/access/tests.am
+include tests/unit/core/snapshot/tests.am
+include tests/unit/core/execute/tests.am
+include tests/unit/core/replication/tests.am
+include tests/unit/core/undo/tests.am
+include tests/unit/core/cluster/raft/tests.am
+include tests/unit/core/cluster/map/tests.am
+include tests/unit/core/cluster/member/tests.am
+include tests/unit/core/moves/tests.am
 include tests/unit/tools/tests.am
-include tests/unit/worker/tests.am
-include tests/unit/scripts/tests.am
-include tests/unit/config/tests.am
-include tests/unit/saving/tests.am
-include tests/unit/migrate/tests.am
-include tests/unit/replicator/tests.am
-include tests/unit/cluster/tests.am
-include tests/unit/server/tests.am
+include tests/unit/node/worker/tests.am
+include tests/unit/node/scripts/tests.am
+include tests/unit/node/config/tests.am
+include tests/unit/node/snapshot/tests.am
+include tests/unit/node/moves/tests.am
+include tests/unit/node/replication/tests.am
+include tests/unit/node/cluster/tests.am
+include tests/unit/node/server/tests.am
 include tests/simulation/tests.am
 include tests/history/tests.am
 include tests/crash/tests.am

@@ -61,11 +61,11 @@ saved_CPPFLAGS=$CPPFLAGS
 saved_LIBS=$LIBS
 lua_archive=`AS_ECHO(["$LUA_LIBS"]) | sed 's/-l\(lua@<:@^ @:>@*\)/-l:lib\1.a/g'`
 CPPFLAGS="$CPPFLAGS $LUA_CFLAGS -I$srcdir/src"
-for layout in "-Wl,-T,$srcdir/src/interpreter/lua.ld" ""; do
+for layout in "-Wl,-T,$srcdir/src/base/interpreter/lua.ld" ""; do
     lua_with_table="-Wl,--wrap=luaS_newlstr -Wl,-u,__wrap_luaS_newlstr $layout $lua_archive"
     LIBS="$lua_with_table $saved_LIBS -lm"
     AC_RUN_IFELSE([AC_LANG_SOURCE([[
-#include "interpreter/string_table.c"
+#include "base/interpreter/string_table.c"
 #include <lauxlib.h>
 int main(void) {
     lua_State *lua = luaL_newstate();
@@ -79,7 +79,7 @@ LIBS=$saved_LIBS
 AC_MSG_RESULT([$hashes_strings])
 AS_IF([test "x$hashes_strings" = xyes], [
     LUA_LIBS=$lua_with_table
-    AC_DEFINE([TARN_HASHES_STRINGS], [1], [Long strings of Lua are in src/interpreter/string_table.c.])
+    AC_DEFINE([TARN_HASHES_STRINGS], [1], [Long strings of Lua are in src/base/interpreter/string_table.c.])
 ], [AC_MSG_WARN([scripts that read thousands of long strings which are nearly alike will be slow:
     only a static library of Lua 5.1 can be mended, such as Debian's liblua5.1.a])])
 AC_CHECK_HEADER([xxhash.h], [], [AC_MSG_ERROR([xxhash.h is missing: run deps/install])])

@@ -1,8 +1,8 @@
 /* The logger: lines in Redis' shape, "pid:role day month year time.ms mark message", to a file,
  * standard output or syslog; to standard error until logger_configure() is called. It is a global,
- * as are only the counters of regions.c and what a crash report needs (io/signals.c). Any thread
- * may log; one line is one write. After fork or in a signal handler only logger_write_raw() may be
- * used.
+ * as are only the counters of regions.c and what a crash report needs (base/io/signals.c). Any
+ * thread may log; one line is one write. After fork or in a signal handler only logger_write_raw()
+ * may be used.
  *
  * A log file may be renamed or removed at any time: the next line begins a new one under its path.
  * What cannot be written there goes to standard error. If nobody reads a pipe or a terminal, lines

@@ -3,7 +3,8 @@
  * A layer that has options keeps them as plain fields of one struct (struct store_options, struct
  * worker_options ...) and exports a constant table of rows that says, for each field, its name,
  * type, range, default and meaning. Parsing, formatting and the manual all come from the row;
- * nothing else in the program knows an option's name. config/config.h puts the tables together.
+ * nothing else in the program knows an option's name. node/config/config.h puts the tables
+ * together.
  *
  * A value is always (row, place), where place is the address of the row's field. Field types:
  *

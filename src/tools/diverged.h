@@ -1,5 +1,5 @@
 /* Diverged: what `tarn-log diverged` does with the files that a node kept of a log that was not its
- * new primary's (oplog/divergence.h). */
+ * new primary's (core/oplog/divergence.h). */
 #ifndef TARN_TOOLS_DIVERGED_H
 #define TARN_TOOLS_DIVERGED_H
 

@@ -1,5 +1,5 @@
 #include "base/memory.h"
-#include "store/slot.h"
+#include "core/store/slot.h"
 #include "tools/diverged_parts.h"
 
 #include <stdlib.h>

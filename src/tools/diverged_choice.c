@@ -1,5 +1,5 @@
 #include "base/memory.h"
-#include "commands/log_export.h"
+#include "core/commands/log_export.h"
 #include "tools/diverged_parts.h"
 
 #include <stdlib.h>

@@ -7,9 +7,9 @@
 #ifndef TARN_TOOLS_DIVERGED_FOLDER_H
 #define TARN_TOOLS_DIVERGED_FOLDER_H
 
-#include "io/disk.h"
-#include "oplog/divergence.h"
-#include "replication/lineage.h"
+#include "base/io/disk.h"
+#include "core/oplog/divergence.h"
+#include "core/replication/lineage.h"
 #include "tools/diverged_changes.h"
 
 struct diverged_folder {

@@ -3,7 +3,7 @@
 #ifndef TARN_TOOLS_DIVERGED_PARTS_H
 #define TARN_TOOLS_DIVERGED_PARTS_H
 
-#include "commands/effect_codec.h"
+#include "core/commands/effect_codec.h"
 #include "tools/diverged_changes.h"
 
 #define DIVERGED_NONE SIZE_MAX

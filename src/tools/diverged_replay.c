@@ -2,7 +2,7 @@
 
 #include "base/numbers.h"
 #include "base/option.h"
-#include "protocol/resp_command.h"
+#include "base/protocol/resp_command.h"
 #include "tools/diverged_servers.h"
 
 #include <inttypes.h>

@@ -4,7 +4,7 @@
 #ifndef TARN_TOOLS_FILE_PLACE_H
 #define TARN_TOOLS_FILE_PLACE_H
 
-#include "io/disk.h"
+#include "base/io/disk.h"
 
 struct file_place {
     struct disk disk;

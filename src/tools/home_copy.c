@@ -2,8 +2,8 @@
 
 #include "tools/home_copy.h"
 
-#include "io/clock.h"
-#include "io/files.h"
+#include "base/io/clock.h"
+#include "base/io/files.h"
 
 #include <fcntl.h>
 #include <ftw.h>

@@ -1,7 +1,7 @@
 #include "tools/home_cut.h"
 
-#include "io/own_file.h"
-#include "oplog/recovery.h"
+#include "base/io/own_file.h"
+#include "core/oplog/recovery.h"
 #include "tools/home_copy.h"
 #include "tools/newer_snapshot.h"
 

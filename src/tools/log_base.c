@@ -1,10 +1,10 @@
 #include "tools/log_base.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
-#include "commands/redis_version.h"
-#include "execute/conversion.h"
-#include "io/clock.h"
-#include "replication/lineage.h"
+#include "core/commands/redis_version.h"
+#include "core/execute/conversion.h"
+#include "core/replication/lineage.h"
 #include "tools/file_place.h"
 #include "tools/tool_input.h"
 

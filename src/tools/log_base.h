@@ -4,8 +4,8 @@
 #ifndef TARN_TOOLS_LOG_BASE_H
 #define TARN_TOOLS_LOG_BASE_H
 
-#include "oplog/segments.h"
-#include "snapshot/snapshot_reader.h"
+#include "core/oplog/segments.h"
+#include "core/snapshot/snapshot_reader.h"
 
 /* The log, or the history that it has come through, holds the position where the snapshot ends. */
 bool log_base_holds_end(const struct segments *segments, const struct snapshot_reader *snapshot);

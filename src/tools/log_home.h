@@ -6,10 +6,10 @@
 #ifndef TARN_TOOLS_LOG_HOME_H
 #define TARN_TOOLS_LOG_HOME_H
 
-#include "oplog/segments.h"
-#include "past/moment.h"
+#include "core/oplog/segments.h"
+#include "core/undo/moment.h"
 
-/* As in config/data_folder.h, which this layer does not see. */
+/* As in node/config/data_folder.h, which this layer does not see. */
 #define LOG_HOME_LOG "log"
 #define LOG_HOME_SNAPSHOT_SUFFIX ".snapshot"
 #define LOG_HOME_RDB_KNOWN_SUFFIX ".id"

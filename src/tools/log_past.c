@@ -1,10 +1,10 @@
 #include "tools/log_past.h"
 
+#include "base/io/files.h"
 #include "base/memory.h"
 #include "base/option.h"
-#include "io/files.h"
-#include "past/changes.h"
-#include "past/past_export.h"
+#include "core/undo/changes.h"
+#include "core/undo/past_export.h"
 #include "tools/file_place.h"
 #include "tools/time_text.h"
 

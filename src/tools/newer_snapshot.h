@@ -4,8 +4,8 @@
 #ifndef TARN_TOOLS_NEWER_SNAPSHOT_H
 #define TARN_TOOLS_NEWER_SNAPSHOT_H
 
-#include "io/disk.h"
-#include "oplog/segments.h"
+#include "base/io/disk.h"
+#include "core/oplog/segments.h"
 
 struct newer_snapshot {
     char name[DISK_NAME_BYTES_MAX];

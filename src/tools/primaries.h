@@ -8,7 +8,7 @@
 #define TARN_TOOLS_PRIMARIES_H
 
 #include "base/span.h"
-#include "store/slot.h"
+#include "core/store/slot.h"
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,10 +1,10 @@
 #include "tools/primary_log.h"
 
 #include "base/memory.h"
-#include "oplog/segment.h"
-#include "replication/handshake.h"
-#include "replication/message.h"
-#include "store/features.h"
+#include "core/oplog/segment.h"
+#include "core/replication/handshake.h"
+#include "core/replication/message.h"
+#include "core/store/features.h"
 
 #include <inttypes.h>
 #include <stdio.h>

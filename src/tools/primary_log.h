@@ -1,5 +1,6 @@
-/* Primary log: the log of a running primary from a place on, read over a link (replication/feed.h)
- * as a replica does. It says of itself that it has written nothing, so no write waits for it.
+/* Primary log: the log of a running primary from a place on, read over a link
+ * (core/replication/feed.h) as a replica does. It says of itself that it has written nothing, so no
+ * write waits for it.
  *
  * Lifecycle: primary_log_open() or primary_log_open_first(), primary_log_read() as often as wanted,
  * primary_log_close() whatever was answered. What goes wrong is a sentence in the report of the
@@ -8,7 +9,7 @@
 #ifndef TARN_TOOLS_PRIMARY_LOG_H
 #define TARN_TOOLS_PRIMARY_LOG_H
 
-#include "replication/lineage.h"
+#include "core/replication/lineage.h"
 #include "tools/diverged_changes.h"
 #include "tools/resp_client.h"
 

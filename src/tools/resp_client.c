@@ -1,9 +1,9 @@
 #include "tools/resp_client.h"
 
 #include "base/assertion.h"
+#include "base/io/tls/tls_transport.h"
 #include "base/numbers.h"
-#include "io/tls/tls_transport.h"
-#include "protocol/resp_command.h"
+#include "base/protocol/resp_command.h"
 
 #include <string.h>
 

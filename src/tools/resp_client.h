@@ -7,7 +7,7 @@
 #ifndef TARN_TOOLS_RESP_CLIENT_H
 #define TARN_TOOLS_RESP_CLIENT_H
 
-#include "io/exchange.h"
+#include "base/io/exchange.h"
 #include "tools/tool_tls.h"
 
 #include <stdbool.h>

@@ -1,10 +1,10 @@
 #include "tools/snapshot_conversion.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
-#include "commands/families.h"
-#include "commands/redis_version.h"
-#include "execute/conversion.h"
-#include "io/clock.h"
+#include "core/commands/families.h"
+#include "core/commands/redis_version.h"
+#include "core/execute/conversion.h"
 #include "tools/file_place.h"
 #include "tools/tool_input.h"
 

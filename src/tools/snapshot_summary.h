@@ -6,8 +6,8 @@
 #ifndef TARN_TOOLS_SNAPSHOT_SUMMARY_H
 #define TARN_TOOLS_SNAPSHOT_SUMMARY_H
 
-#include "snapshot/snapshot_walk.h"
-#include "store/value.h"
+#include "core/snapshot/snapshot_walk.h"
+#include "core/store/value.h"
 
 #define SNAPSHOT_BIGGEST_DEFAULT 10
 #define SNAPSHOT_BIGGEST_MAX 10000

@@ -1,13 +1,13 @@
 /* tarn-log: what the segments of a log hold, whether they are whole, and what can be made of them.
  * It needs no server; only `cut` changes something, and only when no server has the log open. */
+#include "base/io/clock.h"
+#include "base/io/files.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "base/option.h"
-#include "commands/log_export.h"
-#include "io/clock.h"
-#include "io/files.h"
-#include "oplog/reader.h"
-#include "oplog/segments.h"
+#include "core/commands/log_export.h"
+#include "core/oplog/reader.h"
+#include "core/oplog/segments.h"
 #include "tools/diverged.h"
 #include "tools/home_cut.h"
 #include "tools/log_base.h"

@@ -1,8 +1,8 @@
 /* tarn-snapshot: what a snapshot file holds, and whether it is whole; and snapshots of the files of
  * a redis-server, and back. It changes no file that it reads and needs no server. */
+#include "base/io/files.h"
 #include "base/memory.h"
-#include "commands/effect_codec.h"
-#include "io/files.h"
+#include "core/commands/effect_codec.h"
 #include "tools/file_place.h"
 #include "tools/snapshot_conversion.h"
 #include "tools/snapshot_summary.h"

@@ -1,6 +1,6 @@
 #include "tools/time_text.h"
 
-#include "past/moment.h"
+#include "core/undo/moment.h"
 
 #include <stdio.h>
 

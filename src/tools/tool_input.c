@@ -1,8 +1,8 @@
 #include "tools/tool_input.h"
 
 #include "base/memory.h"
-#include "oplog/divergence.h"
-#include "oplog/segments.h"
+#include "core/oplog/divergence.h"
+#include "core/oplog/segments.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 #include "tools/tool_tls.h"
 
+#include "base/io/tls/tls_transport.h"
 #include "base/memory.h"
-#include "io/tls/tls_transport.h"
 
 void tool_tls_init(struct tool_tls *tls) {
     *tls = (struct tool_tls){.server_name = memory_copy_string("")};

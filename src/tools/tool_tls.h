@@ -5,8 +5,8 @@
 #ifndef TARN_TOOLS_TOOL_TLS_H
 #define TARN_TOOLS_TOOL_TLS_H
 
-#include "io/tls/tls_contexts.h"
-#include "io/transport.h"
+#include "base/io/tls/tls_contexts.h"
+#include "base/io/transport.h"
 
 struct tool_tls {
     bool is_on;

@@ -1,6 +1,6 @@
 /* The file that names the replicas which the log is kept for, with the right checksum behind the
  * input: what is read from it is what was written. */
-#include "saving/absent_file.h"
+#include "node/snapshot/absent_file.h"
 
 #include "base/bytes.h"
 #include "base/hash/hash.h"

@@ -1,13 +1,13 @@
 /* A file of commands from outside: what is given are commands with arguments inside the bytes read,
  * and what is refused is reported. The bytes, as a manifest, are taken or refused too.
  */
-#include "snapshot/aof_reader.h"
+#include "core/snapshot/aof_reader.h"
 
 #include "base/assertion.h"
-#include "snapshot/aof_manifest.h"
+#include "core/snapshot/aof_manifest.h"
 
-#include "tests/unit/snapshot/memory_disk.h"
-#include "tests/unit/snapshot/rdb_collector.h"
+#include "tests/unit/core/snapshot/memory_disk.h"
+#include "tests/unit/core/snapshot/rdb_collector.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

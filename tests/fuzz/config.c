@@ -2,8 +2,8 @@
  * the lines of a file, are read back as the same values. The text is also given to CONFIG SET,
  * which must change nothing when it refuses. Inputs that include files are left out, since they
  * would read this machine's. */
-#include "config/config.h"
-#include "server/server.h"
+#include "node/config/config.h"
+#include "node/server/server.h"
 
 #include <stdint.h>
 

@@ -3,7 +3,7 @@
  *
  * The first byte of the input: bit 0 for three stores in place of one, bit 1 to put every key into
  * its own slot, which few changed bytes would. The others are entries. */
-#include "commands/effect_codec.h"
+#include "core/commands/effect_codec.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

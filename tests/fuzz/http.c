@@ -1,8 +1,8 @@
 /* A request of HTTP with its credentials. A decision stays the same when more bytes come, and the
  * input is also written as the value of a label. */
-#include "protocol/http.h"
+#include "base/protocol/http.h"
 
-#include "server/metrics/exposition.h"
+#include "node/server/metrics/exposition.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -4,11 +4,11 @@
  * The first byte of the input is how many elements a pack may have; with its top bit, keys stay in
  * the slots that the records name. Without it they are put into their own: few changed keys belong
  * to the slot that is written there. The records follow. */
-#include "store/image/cut.h"
-#include "store/image/digest.h"
+#include "core/store/image/cut.h"
+#include "core/store/image/digest.h"
 
 #include "tests/fuzz/images.h"
-#include "tests/unit/store/store_fixture.h"
+#include "tests/unit/core/store/store_fixture.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

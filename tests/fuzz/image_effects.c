@@ -2,13 +2,13 @@
  * replica that reads those from the log comes to the same data.
  *
  * The first byte of the input is how many elements a pack may have. The records follow. */
-#include "commands/image_effects.h"
+#include "core/commands/image_effects.h"
 
-#include "commands/log_export.h"
-#include "store/image/digest.h"
-#include "store/slot_set.h"
+#include "core/commands/log_export.h"
+#include "core/store/image/digest.h"
+#include "core/store/slot_set.h"
 
-#include "tests/unit/store/store_fixture.h"
+#include "tests/unit/core/store/store_fixture.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

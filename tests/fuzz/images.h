@@ -2,7 +2,7 @@
 #ifndef TARN_TESTS_FUZZ_IMAGES_H
 #define TARN_TESTS_FUZZ_IMAGES_H
 
-#include "store/image/image.h"
+#include "core/store/image/image.h"
 
 /* puts_right: a key goes into its own slot, not into the one that its record names. Few changed
  * keys belong there. Records that do not fit are left out. */

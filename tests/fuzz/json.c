@@ -2,7 +2,7 @@
  * that comes back the same. */
 #include "tests/fuzz/lua.h"
 
-#include "interpreter/libraries.h"
+#include "base/interpreter/libraries.h"
 
 #include "base/assertion.h"
 

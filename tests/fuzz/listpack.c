@@ -1,6 +1,6 @@
 /* A list pack from outside: what listpack_is_valid() lets pass can be walked, searched and changed
  * without reading or writing beyond it, and stays valid. */
-#include "structures/listpack.h"
+#include "base/structures/listpack.h"
 
 #include "base/assertion.h"
 

@@ -2,7 +2,7 @@
 #ifndef TARN_TESTS_FUZZ_LUA_H
 #define TARN_TESTS_FUZZ_LUA_H
 
-#include "interpreter/interpreter.h"
+#include "base/interpreter/interpreter.h"
 
 /* The entry gets the text's struct span as its light userdata. */
 static inline int fuzz_lua(lua_CFunction entry, const uint8_t *bytes, size_t length) {

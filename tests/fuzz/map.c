@@ -3,7 +3,7 @@
  *
  * The input: length 4 of a map, the map, an entry. */
 #include "base/bytes.h"
-#include "map/map_change.h"
+#include "core/cluster/map/map_change.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -6,8 +6,8 @@
  * checksum, 3: a file with it), bytes. */
 #include "base/bytes.h"
 #include "base/hash/hash.h"
-#include "member/member_bus.h"
-#include "member/member_file.h"
+#include "core/cluster/member/member_bus.h"
+#include "core/cluster/member/member_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -2,7 +2,7 @@
  * takes. */
 #include "tests/fuzz/lua.h"
 
-#include "interpreter/libraries.h"
+#include "base/interpreter/libraries.h"
 
 #include "base/assertion.h"
 

@@ -1,8 +1,8 @@
 /* What a target of MIGRATE answers: whatever it is, it is taken as lines, each whole and bounded,
  * or refused; and all that has come is looked at. */
-#include "migrate/migrate_target.h"
+#include "node/moves/migrate/migrate_target.h"
 #include "base/assertion.h"
-#include "io/network.h"
+#include "base/io/network.h"
 
 #include <fcntl.h>
 #include <string.h>

@@ -6,9 +6,9 @@
  * Kind 0 lets 10 ms pass for each byte of its body. The input is also read as it is. */
 #include "base/bytes.h"
 #include "base/hash/hash.h"
-#include "move/move_message.h"
-#include "move/move_source.h"
-#include "move/move_target.h"
+#include "core/moves/move_message.h"
+#include "core/moves/move_source.h"
+#include "core/moves/move_target.h"
 
 #define FRAME_HEAD_BYTES 3
 #define FRAMES_MAX 64

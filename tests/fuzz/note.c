@@ -1,6 +1,6 @@
 /* The text of a note from outside: whatever is read is written as a note that reads the same, and
  * is shown as printable text. */
-#include "commands/note.h"
+#include "core/commands/note.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -13,8 +13,8 @@
 #include "base/bytes.h"
 #include "base/hash/hash.h"
 #include "base/memory.h"
-#include "oplog/reader.h"
-#include "oplog/segment.h"
+#include "core/oplog/reader.h"
+#include "core/oplog/segment.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Messages of the page that come from other nodes: a message is written again as it came, but for
  * bytes at its end. The input is also written as a JSON text, which must be one line of ASCII. */
-#include "server/page/page_message.h"
-#include "server/page/json.h"
+#include "node/server/page/page_message.h"
+#include "node/server/page/json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

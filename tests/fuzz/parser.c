@@ -4,7 +4,7 @@
  * with large arguments in blocks or in the buffer; and the commands, sent again in the one form
  * that every client uses, are the same commands.
  */
-#include "tests/unit/protocol/parser_feed.h"
+#include "tests/unit/base/protocol/parser_feed.h"
 
 #include <stdint.h>
 

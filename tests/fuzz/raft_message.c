@@ -5,7 +5,7 @@
  * through the codec as it is. Otherwise messages: kind (1), source (1), term (1), length of what
  * follows the envelope (2), that; they are framed with the right checksum and this group's ids,
  * which few changed bytes would have. */
-#include "raft/raft.h"
+#include "core/cluster/raft/raft.h"
 
 #include "base/bytes.h"
 #include "base/hash/hash.h"

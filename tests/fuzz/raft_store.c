@@ -3,11 +3,11 @@
  *
  * The first byte of the input: with bit 0 the rest is the file as it is. Otherwise it is bodies of
  * records: kind (1), length (2), body; they stand in a file with the right checksums. */
-#include "raft/raft_store.h"
+#include "core/cluster/raft/raft_store.h"
 
 #include "base/bytes.h"
 #include "base/memory.h"
-#include "raft/raft_record.h"
+#include "core/cluster/raft/raft_record.h"
 
 #include <errno.h>
 #include <sys/uio.h>

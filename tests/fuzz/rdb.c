@@ -4,14 +4,14 @@
  * The first byte says in which pieces the bytes arrive; the file follows. Its checksum is set to
  * right first where it ends with the end mark, so that changes get beyond it.
  */
-#include "snapshot/rdb_writer.h"
+#include "core/snapshot/rdb_writer.h"
 
 #include "base/assertion.h"
 #include "base/bytes.h"
 #include "base/hash/crc64.h"
 #include "base/memory.h"
 
-#include "tests/unit/snapshot/rdb_collector.h"
+#include "tests/unit/core/snapshot/rdb_collector.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

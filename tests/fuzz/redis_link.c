@@ -4,8 +4,8 @@
  * The first byte of the input: bit 0 for the primary's side (a feed), bit 1 for a replica that goes
  * on (no file), the rest for the size of the pieces in which the other bytes arrive. What is given
  * in pieces must come to the same as what is given at once. */
-#include "replication/redis_feed.h"
-#include "replication/redis_follower.h"
+#include "core/replication/redis_feed.h"
+#include "core/replication/redis_follower.h"
 
 #include "base/hash/hash.h"
 

@@ -4,7 +4,7 @@
  * The first two bytes choose an element and how long the sparse form may be; the string follows,
  * without its magic word.
  */
-#include "commands/hyperloglog/registers.h"
+#include "core/commands/hyperloglog/registers.h"
 
 #include "base/assertion.h"
 

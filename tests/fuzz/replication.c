@@ -4,15 +4,15 @@
  * The first byte of the input: bit 0 for the primary's side. Then messages: kind (1), length of the
  * body (2), body; they are framed with the right checksum, which few changed bytes would have.
  * With bit 1 of the first byte the rest goes in as it is. */
-#include "replication/applier.h"
-#include "replication/digest_rounds.h"
-#include "replication/feed.h"
-#include "replication/follower.h"
+#include "core/replication/applier.h"
+#include "core/replication/digest_rounds.h"
+#include "core/replication/feed.h"
+#include "core/replication/follower.h"
 
 #include "base/bytes.h"
 #include "base/memory.h"
-#include "oplog/segment.h"
-#include "store/image/digest_keys.h"
+#include "core/oplog/segment.h"
+#include "core/store/image/digest_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

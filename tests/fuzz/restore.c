@@ -4,14 +4,14 @@
  * The first byte is how many elements a pack may have; the payload follows, without a footer. It is
  * read as one of Redis and as one of Valkey.
  */
-#include "store/payload/value_codec.h"
+#include "core/store/payload/value_codec.h"
 
 #include "base/assertion.h"
 #include "base/memory.h"
-#include "store/image/debug_digest.h"
-#include "store/value.h"
+#include "core/store/image/debug_digest.h"
+#include "core/store/value.h"
 
-#include "tests/unit/store/store_fixture.h"
+#include "tests/unit/core/store/store_fixture.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

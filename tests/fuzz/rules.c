@@ -1,9 +1,9 @@
 /* The rules of users. The input is read twice: as an ACL file, and as arguments of ACL SETUSER, one
  * in each line. Users that result are written out and read back, and must be the same again. Each
  * line is also checked as a command, and must get the same verdict from both copies. */
-#include "access/permit.h"
-#include "config/config_users.h"
-#include "server/server.h"
+#include "core/access/permit.h"
+#include "node/config/config_users.h"
+#include "node/server/server.h"
 
 #include <stdint.h>
 

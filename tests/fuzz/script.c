@@ -1,5 +1,5 @@
 /* A script: whatever the source is, the sandbox parses and runs it to an end or an error. */
-#include "interpreter/interpreter.h"
+#include "base/interpreter/interpreter.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

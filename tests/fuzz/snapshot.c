@@ -8,17 +8,17 @@
  * With bit 1, a file is made of the others, so that lengths may change as well: length of images 2,
  * images, and effects of the log behind them. */
 #include "base/bytes.h"
-#include "commands/effect_codec.h"
-#include "execute/conversion.h"
-#include "snapshot/rdb_file.h"
-#include "snapshot/snapshot_reader.h"
-#include "snapshot/snapshot_section.h"
-#include "snapshot/snapshot_store.h"
-#include "snapshot/snapshot_walk.h"
-#include "store/image/cut.h"
+#include "core/commands/effect_codec.h"
+#include "core/execute/conversion.h"
+#include "core/snapshot/rdb_file.h"
+#include "core/snapshot/snapshot_reader.h"
+#include "core/snapshot/snapshot_section.h"
+#include "core/snapshot/snapshot_store.h"
+#include "core/snapshot/snapshot_walk.h"
+#include "core/store/image/cut.h"
 #include "tests/fuzz/images.h"
-#include "tests/unit/snapshot/memory_disk.h"
-#include "tests/unit/store/store_fixture.h"
+#include "tests/unit/core/snapshot/memory_disk.h"
+#include "tests/unit/core/store/store_fixture.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

@@ -1,7 +1,7 @@
 /* struct: the first line is a format, the rest the bytes to unpack; the values are packed again. */
 #include "tests/fuzz/lua.h"
 
-#include "interpreter/libraries.h"
+#include "base/interpreter/libraries.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 

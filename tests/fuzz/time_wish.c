@@ -1,6 +1,6 @@
 /* Fuzzes the TIME of tarn-log. A time that is taken can be printed and read again. */
 #include "tools/time_wish.h"
-#include "past/moment.h"
+#include "core/undo/moment.h"
 
 #define NOW_MS INT64_C(1798281725250)
 

@@ -1,8 +1,8 @@
 /* The arguments of UNDO, separated by blanks. The first byte chooses the subcommand. Slots that
  * were taken read the same after they have been written again. */
-#include "undo/undo_request.h"
+#include "node/undo/undo_request.h"
 
-#include "store/slot_text.h"
+#include "core/store/slot_text.h"
 
 #define ARGS_MAX 32
 

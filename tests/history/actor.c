@@ -3,10 +3,10 @@
 #include "tests/history/history.h"
 #include "tests/unit/unit.h"
 
+#include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "io/clock.h"
-#include "store/slot.h"
+#include "core/store/slot.h"
 
 #include <stdatomic.h>
 #include <string.h>

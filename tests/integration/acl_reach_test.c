@@ -9,8 +9,8 @@
  * event of a forbidden key (misses included), and a changed digest.
  */
 #include "base/random.h"
-#include "commands/families.h"
-#include "config/syntax.h"
+#include "core/commands/families.h"
+#include "node/config/syntax.h"
 #include "tests/integration/server.h"
 
 #define DRAWS 60 /* for each command, a third of them in each way */

@@ -1,6 +1,6 @@
 /* Users: their file, databases, blocked commands, replicas and nodes of a cluster. The replies of
  * ACL itself are compared with redis-server's in redis-compat/scripts/acl.txt. */
-#include "commands/families.h"
+#include "core/commands/families.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/process.h"
 #include "tests/integration/replicas.h"

@@ -1,6 +1,6 @@
 /* CONFIG: what changes at run time takes effect at once, in all workers, or not at all. */
-#include "config/config.h"
-#include "io/processors.h"
+#include "base/io/processors.h"
+#include "node/config/config.h"
 #include "tests/integration/process.h"
 
 #include <sys/stat.h>

@@ -1,7 +1,7 @@
 /* A primary compares the copies of its slots with its own: a bit that flips in the memory of a
  * replica, which the test plays itself (link.h), is found, told of, and healed. */
-#include "commands/effect_codec.h"
-#include "store/image/slot_digest.h"
+#include "core/commands/effect_codec.h"
+#include "core/store/image/slot_digest.h"
 #include "tests/integration/link.h"
 
 #define KEYS 5000

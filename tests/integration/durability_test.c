@@ -2,9 +2,9 @@
  * happens when the disk takes no more. Kills under load are crash_test.c's. */
 /* prlimit() */
 #define _GNU_SOURCE
+#include "node/worker/slots/loading.h"
 #include "tests/integration/faults.h"
 #include "tests/integration/nodes.h"
-#include "worker/slots/loading.h"
 
 #include <fcntl.h>
 #include <sys/file.h>

@@ -1,8 +1,8 @@
 /* tarn-snapshot export, beside the program that TARN_SERVER names: how much memory it takes where
  * all data is in one slot. */
-#include "store/hash/hash_value.h"
+#include "core/store/hash/hash_value.h"
 #include "tests/simulation/seeds.h"
-#include "tests/unit/execute/tailed_snapshot.h"
+#include "tests/unit/core/execute/tailed_snapshot.h"
 
 #include <fcntl.h>
 #include <sys/resource.h>

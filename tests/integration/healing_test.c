@@ -1,6 +1,6 @@
 /* A primary and its replicas as processes: bits flip in the memory of a replica, which serves while
  * its slot is compared, told of and healed. */
-#include "store/slot.h"
+#include "core/store/slot.h"
 #include "tests/integration/replicas.h"
 #include "tests/integration/tarn_log.h"
 

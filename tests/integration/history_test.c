@@ -6,7 +6,7 @@
 
 #include "tests/integration/networks.h"
 
-#include "io/clock.h"
+#include "base/io/clock.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,11 +1,11 @@
 /* The append only file of a real redis-server, imported: the same data as its RDB file. */
-#include "execute/import.h"
+#include "core/execute/import.h"
 
-#include "commands/families.h"
+#include "core/commands/families.h"
 
 #include "tests/integration/collections.h"
 #include "tests/integration/redis.h"
-#include "tests/unit/commands/call_harness.h"
+#include "tests/unit/core/commands/call_harness.h"
 
 static const struct command *const families[] = {DATA_COMMAND_FAMILIES, NULL};
 

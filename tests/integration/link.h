@@ -1,5 +1,5 @@
-/* A replica in the test's own process: the handshake and the follower (replication/follower.h) over
- * a store of its own, with a log of which only the lineage and the end are kept.
+/* A replica in the test's own process: the handshake and the follower (core/replication/follower.h)
+ * over a store of its own, with a log of which only the lineage and the end are kept.
  *
  *     struct replica *replica = replica_new(1);
  *     replica_connect(replica, &server);
@@ -9,13 +9,13 @@
 #ifndef TARN_TESTS_INTEGRATION_LINK_H
 #define TARN_TESTS_INTEGRATION_LINK_H
 
+#include "base/io/clock.h"
 #include "base/memory.h"
-#include "io/clock.h"
-#include "oplog/segment.h"
-#include "replication/applier.h"
-#include "replication/follower.h"
-#include "replication/handshake.h"
-#include "store/image/debug_digest.h"
+#include "core/oplog/segment.h"
+#include "core/replication/applier.h"
+#include "core/replication/follower.h"
+#include "core/replication/handshake.h"
+#include "core/store/image/debug_digest.h"
 #include "tests/integration/server.h"
 
 #define REPLICA_DATABASES 16

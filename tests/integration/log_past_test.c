@@ -1,5 +1,5 @@
 /* tarn-log history, export and cut, on the folder of a real server. */
-#include "io/clock.h"
+#include "base/io/clock.h"
 #include "tests/integration/server.h"
 
 #include <inttypes.h>

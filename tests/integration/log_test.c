@@ -1,10 +1,10 @@
 /* tarn-log, the program beside the one that TARN_SERVER names, on a log in a real folder; what it
  * exports is loaded by the real redis-server. */
-#include "commands/effect_codec.h"
-#include "oplog/divergence.h"
-#include "store/slot.h"
+#include "core/commands/effect_codec.h"
+#include "core/oplog/divergence.h"
+#include "core/store/slot.h"
 #include "tests/integration/server.h"
-#include "tests/unit/oplog/place.h"
+#include "tests/unit/core/oplog/place.h"
 
 #include <limits.h>
 #include <stdarg.h>

@@ -1,12 +1,12 @@
 /* The notes that servers write into their logs, and the times of frames. */
-#include "commands/log_export.h"
-#include "commands/note.h"
-#include "oplog/segments.h"
-#include "past/log_time.h"
+#include "core/commands/log_export.h"
+#include "core/commands/note.h"
+#include "core/oplog/segments.h"
+#include "core/undo/log_time.h"
+#include "node/worker/notes.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/redis.h"
 #include "tests/integration/replicas.h"
-#include "worker/notes.h"
 
 #define KEPT "--appendonly yes --auto-aof-rewrite-percentage 0"
 /* A busy machine is not to cause a failover, or to make a side give up. */

@@ -1,12 +1,12 @@
 /* Large collections pause nobody: whatever happens to one, no tick of a worker does more than its
  * bounds allow. INFO workers tells the most that a tick ever did; no time is looked at. */
-#include "migrate/migrate.h"
-#include "store/image/cut.h"
-#include "store/slot.h"
-#include "structures/sequence.h"
+#include "base/structures/sequence.h"
+#include "core/store/image/cut.h"
+#include "core/store/slot.h"
+#include "node/moves/migrate/migrate.h"
+#include "node/worker/slots/digesting.h"
+#include "node/worker/worker.h"
 #include "tests/integration/replicas.h"
-#include "worker/slots/digesting.h"
-#include "worker/worker.h"
 
 #define ELEMENTS (1000000 / SEEDS_PART)
 #define AT_ONCE 100

@@ -1,5 +1,5 @@
 /* A primary and its replicas, which the test plays itself: see link.h. */
-#include "saving/replication.h"
+#include "node/snapshot/replication.h"
 #include "tests/integration/link.h"
 #include "tests/integration/threads.h"
 

@@ -1,7 +1,7 @@
 /* tarn-server with the commands of queue_commands.h, for tests. This list of families takes the
  * place of the library's. */
-#include "commands/families.h"
-#include "tests/unit/worker/queue_commands.h"
+#include "core/commands/families.h"
+#include "tests/unit/node/worker/queue_commands.h"
 
 #define string_commands queue_commands, string_commands
-#include "src/server/families.c"
+#include "src/node/server/families.c"

@@ -1,5 +1,5 @@
 /* RDB files to and from the real redis-server. */
-#include "tests/unit/snapshot/rdb_fixture.h"
+#include "tests/unit/core/snapshot/rdb_fixture.h"
 
 #include "tests/integration/redis.h"
 

@@ -1,6 +1,6 @@
 /* cluster-replica-reads lease: a read at a replica is as fresh as at the primary, or it is refused.
  * A busy machine may end a lease at any time, so each read may be refused. */
-#include "replication/read_lease.h"
+#include "core/replication/read_lease.h"
 #include "tests/integration/nodes.h"
 
 #define NODES 3

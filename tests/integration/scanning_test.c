@@ -1,5 +1,5 @@
 /* CLUSTERSCAN over real nodes, and MSETEX over several workers. */
-#include "store/slot.h"
+#include "core/store/slot.h"
 #include "tests/integration/nodes.h"
 
 #define NODES 3

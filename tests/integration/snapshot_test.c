@@ -1,7 +1,7 @@
 /* tarn-snapshot, the program beside the one that TARN_SERVER names, on files of a real folder. */
-#include "snapshot/snapshot_writer.h"
-#include "store/image/cut.h"
-#include "tests/unit/store/store_fixture.h"
+#include "core/snapshot/snapshot_writer.h"
+#include "core/store/image/cut.h"
+#include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
 #include <fcntl.h>

@@ -5,7 +5,7 @@
 #define TARN_TESTS_INTEGRATION_TLS_H
 
 #include "tests/integration/server.h"
-#include "tests/unit/io/certificates.h"
+#include "tests/unit/base/io/certificates.h"
 
 #include <netinet/tcp.h>
 #include <openssl/err.h>

@@ -1,10 +1,10 @@
 /* Clients at the TLS port, and the certificates of a server that runs. */
 #include "tests/integration/tls.h"
 
+#include "node/worker/connection/listeners.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/process.h"
 #include "tests/integration/replicas.h"
-#include "worker/connection/listeners.h"
 
 #include <stdatomic.h>
 #include <sysexits.h>

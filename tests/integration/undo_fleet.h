@@ -14,7 +14,7 @@
 #include "tests/integration/small_disk.h"
 
 #include "base/random.h"
-#include "store/slot.h"
+#include "core/store/slot.h"
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
 

@@ -10,7 +10,7 @@
 
 #include "tests/integration/undo_fleet.h"
 
-#include "io/clock.h"
+#include "base/io/clock.h"
 
 #define RECORD_NAME_BYTES 32
 #define RECORD_NO_EXPIRY (-1)

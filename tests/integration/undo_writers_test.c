@@ -7,8 +7,8 @@
  *
  * The variables of undo_seeds.h choose seeds and rounds.
  */
+#include "base/io/clock.h"
 #include "base/random.h"
-#include "io/clock.h"
 #include "tests/integration/undo_jobs.h"
 #include "tests/integration/undo_seeds.h"
 

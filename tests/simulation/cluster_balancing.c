@@ -1,8 +1,8 @@
 #include "tests/simulation/cluster_balancing.h"
 
 #include "base/memory.h"
-#include "member/balance/balancer.h"
-#include "store/features.h"
+#include "core/cluster/member/balance/balancer.h"
+#include "core/store/features.h"
 
 #define RATE_MAX 100000000
 #define COMMIT_PERIOD_MS 200

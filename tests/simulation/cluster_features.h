@@ -1,4 +1,4 @@
-/* Levels of store/features.h in a simulated cluster whose nodes are of two versions: what the
+/* Levels of core/store/features.h in a simulated cluster whose nodes are of two versions: what the
  * group may write every node of its map knows, at any time; and when all have been upgraded, it may
  * write what they know. */
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_FEATURES_H

@@ -4,7 +4,7 @@
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_HISTORY_H
 #define TARN_TESTS_SIMULATION_CLUSTER_HISTORY_H
 
-#include "map/map.h"
+#include "core/cluster/map/map.h"
 
 struct history_map {
     uint64_t group; /* the beginning of its id */

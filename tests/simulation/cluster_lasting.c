@@ -1,6 +1,6 @@
 #include "tests/simulation/cluster_lasting.h"
 
-#include "member/member_core.h"
+#include "core/cluster/member/member_core.h"
 
 #include <stdio.h>
 #include <stdlib.h>

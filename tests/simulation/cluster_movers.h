@@ -1,6 +1,6 @@
-/* The sources and targets of moves on simulated nodes: the production steps (move/move.h), with
- * data of cluster_streams.h. Their links deliver bytes late and in pieces, stand still while the
- * network is cut, and tell their end late or never. A step may see its node's map late.
+/* The sources and targets of moves on simulated nodes: the production steps (core/moves/move.h),
+ * with data of cluster_streams.h. Their links deliver bytes late and in pieces, stand still while
+ * the network is cut, and tell their end late or never. A step may see its node's map late.
  *
  * What is checked: the digests of a batch never differ, and no side calls a message of the other
  * one damaged or out of its turn. One thread.

@@ -1,7 +1,7 @@
 #include "tests/simulation/cluster_moves.h"
 
 #include "base/memory.h"
-#include "member/member_core.h"
+#include "core/cluster/member/member_core.h"
 #include "tests/simulation/cluster_movers.h"
 
 #define RUNNING_MAX 3

@@ -1,7 +1,8 @@
 /* The server of a node in simulated clusters: a worker with its ticks, a log of numbered writes, a
  * replica that copies its primary's log and applies it late, a gate that acknowledges what enough
  * members hold. What the server does about its role, its lease and promotions is decided by the
- * production code: cluster/role_step.h, worker/lease.h, replicator/following/replica_copy.h.
+ * production code: node/cluster/role_step.h, node/worker/lease.h,
+ * node/replication/following/replica_copy.h.
  *
  *   a tick: BEGUN --[requests run, which may take long]--> RAN --[a stop]--> STOPPED --[replies
  *           leave, or not]--> NONE
@@ -13,9 +14,9 @@
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_SERVER_H
 #define TARN_TESTS_SIMULATION_CLUSTER_SERVER_H
 
-#include "cluster/role_step.h"
-#include "member/member.h"
-#include "replicator/following/replica_copy.h"
+#include "core/cluster/member/member.h"
+#include "node/cluster/role_step.h"
+#include "node/replication/following/replica_copy.h"
 #include "tests/simulation/raft_network.h"
 
 /* A model of the log: which writes it holds, in order. */

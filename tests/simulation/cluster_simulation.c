@@ -27,7 +27,7 @@
  * cluster_simulation [--seed N] [--seeds COUNT]
  */
 #include "base/memory.h"
-#include "store/features.h"
+#include "core/store/features.h"
 #include "tests/simulation/cluster_balancing.h"
 #include "tests/simulation/cluster_disks.h"
 #include "tests/simulation/cluster_features.h"

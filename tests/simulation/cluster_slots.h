@@ -12,7 +12,7 @@
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_SLOTS_H
 #define TARN_TESTS_SIMULATION_CLUSTER_SLOTS_H
 
-#include "move/move.h"
+#include "core/moves/move.h"
 #include "tests/simulation/cluster_world.h"
 
 /* Slots 0 to DATA_SLOTS - 1 have data. */

@@ -1,12 +1,12 @@
 /* The data of a batch in simulated clusters (cluster_slots.h): what the two steps of a move call
- * (move/move_source.h, move/move_target.h). Images are cut one by one, the log is read late,
- * payloads are applied late, and a disk that takes no writes fails the batch.
+ * (core/moves/move_source.h, core/moves/move_target.h). Images are cut one by one, the log is read
+ * late, payloads are applied late, and a disk that takes no writes fails the batch.
  */
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_STREAMS_H
 #define TARN_TESTS_SIMULATION_CLUSTER_STREAMS_H
 
-#include "move/move_source.h"
-#include "move/move_target.h"
+#include "core/moves/move_source.h"
+#include "core/moves/move_target.h"
 #include "tests/simulation/cluster_slots.h"
 
 /* One side of a batch. The steps' context begins with it. */

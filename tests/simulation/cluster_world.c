@@ -1,8 +1,8 @@
 #include "tests/simulation/cluster_world.h"
 
 #include "base/memory.h"
-#include "member/member_core.h"
-#include "store/features.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* A cluster in one process and from one seed: members (member/member.h) with disks and a network
- * that fail, and around each a server (cluster_server.h).
+/* A cluster in one process and from one seed: members (core/cluster/member/member.h) with disks and
+ * a network that fail, and around each a server (cluster_server.h).
  *
  * What holds at all times is checked at each turn
  *   - of a shard, no two nodes may serve at the same time
@@ -11,9 +11,9 @@
 #ifndef TARN_TESTS_SIMULATION_CLUSTER_WORLD_H
 #define TARN_TESTS_SIMULATION_CLUSTER_WORLD_H
 
-#include "io/machine_clock.h"
-#include "map/map_change.h"
-#include "member/member.h"
+#include "base/io/machine_clock.h"
+#include "core/cluster/map/map_change.h"
+#include "core/cluster/member/member.h"
 #include "tests/simulation/cluster_history.h"
 #include "tests/simulation/cluster_server.h"
 #include "tests/simulation/disk.h"

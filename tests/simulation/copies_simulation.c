@@ -1,7 +1,7 @@
 /* Two to five copies of a slot, in whose memory bits flip. The primary compares them by the
- * production code (replication/digest_rounds.h) while clients write, replicas lag, reports are
- * late, and links break. What heals a copy is modelled here, as replicator/ does it; value_step.h
- * says when the primary takes values.
+ * production code (core/replication/digest_rounds.h) while clients write, replicas lag, reports are
+ * late, and links break. What heals a copy is modelled here, as node/replication/ does it;
+ * value_step.h says when the primary takes values.
  *
  *   - when the faults stop, all copies are the same;
  *   - each key has the value that clients gave it, or what it had was kept when it was replaced;
@@ -13,9 +13,9 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "replication/digest_rounds.h"
-#include "replicator/feeding/value_step.h"
-#include "store/image/digest_keys.h"
+#include "core/replication/digest_rounds.h"
+#include "core/store/image/digest_keys.h"
+#include "node/replication/feeding/value_step.h"
 #include "tests/simulation/seeds.h"
 
 #include <stdio.h>

@@ -2,10 +2,10 @@
 
 #include "base/assertion.h"
 #include "base/memory.h"
-#include "commands/families.h"
-#include "store/image/digest.h"
-#include "worker/gate.h"
-#include "worker/slots/cutting.h"
+#include "core/commands/families.h"
+#include "core/store/image/digest.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/cutting.h"
 
 /* Time does not pass while something runs. */
 static int64_t no_clock(void) {

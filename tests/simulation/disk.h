@@ -19,8 +19,8 @@
 #ifndef TARN_TESTS_SIMULATION_DISK_H
 #define TARN_TESTS_SIMULATION_DISK_H
 
+#include "base/io/disk.h"
 #include "base/random.h"
-#include "io/disk.h"
 
 struct simulated_disk;
 

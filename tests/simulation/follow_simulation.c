@@ -15,9 +15,9 @@
  */
 #include "base/assertion.h"
 #include "base/memory.h"
-#include "oplog/divergence.h"
-#include "oplog/oplog.h"
-#include "oplog/recovery.h"
+#include "core/oplog/divergence.h"
+#include "core/oplog/oplog.h"
+#include "core/oplog/recovery.h"
 #include "tests/simulation/disk.h"
 #include "tests/simulation/seeds.h"
 

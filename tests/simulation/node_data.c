@@ -1,8 +1,8 @@
 #include "tests/simulation/node_world.h"
 
 #include "base/memory.h"
-#include "commands/effect_codec.h"
-#include "store/image/digest.h"
+#include "core/commands/effect_codec.h"
+#include "core/store/image/digest.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,14 +1,14 @@
 #include "tests/simulation/node_world.h"
 
+#include "base/io/memory_disk.h"
+#include "base/io/own_file.h"
 #include "base/memory.h"
-#include "config/data_folder.h"
-#include "config/options.h"
-#include "execute/snapshot_load.h"
-#include "io/memory_disk.h"
-#include "io/own_file.h"
-#include "oplog/recovery.h"
-#include "saving/log_folder.h"
-#include "server/start_step.h"
+#include "core/execute/snapshot_load.h"
+#include "core/oplog/recovery.h"
+#include "node/config/data_folder.h"
+#include "node/config/options.h"
+#include "node/server/start_step.h"
+#include "node/snapshot/log_folder.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 #include "tests/simulation/node_world.h"
 
 #include "base/memory.h"
-#include "replicator/feeding/feeding_step.h"
-#include "store/features.h"
+#include "core/store/features.h"
+#include "node/replication/feeding/feeding_step.h"
 
 #include <string.h>
 

@@ -1,12 +1,12 @@
 #include "tests/simulation/node_world.h"
 
+#include "base/io/memory_disk.h"
 #include "base/memory.h"
-#include "config/data_folder.h"
-#include "io/memory_disk.h"
-#include "oplog/divergence.h"
-#include "saving/log_cut.h"
-#include "saving/log_folder.h"
-#include "snapshot/snapshot_store.h"
+#include "core/oplog/divergence.h"
+#include "core/snapshot/snapshot_store.h"
+#include "node/config/data_folder.h"
+#include "node/snapshot/log_cut.h"
+#include "node/snapshot/log_folder.h"
 
 #include <errno.h>
 #include <stdio.h>

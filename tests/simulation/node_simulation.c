@@ -15,9 +15,9 @@
 #include "tests/simulation/node_world.h"
 
 #include "base/memory.h"
-#include "config/data_folder.h"
-#include "execute/snapshot_load.h"
-#include "oplog/segments.h"
+#include "core/execute/snapshot_load.h"
+#include "core/oplog/segments.h"
+#include "node/config/data_folder.h"
 #include "tests/simulation/seeds.h"
 
 #include <errno.h>

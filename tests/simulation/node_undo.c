@@ -10,10 +10,10 @@
 #include "tests/simulation/node_world.h"
 
 #include "base/memory.h"
-#include "commands/effect_codec.h"
-#include "past/difference.h"
-#include "saving/undo_folder.h"
-#include "saving/undo_window.h"
+#include "core/commands/effect_codec.h"
+#include "core/undo/difference.h"
+#include "node/snapshot/undo_folder.h"
+#include "node/snapshot/undo_window.h"
 
 #include <string.h>
 

@@ -2,7 +2,7 @@
  * go. What a node's threads would carry out is carried out here, step by step, on disks that fail,
  * fill and lose power; what is decided, and what changes the disk, is the product's: saving_step.h,
  * feeding_step.h, following_step.h, replica_copy.h, log_place.h, log_cut.h, log_folder.h, the log,
- * snapshots, feeds and followers, undo_window.h, undo_folder.h, and the layer past/.
+ * snapshots, feeds and followers, undo_window.h, undo_folder.h, and core/undo/.
  *
  *   node_data.c    the data, and what is known of it: states, histories
  *   node_saving.c  what the saving thread does
@@ -17,17 +17,17 @@
 #define TARN_TESTS_SIMULATION_NODE_WORLD_H
 
 #include "base/random.h"
-#include "oplog/retention.h"
-#include "replication/applier.h"
-#include "replication/feed.h"
-#include "replication/follower.h"
-#include "replicator/following/following_step.h"
-#include "replicator/following/replica_copy.h"
-#include "saving/log_place.h"
-#include "saving/saving_step.h"
-#include "server/shutdown_step.h"
-#include "snapshot/snapshot_writer.h"
-#include "store/image/cut.h"
+#include "core/oplog/retention.h"
+#include "core/replication/applier.h"
+#include "core/replication/feed.h"
+#include "core/replication/follower.h"
+#include "core/snapshot/snapshot_writer.h"
+#include "core/store/image/cut.h"
+#include "node/replication/following/following_step.h"
+#include "node/replication/following/replica_copy.h"
+#include "node/server/shutdown_step.h"
+#include "node/snapshot/log_place.h"
+#include "node/snapshot/saving_step.h"
 #include "tests/simulation/disk.h"
 
 #define WORLD_NODES 3

@@ -12,7 +12,7 @@
 #ifndef TARN_TESTS_SIMULATION_RAFT_CHECKS_H
 #define TARN_TESTS_SIMULATION_RAFT_CHECKS_H
 
-#include "raft/raft_member.h"
+#include "core/cluster/raft/raft_member.h"
 
 #define CHECKS_NODES_MAX 9
 #define CHECKS_INDEX_MAX 4096

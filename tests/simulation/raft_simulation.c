@@ -1,8 +1,8 @@
 /* A consensus group of one to nine nodes, each with the production code from the message to the
- * disk (raft/raft_member.h), in one process and from one seed: clocks that drift, a network that
- * loses, delays, reorders, repeats and cuts one way, nodes that pause, stop, and crash at any write
- * of a disk that then forgets and tears what was not synced. Meanwhile entries are proposed, reads
- * are asked for, members come, go, and change roles, and leadership is handed over.
+ * disk (core/cluster/raft/raft_member.h), in one process and from one seed: clocks that drift, a
+ * network that loses, delays, reorders, repeats and cuts one way, nodes that pause, stop, and crash
+ * at any write of a disk that then forgets and tears what was not synced. Meanwhile entries are
+ * proposed, reads are asked for, members come, go, and change roles, and leadership is handed over.
  *
  *   - raft_checks.h says what holds all the time;
  *   - when the faults stop, a leader is found, what is proposed is committed, and all members hold

@@ -1,5 +1,5 @@
-/* A shard whose replicas answer reads under leases (replication/read_lease.h). Its links are slow,
- * stall and break, its nodes pause, apply slowly and have clocks that drift, its primary is
+/* A shard whose replicas answer reads under leases (core/replication/read_lease.h). Its links are
+ * slow, stall and break, its nodes pause, apply slowly and have clocks that drift, its primary is
  * replaced, and its slots move away.
  *
  * The property: a read that begins after a client has heard of a write, by any reply of any node,
@@ -10,7 +10,7 @@
  * confirmed.
  */
 #include "base/random.h"
-#include "replication/read_lease.h"
+#include "core/replication/read_lease.h"
 
 #include "tests/simulation/seeds.h"
 

@@ -1,13 +1,13 @@
 #include "tests/simulation/scale_world.h"
 
+#include "base/io/memory_disk.h"
 #include "base/memory.h"
-#include "io/memory_disk.h"
-#include "map/map_moves.h"
-#include "member/balance/member_balance.h"
-#include "member/bus_link.h"
-#include "member/member_file.h"
-#include "member/member_state.h"
-#include "store/features.h"
+#include "core/cluster/map/map_moves.h"
+#include "core/cluster/member/balance/member_balance.h"
+#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/member_file.h"
+#include "core/cluster/member/member_state.h"
+#include "core/store/features.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #define FIRST_BUS_PORT 17000
 #define ZONES 3
 #define HEARTBEAT_MS (MEMBER_NODE_TIMEOUT_MS / 20)
-/* As in cluster/cluster_links.c: how often links are looked at, and when an idle one gets a
+/* As in node/cluster/cluster_links.c: how often links are looked at, and when an idle one gets a
  * ping. */
 #define LINK_CHECK_MS 100
 #define PING_MS (MEMBER_NODE_TIMEOUT_MS / 2)

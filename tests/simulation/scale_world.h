@@ -1,19 +1,19 @@
-/* A large cluster in one process: members (member/member.h) with disks in memory, on a network that
- * takes a millisecond and loses nothing between nodes that run. Nodes hold no data, so each replica
- * has all that its primary has. cluster_world.h is the one with faults of all kinds.
+/* A large cluster in one process: members (core/cluster/member/member.h) with disks in memory, on a
+ * network that takes a millisecond and loses nothing between nodes that run. Nodes hold no data, so
+ * each replica has all that its primary has. cluster_world.h is the one with faults of all kinds.
  *
  * The cluster begins as one that has been running and was just started: each shard has a primary
  * and a replica, and all nodes have the same map on their disks. Further nodes begin alone.
  *
- * Traffic is counted as the bus would carry it: in frames (member/bus_link.h), and with the pings
- * of idle links. One thread.
+ * Traffic is counted as the bus would carry it: in frames (core/cluster/member/bus_link.h), and
+ * with the pings of idle links. One thread.
  */
 #ifndef TARN_TESTS_SIMULATION_SCALE_WORLD_H
 #define TARN_TESTS_SIMULATION_SCALE_WORLD_H
 
 #include "base/random.h"
-#include "map/map_change.h"
-#include "member/member.h"
+#include "core/cluster/map/map_change.h"
+#include "core/cluster/member/member.h"
 
 #define SCALE_SHARD_NODES 2
 

@@ -3,11 +3,11 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "base/numbers.h"
-#include "commands/effect_codec.h"
-#include "oplog/divergence.h"
-#include "oplog/recovery.h"
-#include "replicator/feeding/feeding_step.h"
-#include "store/value.h"
+#include "core/commands/effect_codec.h"
+#include "core/oplog/divergence.h"
+#include "core/oplog/recovery.h"
+#include "core/store/value.h"
+#include "node/replication/feeding/feeding_step.h"
 
 #include <stdio.h>
 #include <string.h>

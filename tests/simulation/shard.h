@@ -19,13 +19,13 @@
 #define TARN_TESTS_SIMULATION_SHARD_H
 
 #include "base/random.h"
-#include "oplog/oplog.h"
-#include "replication/applier.h"
-#include "replication/feed.h"
-#include "replication/follower.h"
-#include "replication/quorum.h"
-#include "replicator/failover_step.h"
-#include "replicator/following/replica_copy.h"
+#include "core/oplog/oplog.h"
+#include "core/replication/applier.h"
+#include "core/replication/feed.h"
+#include "core/replication/follower.h"
+#include "core/replication/quorum.h"
+#include "node/replication/failover_step.h"
+#include "node/replication/following/replica_copy.h"
 #include "tests/simulation/disk.h"
 
 #define SHARD_NODES_MAX 5

@@ -1,6 +1,6 @@
 /* What one node acknowledged alone is there in the end, or in a divergence file of that node; but
  * for what it lost with its power, before it was synced. */
-#include "oplog/divergence.h"
+#include "core/oplog/divergence.h"
 #include "tests/simulation/shard.h"
 
 struct search {

@@ -1,6 +1,6 @@
 /* At the same place of the log all nodes hold the same data: digests of slots. And nobody sees half
  * of a transaction. */
-#include "store/image/digest.h"
+#include "core/store/image/digest.h"
 #include "tests/simulation/shard.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-"""The plan of tarn-cluster beside the server's. tests/unit/map/balance_plan_test.c proves what the plan promises.
+"""The plan of tarn-cluster beside the server's. tests/unit/core/cluster/map/balance_plan_test.c proves what the plan promises.
 
 BALANCE_SEEDS=1000 compares more random clusters.
 """

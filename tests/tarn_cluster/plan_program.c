@@ -1,4 +1,5 @@
-/* Makes the server's plan (map/balance/balance_plan.h) for balance_test.py. Reads decimal numbers:
+/* Makes the server's plan (core/cluster/map/balance/balance_plan.h) for balance_test.py. Reads
+ * decimal numbers:
  *
  *   holders, effort, and begin, end and floor of both tolerances
  *   for each holder: weight, zone
@@ -6,7 +7,7 @@
  *
  * Prints the holder of each slot after the moves. */
 #include "base/memory.h"
-#include "map/balance/balance_plan.h"
+#include "core/cluster/map/balance/balance_plan.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 # Alert rules for Tarn. Name this file in rule_files of Prometheus.
-# Made by `tarn-server --print-alerts` from the table in src/server/metrics/metric_table.c.
+# Made by `tarn-server --print-alerts` from the table in src/node/server/metrics/metric_table.c.
 groups:
   - name: tarn
     rules:

@@ -1,6 +1,6 @@
 """Where the slots stand while a plan is made, and what each holder may have.
 
-This is src/map/balance/balance_board.c in Python. The C files explain the method.
+This is src/core/cluster/map/balance/balance_board.c in Python. The C files explain the method.
 """
 
 from __future__ import annotations

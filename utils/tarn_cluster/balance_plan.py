@@ -1,6 +1,6 @@
 """Which slots have to change their holder, so that each holder has its share.
 
-This is src/map/balance/balance_plan.c in Python, for clusters of any server. That file's header has the steps and
+This is src/core/cluster/map/balance/balance_plan.c in Python, for clusters of any server. That file's header has the steps and
 the guarantees. tests/tarn_cluster/balance_test.py proves that both make the same plans.
 """
 

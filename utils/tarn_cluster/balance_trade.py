@@ -1,6 +1,6 @@
 """The slots that one holder gives to another one, in a plan that is being made.
 
-This is src/map/balance/balance_trade.c in Python. The C files explain the method.
+This is src/core/cluster/map/balance/balance_trade.c in Python. The C files explain the method.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from .node import Node, count_text, slot_ranges
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
-# Sentences of src/member/weakness.c: _of_nodes() and _of_copies() find the same.
+# Sentences of src/core/cluster/member/weakness.c: _of_nodes() and _of_copies() find the same.
 FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of one host",
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
 VOTERS_LEAST = 3                # nodes of Tarn tell of fewer themselves

@@ -1,6 +1,6 @@
 """The bytes that one key takes in a server's memory, files and log. Pure functions.
 
-The constants follow src/store/entry.h, src/base/heap.h, src/structures/table.h and the default options.
+The constants follow src/core/store/entry.h, src/base/heap.h, src/base/structures/table.h and the default options.
 tests/tarn_cluster/sizing_test.py compares the results with a real server.
 """
 

@@ -18,7 +18,7 @@ from .balance_plan import balance_plan
 SLOTS = 16384
 ALIKE = (1,) * SLOTS
 NOTHING = (0,) * SLOTS
-LOAD_TOLERANCE = Tolerance(begin=2500, end=1250, floor=100000)  # as src/member/balance/balancer.c has it
+LOAD_TOLERANCE = Tolerance(begin=2500, end=1250, floor=100000)  # as src/core/cluster/member/balance/balancer.c has it
 
 Units = Dict[str, int]
 Weights = Sequence[float]

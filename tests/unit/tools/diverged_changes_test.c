@@ -1,7 +1,7 @@
 #include "tools/diverged_changes.h"
 
-#include "commands/effect_codec.h"
-#include "store/slot.h"
+#include "core/commands/effect_codec.h"
+#include "core/store/slot.h"
 
 #include "tests/unit/unit.h"
 

@@ -1,0 +1,238 @@
+#include "base/interpreter/interpreter.h"
+
+#include "base/interpreter/libraries.h"
+#include "base/interpreter/sandbox.h"
+#include "base/interpreter/string_table.h"
+#include "base/memory.h"
+
+#include <lauxlib.h>
+
+/* Room that an idle interpreter keeps for encoders. */
+#define OUTPUT_KEPT_BYTES ((size_t)64 * 1024)
+/* As lrand48() starts. */
+#define RANDOM_START UINT64_C(0x1234ABCD330E)
+
+/* A run that takes more than that begins to count its instructions, so that it collects garbage in
+ * time. */
+#define UNCOUNTED_BYTES_MAX ((size_t)1024 * 1024)
+
+/* The run has come to look_above_bytes. False: it may not have so much. */
+static bool may_grow(struct interpreter *interpreter, size_t used_bytes) {
+    if (used_bytes > interpreter->max_bytes) {
+        return false;
+    }
+    interpreter->look_above_bytes = interpreter->max_bytes;
+    interpreter_count(interpreter->lua);
+    return true;
+}
+
+static void *allocate(void *context, void *block, size_t old_bytes, size_t new_bytes) {
+    struct interpreter *interpreter = context;
+    size_t used_bytes = interpreter->used_bytes - old_bytes + new_bytes;
+    /* Lua takes it for granted that a block can shrink. */
+    if (UNLIKELY(used_bytes > interpreter->look_above_bytes) && new_bytes > old_bytes &&
+        interpreter->is_running && !may_grow(interpreter, used_bytes)) {
+        return NULL;
+    }
+    void *resized = pool_resize(&interpreter->pool, block, old_bytes, new_bytes);
+    if (LIKELY(resized != NULL || new_bytes == 0)) {
+        interpreter->used_bytes = used_bytes;
+    }
+    return resized;
+}
+
+static int panic(lua_State *lua) {
+    (void)lua;
+    ASSERT(!"an error of Lua outside of interpreter_run()");
+    return 0;
+}
+
+/* Notes where the error was raised: in a function of Lua, or in one of C that it called. */
+static int note_error(lua_State *lua) {
+    struct interpreter *interpreter = interpreter_of(lua);
+    lua_Debug place;
+    interpreter->error_source[0] = '\0';
+    for (int level = 1; level <= 2; level++) {
+        if (!lua_getstack(lua, level, &place) || !lua_getinfo(lua, "Sl", &place)) {
+            break;
+        }
+        if (place.what[0] != 'C') {
+            size_t length = strlen(place.source);
+            length = length < INTERPRETER_PLACE_BYTES ? length : INTERPRETER_PLACE_BYTES - 1;
+            memcpy(interpreter->error_source, place.source, length);
+            interpreter->error_source[length] = '\0';
+            interpreter->error_line = place.currentline;
+            break;
+        }
+    }
+    return 1;
+}
+
+/* Lua's collector waits until memory has grown by a factor, and knows no limit. This collects
+ * whenever garbage may have taken half of the room that was left after the last time. */
+static void keep_room(struct interpreter *interpreter) {
+    if (UNLIKELY(interpreter->used_bytes > interpreter->collect_above_bytes)) {
+        interpreter_collect(interpreter);
+        size_t used = interpreter->used_bytes;
+        size_t room = used < interpreter->max_bytes ? interpreter->max_bytes - used : 0;
+        interpreter->collect_above_bytes = used + room / 2;
+    }
+}
+
+/* Whatever catches this error raises it again: interpreter_check_end(). */
+static void look_up(lua_State *lua, lua_Debug *place) {
+    (void)place;
+    struct interpreter *interpreter = interpreter_of(lua);
+    keep_room(interpreter);
+    if (!interpreter->is_ending &&
+        (interpreter->must_end == NULL || !interpreter->must_end(interpreter->context))) {
+        return;
+    }
+    interpreter->is_ending = true;
+    interpreter_check_end(lua);
+}
+
+void interpreter_check_end(lua_State *lua) {
+    if (UNLIKELY(interpreter_of(lua)->is_ending)) {
+        lua_pushliteral(lua, "Script killed by user with SCRIPT KILL...");
+        lua_error(lua);
+    }
+}
+
+void interpreter_count(lua_State *lua) {
+    if (lua_gethookmask(lua) == 0) { /* Otherwise the count would begin anew. */
+        lua_sethook(lua, look_up, LUA_MASKCOUNT, INTERPRETER_INSTRUCTIONS);
+    }
+}
+
+/* Keeps the count where it begins, so that another thread only has to switch it on. */
+static void stop_counting(lua_State *lua) {
+    lua_sethook(lua, NULL, 0, INTERPRETER_INSTRUCTIONS);
+}
+
+void interpreter_be_watched(struct interpreter *interpreter) {
+    interpreter->is_watched = true;
+    stop_counting(interpreter->lua);
+}
+
+/* Lua is made for hooks that are set at any moment, such as by a signal's handler. */
+uint64_t interpreter_watch(struct interpreter *interpreter, uint64_t seen) {
+    uint64_t runs = atomic_load(&interpreter->runs);
+    if (runs == seen && runs % 2 != 0) {
+        interpreter_count(interpreter->lua);
+    }
+    return runs;
+}
+
+/* Only the thread of the runs changes their number. */
+static void count_run(struct interpreter *interpreter) {
+    uint64_t runs = atomic_load_explicit(&interpreter->runs, memory_order_relaxed);
+    atomic_store_explicit(&interpreter->runs, runs + 1, memory_order_relaxed);
+}
+
+static void begin_run(struct interpreter *interpreter) {
+    count_run(interpreter);
+    interpreter->is_running = true;
+    interpreter->collect_above_bytes = interpreter->max_bytes / 2;
+    interpreter->look_above_bytes = interpreter->max_bytes;
+    if (interpreter->is_watched) {
+        size_t uncounted_max = interpreter->used_bytes + UNCOUNTED_BYTES_MAX;
+        if (LIKELY(uncounted_max < interpreter->max_bytes)) {
+            interpreter->look_above_bytes = uncounted_max;
+        }
+        if (UNLIKELY(lua_gethookmask(interpreter->lua) != 0)) {
+            stop_counting(interpreter->lua);
+        }
+    }
+}
+
+static void end_run(struct interpreter *interpreter) {
+    count_run(interpreter);
+    interpreter->is_running = false;
+    interpreter->is_ending = false;
+}
+
+struct interpreter *interpreter_new(size_t max_bytes) {
+    struct interpreter *interpreter = memory_alloc_zeroed(sizeof(*interpreter));
+    interpreter->max_bytes = max_bytes;
+    interpreter->look_above_bytes = max_bytes;
+    interpreter->random = RANDOM_START;
+    json_options_reset(&interpreter->json);
+    lua_State *lua = lua_newstate(allocate, interpreter);
+    ASSERT(lua != NULL);
+    interpreter->lua = lua;
+#ifdef TARN_HASHES_STRINGS
+    ASSERT(string_table_fits(lua));
+#endif
+    lua_atpanic(lua, panic);
+    interpreter->handler = interpreter_add_entry(interpreter, note_error);
+    sandbox_push_globals(lua);
+    lua_pushvalue(lua, -1);
+    interpreter->globals = luaL_ref(lua, LUA_REGISTRYINDEX);
+    sandbox_protect_globals(lua);
+    lua_pushvalue(lua, -1);
+    interpreter->environment = luaL_ref(lua, LUA_REGISTRYINDEX);
+    lua_replace(lua, LUA_GLOBALSINDEX);
+    interpreter_count(lua);
+    return interpreter;
+}
+
+void interpreter_free(struct interpreter *interpreter) {
+    interpreter_collect(interpreter);
+    lua_close(interpreter->lua);
+    ASSERT(interpreter->used_bytes == 0);
+    pool_empty(&interpreter->pool);
+    buffer_free(&interpreter->output);
+    memory_free(interpreter);
+}
+
+int interpreter_add_entry(struct interpreter *interpreter, lua_CFunction entry) {
+    lua_pushcfunction(interpreter->lua, entry);
+    return luaL_ref(interpreter->lua, LUA_REGISTRYINDEX);
+}
+
+int interpreter_run(struct interpreter *interpreter, int entry, void *argument) {
+    lua_State *lua = interpreter->lua;
+    ASSERT(lua_gettop(lua) == 0);
+    interpreter->error_source[0] = '\0';
+    /* None of these takes memory. */
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, interpreter->handler);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, entry);
+    lua_pushlightuserdata(lua, argument);
+    begin_run(interpreter);
+    int status = lua_pcall(lua, 1, 0, 1);
+    end_run(interpreter);
+    if (UNLIKELY(interpreter->output.capacity > OUTPUT_KEPT_BYTES)) {
+        buffer_free(&interpreter->output);
+    }
+    return status;
+}
+
+bool interpreter_load(lua_State *lua, struct span source, const char *name) {
+    if (source.length > INTERPRETER_SOURCE_BYTES_MAX) {
+        lua_pushliteral(lua, "the script is too long");
+        return false;
+    }
+    if (source.length > 0 && source.bytes[0] == LUA_SIGNATURE[0]) {
+        lua_pushliteral(lua, "bytecode is not allowed");
+        return false;
+    }
+    /* The parser makes a string of the name and holds it nowhere. Equal strings are one in Lua, so
+     * ours keeps it. */
+    lua_pushstring(lua, name);
+    lua_gc(lua, LUA_GCSTOP, 0);
+    int status = luaL_loadbuffer(lua, source.bytes, source.length, name);
+    lua_gc(lua, LUA_GCRESTART, 0);
+    lua_remove(lua, -2);
+    return status == 0;
+}
+
+void interpreter_check_output(lua_State *lua, const struct buffer *output) {
+    if (UNLIKELY(output->length > INTERPRETER_OUTPUT_BYTES_MAX)) {
+        luaL_error(lua, "not enough memory");
+    }
+}
+
+void interpreter_collect(struct interpreter *interpreter) {
+    lua_gc(interpreter->lua, LUA_GCCOLLECT, 0);
+}

@@ -1,0 +1,386 @@
+#define _GNU_SOURCE 1
+
+#include "base/io/disk.h"
+
+#include "base/assertion.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "base/memory.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#define PARTS_AT_ONCE 64
+
+struct disk_file {
+    int fd;
+};
+
+struct folder {
+    int fd;
+    pthread_mutex_t lock_mutex;
+    int lock_fd; /* -1: not claimed */
+};
+
+static struct disk_file *file_open(void *context, const char *name, bool create, int *error) {
+    const struct folder *folder = context;
+    int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
+    int fd = openat(folder->fd, name, flags, 0644);
+    /* Who only reads a file needs no right to write to it. */
+    if (fd < 0 && !create && (errno == EACCES || errno == EROFS)) {
+        fd = openat(folder->fd, name, O_RDONLY | O_CLOEXEC);
+    }
+    if (fd < 0) {
+        *error = -errno;
+        return NULL;
+    }
+    if (strcmp(name, DISK_LOCK_NAME) != 0) {
+        flock(fd, LOCK_SH | LOCK_NB); /* For file_is_in_use(). */
+    }
+    struct disk_file *file = memory_alloc(sizeof(*file));
+    file->fd = fd;
+    return file;
+}
+
+static void file_close(struct disk_file *file) {
+    close(file->fd);
+    memory_free(file);
+}
+
+/* Drops the first `written` bytes of the parts. */
+static void parts_advance(struct iovec **parts, size_t *count, size_t written) {
+    while (*count > 0 && written >= (*parts)->iov_len) {
+        written -= (*parts)->iov_len;
+        (*parts)++;
+        (*count)--;
+    }
+    if (*count > 0) {
+        (*parts)->iov_base = (char *)(*parts)->iov_base + written;
+        (*parts)->iov_len -= written;
+    }
+}
+
+static int write_some(int fd, const struct iovec *parts, size_t count, uint64_t offset) {
+    struct iovec left_parts[PARTS_AT_ONCE];
+    ASSERT(count <= PARTS_AT_ONCE);
+    memcpy(left_parts, parts, count * sizeof(*parts));
+    struct iovec *left = left_parts;
+    parts_advance(&left, &count, 0);
+    while (count > 0) {
+        ssize_t written = pwritev(fd, left, (int)count, (off_t)offset);
+        if (written < 0) {
+            if (errno == EINTR) {
+                continue;
+            }
+            return -errno;
+        }
+        if (written == 0) {
+            return -EIO;
+        }
+        offset += (uint64_t)written;
+        parts_advance(&left, &count, (size_t)written);
+    }
+    return 0;
+}
+
+static int file_write(struct disk_file *file, const struct iovec *parts, size_t count,
+                      uint64_t offset) {
+    for (size_t i = 0; i < count; i += PARTS_AT_ONCE) {
+        size_t now = count - i < PARTS_AT_ONCE ? count - i : PARTS_AT_ONCE;
+        int status = write_some(file->fd, parts + i, now, offset);
+        if (status != 0) {
+            return status;
+        }
+        for (size_t j = 0; j < now; j++) {
+            offset += parts[i + j].iov_len;
+        }
+    }
+    return 0;
+}
+
+static int64_t file_read(struct disk_file *file, void *bytes, size_t length, uint64_t offset) {
+    size_t got = 0;
+    while (got < length) {
+        ssize_t now = pread(file->fd, (char *)bytes + got, length - got, (off_t)(offset + got));
+        if (now < 0 && errno == EINTR) {
+            continue;
+        }
+        if (now < 0) {
+            return -errno;
+        }
+        if (now == 0) {
+            break;
+        }
+        got += (size_t)now;
+    }
+    return (int64_t)got;
+}
+
+static int status_of(int result) {
+    return result == 0 ? 0 : -errno;
+}
+
+static int file_sync(struct disk_file *file) {
+    return status_of(fdatasync(file->fd));
+}
+
+static int file_allocate(struct disk_file *file, uint64_t size) {
+    /* Not posix_fallocate(): where the file system cannot, that one writes zeros. */
+    int result;
+    do {
+        result = fallocate(file->fd, 0, 0, (off_t)size);
+    } while (result != 0 && errno == EINTR);
+    return result != 0 && errno != EOPNOTSUPP ? -errno : 0;
+}
+
+static int file_truncate(struct disk_file *file, uint64_t size) {
+    return status_of(ftruncate(file->fd, (off_t)size));
+}
+
+static int64_t file_size(struct disk_file *file) {
+    struct stat status;
+    return fstat(file->fd, &status) == 0 ? (int64_t)status.st_size : -errno;
+}
+
+static bool file_identify(struct disk_file *file, struct disk_identity *identity) {
+    struct stat status;
+    if (fstat(file->fd, &status) != 0) {
+        return false;
+    }
+    identity->inode = status.st_ino;
+    identity->written_ms = (int64_t)status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000;
+    return true;
+}
+
+static int folder_rename(void *context, const char *from, const char *to) {
+    const struct folder *folder = context;
+    return status_of(renameat(folder->fd, from, folder->fd, to));
+}
+
+static void folder_uncache(void *context, const char *name) {
+    const struct folder *folder = context;
+    int fd = openat(folder->fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+        close(fd);
+    }
+}
+
+static int folder_remove(void *context, const char *name) {
+    const struct folder *folder = context;
+    return status_of(unlinkat(folder->fd, name, 0));
+}
+
+static int folder_link(void *context, const char *name, const struct disk *target,
+                       const char *target_name) {
+    const struct folder *folder = context;
+    const struct folder *other = target->context;
+    return status_of(linkat(folder->fd, name, other->fd, target_name, AT_SYMLINK_FOLLOW));
+}
+
+static int folder_sync(void *context) {
+    const struct folder *folder = context;
+    return -file_sync_open_directory(folder->fd);
+}
+
+static int folder_list(void *context, disk_found found, void *found_context) {
+    const struct folder *folder = context;
+    int fd = openat(folder->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *names = fd < 0 ? NULL : fdopendir(fd);
+    if (names == NULL) {
+        int error = -errno;
+        if (fd >= 0) {
+            close(fd);
+        }
+        return error;
+    }
+    /* readdir() answers NULL at the end of the folder, and when it fails. */
+    const struct dirent *entry;
+    while (errno = 0, (entry = readdir(names)) != NULL) {
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            found(found_context, entry->d_name);
+        }
+    }
+    int error = -errno;
+    closedir(names);
+    return error;
+}
+
+/* What flock() says where there are none: NFS without its lock service, some shared folders. */
+static bool has_no_locks(int error) {
+    return error == ENOLCK || error == EOPNOTSUPP || error == ENOSYS || error == EINVAL;
+}
+
+static int lock_take(const struct folder *folder) {
+    int fd = openat(folder->fd, DISK_LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0) {
+        return -errno;
+    }
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+        return fd;
+    }
+    int error = errno;
+    if (has_no_locks(error)) {
+        log_warning("The file system has no locks (%s): nothing keeps another server from using "
+                    "the same folder.",
+                    strerror(error));
+        return fd;
+    }
+    close(fd);
+    return error == EWOULDBLOCK ? -EBUSY : -error;
+}
+
+static int folder_lock(void *context) {
+    struct folder *folder = context;
+    int status = 0;
+    pthread_mutex_lock(&folder->lock_mutex);
+    if (folder->lock_fd < 0) {
+        int fd = lock_take(folder);
+        if (fd < 0) {
+            status = fd;
+        } else {
+            folder->lock_fd = fd;
+        }
+    }
+    pthread_mutex_unlock(&folder->lock_mutex);
+    return status;
+}
+
+/* The name of a folder that was just made, in the folder above it. */
+static int made_sync(int fd) {
+    int above = openat(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (above < 0) {
+        return -errno;
+    }
+    int error = file_sync_open_directory(above);
+    close(above);
+    return -error;
+}
+
+static int folder_open_inside(void *context, const char *name, bool makes, struct disk *inside);
+static int folder_remove_inside(void *context, const char *name);
+static void folder_end(void *context);
+
+static void open_folder(struct disk *disk, int fd) {
+    struct folder *folder = memory_alloc(sizeof(*folder));
+    folder->fd = fd;
+    folder->lock_fd = -1;
+    pthread_mutex_init(&folder->lock_mutex, NULL);
+    *disk = (struct disk){
+        .context = folder,
+        .open = file_open,
+        .close = file_close,
+        .write = file_write,
+        .read = file_read,
+        .sync = file_sync,
+        .allocate = file_allocate,
+        .truncate = file_truncate,
+        .size = file_size,
+        .identify = file_identify,
+        .rename = folder_rename,
+        .remove = folder_remove,
+        .uncache = folder_uncache,
+        .sync_names = folder_sync,
+        .list = folder_list,
+        .lock = folder_lock,
+        .open_inside = folder_open_inside,
+        .remove_inside = folder_remove_inside,
+        .end = folder_end,
+        .link = folder_link,
+    };
+}
+
+/* A path from the folder `above` on. */
+static int open_path(struct disk *disk, int above, const char *path) {
+    struct stat status;
+    int fd = openat(above, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0) {
+        open_folder(disk, fd);
+        return 0;
+    }
+    int error = errno;
+    bool is_link = error == ENOENT && fstatat(above, path, &status, AT_SYMLINK_NOFOLLOW) == 0;
+    return is_link ? -ENOLINK : -error;
+}
+
+static int make_path(struct disk *disk, int above, const char *path) {
+    bool is_made = mkdirat(above, path, 0755) == 0;
+    if (!is_made && errno != EEXIST) {
+        return -errno;
+    }
+    int error = open_path(disk, above, path);
+    if (error != 0 || !is_made) {
+        return error;
+    }
+    error = made_sync(((const struct folder *)disk->context)->fd);
+    if (error != 0) {
+        disk_close(disk);
+        unlinkat(above, path, AT_REMOVEDIR); /* So that the next one to make it syncs its name. */
+    }
+    return error;
+}
+
+static int folder_open_inside(void *context, const char *name, bool makes, struct disk *inside) {
+    const struct folder *folder = context;
+    return makes ? make_path(inside, folder->fd, name) : open_path(inside, folder->fd, name);
+}
+
+static int folder_remove_inside(void *context, const char *name) {
+    const struct folder *folder = context;
+    return status_of(unlinkat(folder->fd, name, AT_REMOVEDIR));
+}
+
+static void folder_end(void *context) {
+    struct folder *folder = context;
+    if (folder->lock_fd >= 0) {
+        close(folder->lock_fd);
+    }
+    close(folder->fd);
+    pthread_mutex_destroy(&folder->lock_mutex);
+    memory_free(folder);
+}
+
+int disk_open(struct disk *disk, const char *path) {
+    return make_path(disk, AT_FDCWD, path);
+}
+
+bool disk_has(const struct disk *disk, const char *name) {
+    int error = 0;
+    struct disk_file *file = disk->open(disk->context, name, false, &error);
+    if (file != NULL) {
+        disk->close(file);
+    }
+    return file != NULL;
+}
+
+bool disk_is_at(const struct disk *disk, const char *path) {
+    struct stat own;
+    struct stat there;
+    return fstat(((const struct folder *)disk->context)->fd, &own) == 0 &&
+           stat(path, &there) == 0 && own.st_dev == there.st_dev && own.st_ino == there.st_ino;
+}
+
+int disk_open_inside(struct disk *disk, const struct disk *above, const char *name) {
+    return above->open_inside(above->context, name, false, disk);
+}
+
+int disk_make_inside(struct disk *disk, const struct disk *above, const char *name) {
+    return above->open_inside(above->context, name, true, disk);
+}
+
+int disk_remove_inside(const struct disk *above, const char *name) {
+    return above->remove_inside(above->context, name);
+}
+
+void disk_close(struct disk *disk) {
+    disk->end(disk->context);
+    disk->context = NULL;
+}

@@ -1,0 +1,402 @@
+#include "base/structures/sequence_node.h"
+
+/* ---- references ---- */
+
+void sequence_blocks_hold(const char *from, const char *to,
+                          const struct sequence_context *context) {
+    const struct sequence_kind *kind = context->kind;
+    while (from < to) {
+        struct sequence_element element = {.block = NULL};
+        from = element_read(from, kind->element_bytes, &element);
+        if (kind->hold != NULL) {
+            kind->hold(element.bytes);
+        } else if (element.block != NULL) {
+            block_hold(element.block);
+            heap_account(context->heap, block_occupied_bytes(element.block));
+        }
+    }
+}
+
+void sequence_blocks_release(const char *from, const char *to,
+                             const struct sequence_context *context) {
+    const struct sequence_kind *kind = context->kind;
+    while (from < to) {
+        struct sequence_element element = {.block = NULL};
+        from = element_read(from, kind->element_bytes, &element);
+        if (kind->release != NULL) {
+            kind->release(element.bytes, context->heap);
+        } else if (element.block != NULL) {
+            heap_unaccount(context->heap, block_occupied_bytes(element.block));
+            block_release(element.block);
+        }
+    }
+}
+
+void sequence_node_release(struct sequence_node *node, const struct sequence_context *context) {
+    if (--node->references != 0) {
+        return;
+    }
+    if (node->level != 0) {
+        for (uint16_t i = 0; i < node->count; i++) {
+            sequence_node_release(node_children(node)[i].node, context);
+        }
+    } else if (node->has_blocks) {
+        sequence_blocks_release(node->bytes, node->bytes + node->used, context);
+    }
+    heap_free(context->heap, node, node_bytes(node));
+}
+
+struct sequence sequence_hold(const struct sequence *sequence) {
+    if (sequence->root != NULL) {
+        node_hold(sequence->root);
+    }
+    return *sequence;
+}
+
+/* The last leaf, or the last node that others refer to as well, goes; and nodes above that have
+ * become empty. */
+static void free_last(struct sequence *sequence, const struct sequence_context *context,
+                      size_t *elements) {
+    struct sequence_node *path[SEQUENCE_LEVELS_MAX];
+    unsigned depth = 0;
+    struct sequence_node *node = sequence->root;
+    while (node->references == 1 && node->level != 0) {
+        path[depth++] = node;
+        node = node_children(node)[node->count - 1].node;
+    }
+    size_t freed = node->references == 1 ? node->count : 1;
+    sequence_node_release(node, context);
+    *elements = *elements > freed ? *elements - freed : 0;
+    while (depth > 0) {
+        node = path[--depth];
+        if (--node->count != 0) {
+            return;
+        }
+        heap_free(context->heap, node, node_bytes(node));
+    }
+    *sequence = SEQUENCE_EMPTY;
+}
+
+bool sequence_free(struct sequence *sequence, struct sequence_context *context, size_t *elements) {
+    while (sequence->root != NULL && *elements > 0) {
+        free_last(sequence, context, elements);
+    }
+    return sequence->root == NULL;
+}
+
+/* ---- reading ---- */
+
+/* The leaf that holds the element; *index becomes that in the leaf. */
+static struct sequence_node *find_leaf(const struct sequence *sequence, uint64_t *index) {
+    ASSERT(*index < sequence->count);
+    struct sequence_node *node = sequence->root;
+    uint64_t count = sequence->count;
+    while (node->level != 0) {
+        const struct sequence_child *child = &node_children(node)[node_find(node, count, index)];
+        count = child->count;
+        node = child->node;
+    }
+    return node;
+}
+
+void sequence_read(const struct sequence *sequence, const struct sequence_kind *kind,
+                   uint64_t index, struct sequence_run *run) {
+    uint64_t in_leaf = index;
+    const struct sequence_node *leaf = find_leaf(sequence, &in_leaf);
+    run->first = index - in_leaf;
+    run->count = leaf->count;
+    run->element_bytes = kind->element_bytes;
+    run->bytes = leaf->bytes;
+    const char *at = leaf->bytes;
+    struct sequence_element element;
+    for (uint16_t i = 0; kind->element_bytes == 0 && i < leaf->count; i++) {
+        run->offsets[i] = (uint16_t)(at - leaf->bytes);
+        at = element_read(at, 0, &element);
+    }
+}
+
+struct sequence_element sequence_run_element(const struct sequence_run *run, uint64_t index) {
+    ASSERT(index >= run->first && index - run->first < run->count);
+    uint64_t in_run = index - run->first;
+    size_t offset =
+        run->element_bytes != 0 ? in_run * run->element_bytes : (size_t)run->offsets[in_run];
+    struct sequence_element element;
+    element_read(run->bytes + offset, run->element_bytes, &element);
+    return element;
+}
+
+struct sequence_rest sequence_read_rest(const struct sequence *sequence,
+                                        const struct sequence_kind *kind, uint64_t index) {
+    const struct sequence_node *leaf = find_leaf(sequence, &index);
+    return (struct sequence_rest){
+        .count = leaf->count - index,
+        .bytes = leaf_at(leaf, kind->element_bytes, index),
+    };
+}
+
+void sequence_rest_next(struct sequence_rest *rest, struct sequence_element *element) {
+    rest->bytes = element_read(rest->bytes, 0, element);
+    rest->count--;
+}
+
+struct sequence_element sequence_get(const struct sequence *sequence,
+                                     const struct sequence_kind *kind, uint64_t index) {
+    struct sequence_node *leaf = find_leaf(sequence, &index);
+    const char *at = leaf_at(leaf, kind->element_bytes, index);
+    if (kind->element_bytes == 0 && index + 1 == leaf->count) {
+        leaf->last = (uint16_t)(at - leaf->bytes);
+    }
+    struct sequence_element element;
+    element_read(at, kind->element_bytes, &element);
+    return element;
+}
+
+/* ---- finding ---- */
+
+/* The node's first element is before what is sought, or is the very element. */
+static bool is_before(const struct sequence_node *node, const struct sequence_kind *kind,
+                      const struct sequence_sought *sought) {
+    while (node->level != 0) {
+        node = node_children(node)[0].node;
+    }
+    struct sequence_element first;
+    element_read(node->bytes, kind->element_bytes, &first);
+    int order = sought->compare(sought->context, first.bytes);
+    return order > 0 || (order == 0 && sought->element != NULL);
+}
+
+/* The last child with a lower hint, or the first one. The search has no branch that depends on the
+ * hints, since the processor would guess half of them wrong. */
+static unsigned find_hint(const struct sequence_node *node, uint64_t hint) {
+    const struct sequence_child *children = node_children(node);
+    unsigned low = 0;
+    for (unsigned left = node->count; left > 1;) {
+        unsigned half = left / 2;
+        low += children[low + half].hint < hint ? half : 0;
+        left -= half;
+    }
+    return low;
+}
+
+/* The last child whose first element is before what is sought, or the first one: there, or at its
+ * end, stands the element. Elements are compared only where hints are equal. */
+static unsigned find_child(const struct sequence_node *node, const struct sequence_kind *kind,
+                           const struct sequence_sought *sought) {
+    const struct sequence_child *children = node_children(node);
+    unsigned low = find_hint(node, sought->hint);
+    unsigned high = node->count;
+    if (low + 1 == high || children[low + 1].hint != sought->hint) {
+        return low;
+    }
+    while (high - low > 1) {
+        unsigned middle = (low + high) / 2;
+        if (children[middle].hint == sought->hint &&
+            is_before(children[middle].node, kind, sought)) {
+            low = middle;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* Elements that are fetched at once. */
+#define PROBES 8
+#define LINE_BYTES 64
+/* Most of a leaf, and most of an inner node. */
+#define FETCHED_LEAF_BYTES 320
+#define FETCHED_INNER_BYTES 1152
+
+/* Answers a child of the node. The two lowest levels are too large for the cache, and a search
+ * would wait for their lines one after the other: so these are fetched together. */
+static const struct sequence_node *step_down(const struct sequence_node *node, unsigned chosen) {
+    const struct sequence_node *child = node_children(node)[chosen].node;
+    size_t bytes = node->level == 1   ? FETCHED_LEAF_BYTES
+                   : node->level == 2 ? FETCHED_INNER_BYTES
+                                      : 0;
+    for (size_t at = 0; at < bytes; at += LINE_BYTES) {
+        __builtin_prefetch((const char *)child + at);
+    }
+    return child;
+}
+
+static struct span leaf_element(const struct sequence_node *leaf, const struct sequence_kind *kind,
+                                uint64_t index) {
+    return span_of(leaf->bytes + index * kind->element_bytes, kind->element_bytes);
+}
+
+/* Elements of a fixed size. A comparison may wait for memory: so the leaf is divided into several
+ * parts at a time, and the waits for their ends overlap. */
+static uint64_t search_leaf(const struct sequence_node *leaf, const struct sequence_kind *kind,
+                            const struct sequence_sought *sought) {
+    uint32_t low = 0;
+    uint32_t high = leaf->count;
+    while (low < high) {
+        uint32_t step = (high - low + PROBES - 1) / PROBES;
+        for (uint32_t i = low + step - 1; kind->fetch != NULL && i < high; i += step) {
+            kind->fetch(leaf_element(leaf, kind, i));
+        }
+        /* The parts that end before what is sought; behind the last one may be a shorter rest. */
+        uint32_t parts = (high - low) / step;
+        uint32_t first = 0;
+        uint32_t end = parts;
+        while (first < end) {
+            uint32_t middle = (first + end) / 2;
+            uint32_t last = low + (middle + 1) * step - 1;
+            if (sought->compare(sought->context, leaf_element(leaf, kind, last)) > 0) {
+                first = middle + 1;
+            } else {
+                end = middle;
+            }
+        }
+        high = first == parts ? high : low + (first + 1) * step - 1;
+        low += first * step;
+    }
+    return low;
+}
+
+/* The leaf has the element. */
+static uint64_t find_bytes(const struct sequence_node *leaf, const struct sequence_kind *kind,
+                           const char *element) {
+    uint32_t beginning;
+    ASSERT(kind->element_bytes >= sizeof(beginning));
+    memcpy(&beginning, element, sizeof(beginning));
+    for (uint64_t i = 0; i < leaf->count; i++) {
+        const char *at = leaf->bytes + i * kind->element_bytes;
+        if (memcmp(at, &beginning, sizeof(beginning)) == 0 &&
+            memcmp(at, element, kind->element_bytes) == 0) {
+            return i;
+        }
+    }
+    ASSERT(false);
+    return 0;
+}
+
+static uint64_t find_in_leaf(const struct sequence_node *leaf, const struct sequence_kind *kind,
+                             const struct sequence_sought *sought) {
+    if (sought->element != NULL) {
+        return find_bytes(leaf, kind, sought->element);
+    }
+    if (kind->element_bytes != 0) {
+        return search_leaf(leaf, kind, sought);
+    }
+    const char *at = leaf->bytes;
+    struct sequence_element element;
+    for (uint64_t i = 0; i < leaf->count; i++) {
+        at = element_read(at, 0, &element);
+        if (sought->compare(sought->context, element.bytes) <= 0) {
+            return i;
+        }
+    }
+    return leaf->count;
+}
+
+/* The leaf where the element stands, or at its end; *before becomes the count of elements before
+ * the leaf. */
+static const struct sequence_node *descend(const struct sequence_node *node,
+                                           const struct sequence_kind *kind,
+                                           const struct sequence_sought *sought, uint64_t *before) {
+    uint64_t count = 0;
+    while (node->level != 0) {
+        unsigned chosen = find_child(node, kind, sought);
+        const struct sequence_child *children = node_children(node);
+        node = step_down(node, chosen);
+        for (unsigned i = 0; i < chosen; i++) {
+            count += children[i].count;
+        }
+    }
+    *before = count;
+    return node;
+}
+
+uint64_t sequence_find(const struct sequence *sequence, const struct sequence_kind *kind,
+                       const struct sequence_sought *sought) {
+    if (sequence->root == NULL) {
+        return 0;
+    }
+    uint64_t before;
+    const struct sequence_node *leaf = descend(sequence->root, kind, sought, &before);
+    return before + find_in_leaf(leaf, kind, sought);
+}
+
+bool sequence_find_equal(const struct sequence *sequence, const struct sequence_kind *kind,
+                         const struct sequence_sought *sought, uint64_t *index) {
+    *index = 0;
+    if (sequence->root == NULL) {
+        return false;
+    }
+    uint64_t before;
+    const struct sequence_node *leaf = descend(sequence->root, kind, sought, &before);
+    uint64_t place = find_in_leaf(leaf, kind, sought);
+    *index = before + place;
+    if (*index == sequence->count) {
+        return false;
+    }
+    struct sequence_element element;
+    if (place < leaf->count) {
+        element_read(leaf_at(leaf, kind->element_bytes, place), kind->element_bytes, &element);
+    } else {
+        element = sequence_get(sequence, kind, *index);
+    }
+    return sought->compare(sought->context, element.bytes) == 0;
+}
+
+void sequence_fetch(const struct sequence *sequence, uint64_t hint) {
+    const struct sequence_node *node = sequence->root;
+    /* The leaf itself is not looked at. */
+    for (unsigned level = node == NULL ? 0 : node->level; level != 0; level--) {
+        node = step_down(node, find_hint(node, hint));
+    }
+}
+
+/* With those of its blocks. */
+static size_t leaf_content_bytes(const struct sequence_node *leaf) {
+    size_t bytes = leaf->used;
+    const char *end = leaf->bytes + leaf->used;
+    for (const char *at = leaf->bytes; leaf->has_blocks && at < end;) {
+        struct sequence_element element;
+        at = element_read(at, 0, &element);
+        bytes += element.block == NULL ? 0 : element.bytes.length;
+    }
+    return bytes;
+}
+
+size_t sequence_bytes_within(const struct sequence *sequence, uint16_t leaves) {
+    const struct sequence_node *root = sequence->root;
+    if (root == NULL || root->level == 0) {
+        return root == NULL ? 0 : leaf_content_bytes(root);
+    }
+    if (root->level != 1 || root->count > leaves) {
+        return SIZE_MAX;
+    }
+    size_t bytes = 0;
+    for (uint16_t i = 0; i < root->count; i++) {
+        bytes += leaf_content_bytes(node_children(root)[i].node);
+    }
+    return bytes;
+}
+
+/* ---- memory ---- */
+
+static size_t leaf_memory(const struct sequence_node *leaf) {
+    size_t bytes = heap_class_bytes(node_bytes(leaf));
+    const char *end = leaf->bytes + leaf->used;
+    for (const char *at = leaf->bytes; leaf->has_blocks && at < end;) {
+        struct sequence_element element;
+        at = element_read(at, 0, &element);
+        bytes += element.block == NULL ? 0 : block_occupied_bytes(element.block);
+    }
+    return bytes;
+}
+
+size_t sequence_memory_bytes(const struct sequence *sequence, size_t samples) {
+    uint64_t seen = 0;
+    size_t bytes = 0;
+    for (size_t i = 0; seen < sequence->count && (samples == 0 || i < samples); i++) {
+        uint64_t index = seen;
+        const struct sequence_node *leaf = find_leaf(sequence, &index);
+        bytes += leaf_memory(leaf) + sizeof(struct sequence_child);
+        seen += leaf->count;
+    }
+    return seen == 0 ? 0 : (size_t)((double)bytes / (double)seen * (double)sequence->count);
+}

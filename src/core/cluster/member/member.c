@@ -1,0 +1,698 @@
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/cluster/member/bus_link.h"
+#include "core/cluster/member/member_core.h"
+
+#include <errno.h>
+
+/* Rounds of settling in one event; what is left then waits for the next. */
+#define ROUNDS_MAX 32
+/* The longest wait for a successor to apply the entry that made it one. Requests wait meanwhile.
+ * They are not refused before ROLE_PATIENCE_MS. */
+#define SUCCESSOR_MS 100
+/* News that can wait does so for a millisecond per so many nodes. */
+#define NODES_PER_MS 20u
+#define NODE_TIMEOUT_MS_MIN 200
+#define NODE_TIMEOUT_MS_MAX 60000
+
+_Static_assert(MEMBER_ERROR_BYTES == MEMBER_ERROR_MAX + 1, "an error has one longest text");
+_Static_assert(MEMBER_MESSAGE_BYTES_MAX <= MEMBER_RELAYED_BYTES_MAX, "each message can be relayed");
+
+struct member_timing member_timing_of(uint64_t node_timeout_ms) {
+    uint64_t timeout_ms = node_timeout_ms == 0 ? MEMBER_NODE_TIMEOUT_MS : node_timeout_ms;
+    timeout_ms = timeout_ms < NODE_TIMEOUT_MS_MIN ? NODE_TIMEOUT_MS_MIN : timeout_ms;
+    timeout_ms = timeout_ms > NODE_TIMEOUT_MS_MAX ? NODE_TIMEOUT_MS_MAX : timeout_ms;
+    return (struct member_timing){
+        .heartbeat_ms = timeout_ms / 20,
+        .silent_ms = timeout_ms / 4,
+        .lease_ms = timeout_ms * 2 / 5,
+        .election_ms = timeout_ms * 3 / 10,
+        .failed_ms = timeout_ms,
+        .hanging_ms = timeout_ms > MEMBER_HANGING_MS_MIN ? timeout_ms : MEMBER_HANGING_MS_MIN,
+    };
+}
+
+/* ---- what the parts share ---- */
+
+void member_say(struct member *member, enum member_weight weight, const char *format, ...) {
+    struct buffer text = BUFFER_EMPTY;
+    va_list arguments;
+    va_start(arguments, format);
+    buffer_format_arguments(&text, format, arguments);
+    va_end(arguments);
+    buffer_append_byte(&text, '\0');
+    member->plan.outlet.say(member->plan.outlet.context, weight, text.bytes);
+    buffer_free(&text);
+}
+
+void member_send_direct(struct member *member, const struct raft_id *target,
+                        struct member_message *message) {
+    const struct member_node *node = member_node_find(member, target);
+    if (node == NULL || !node->is_linked) {
+        return;
+    }
+    struct buffer bytes = BUFFER_EMPTY;
+    message->group = member->file.group;
+    member_message_write(message, &bytes);
+    ASSERT(bytes.length <=
+           (message->kind == MEMBER_RELAYED ? BUS_BODY_BYTES_MAX : MEMBER_MESSAGE_BYTES_MAX));
+    member->plan.outlet.send(member->plan.outlet.context, target, buffer_span(&bytes));
+    buffer_free(&bytes);
+}
+
+static bool is_about_joining(enum member_message_kind kind) {
+    return kind == MEMBER_HELLO || kind == MEMBER_WELCOME || kind == MEMBER_MEET_BACK ||
+           kind == MEMBER_MEET_REFUSED || kind == MEMBER_ADOPT || kind == MEMBER_ADOPT_ANSWER;
+}
+
+static bool is_about_routes(enum member_message_kind kind) {
+    return kind == MEMBER_PROBE || kind == MEMBER_PROBE_ANSWER || kind == MEMBER_RELAYED;
+}
+
+/* Relays serve one group. So messages between two groups need a link. */
+static bool may_be_relayed(enum member_message_kind kind) {
+    return kind == MEMBER_HELLO || !(is_about_joining(kind) || is_about_routes(kind));
+}
+
+void member_send(struct member *member, const struct raft_id *target,
+                 struct member_message *message) {
+    if (!member_is_relayed(member, target) || !may_be_relayed(message->kind)) {
+        member_send_direct(member, target, message);
+        return;
+    }
+    struct buffer bytes = BUFFER_EMPTY;
+    message->group = member->file.group;
+    member_message_write(message, &bytes);
+    member_relay(member, target, BUS_MEMBER, buffer_span(&bytes));
+    buffer_free(&bytes);
+}
+
+uint64_t member_wish_ms(const struct member *member) {
+    uint64_t wish_ms = 5 * member->timing.failed_ms;
+    return wish_ms > MEMBER_WISH_MS ? wish_ms : MEMBER_WISH_MS;
+}
+
+void member_wish_begin(struct member *member, struct member_wish *wish, uint64_t ticket,
+                       uint64_t timeout_ms) {
+    uint64_t limit_ms = timeout_ms == 0 ? member_wish_ms(member) : timeout_ms;
+    *wish = (struct member_wish){
+        .is_active = true, .ticket = ticket, .deadline_ms = member->now_ms + limit_ms};
+}
+
+void member_answer(struct member *member, struct member_wish *wish, const char *error) {
+    wish->is_active = false;
+    member->plan.outlet.answer(member->plan.outlet.context, wish->ticket, error);
+}
+
+uint16_t member_me(const struct member *member) {
+    return member->state.map == NULL ? (uint16_t)MAP_NOBODY
+                                     : map_find(member->state.map, member->file.id.bytes);
+}
+
+const struct map_shard *member_shard(const struct member *member) {
+    uint16_t me = member_me(member);
+    return me == MAP_NOBODY ? NULL : &member->state.map->shards[member->state.map->nodes[me].shard];
+}
+
+bool member_is_mate(const struct member *member, uint16_t node) {
+    uint16_t me = member_me(member);
+    return me != MAP_NOBODY && node != me &&
+           member->state.map->nodes[node].shard == member->state.map->nodes[me].shard;
+}
+
+uint16_t member_next_mate(const struct member *member, uint16_t node) {
+    uint16_t me = member_me(member);
+    if (me == MAP_NOBODY) {
+        return MAP_NOBODY;
+    }
+    const struct map *map = member->state.map;
+    uint16_t next = node == MAP_NOBODY ? map->lookup.first_of_shard[map->nodes[me].shard]
+                                       : map->lookup.next_of_node[node];
+    return next == me ? map->lookup.next_of_node[me] : next;
+}
+
+/* ---- settling ---- */
+
+/* Whether clients that a primary sends to its successor would be sent back: the successor has not
+ * applied yet what made it one. */
+static bool awaits_successor(struct member *member) {
+    const struct map *shown = member->map;
+    uint16_t myself = shown == NULL ? (uint16_t)MAP_NOBODY : map_find(shown, member->file.id.bytes);
+    const struct map_shard *shard = member_shard(member);
+    if (myself == MAP_NOBODY || !map_is_primary(shown, myself) ||
+        shard->primary == member_me(member)) {
+        return false;
+    }
+    const struct member_node *successor = member_node_at(member, shard->primary);
+    return member_reaches(successor) && successor->pulse.epoch < shard->epoch;
+}
+
+/* A node that joins a group again reads old maps of that group first: these are not told. */
+static void map_settle(struct member *member) {
+    struct map *map = member->state.map;
+    if (map == NULL || map == member->map || member_me(member) == MAP_NOBODY ||
+        !member_has_caught_up(member)) {
+        member->map_due_ms = 0;
+        return;
+    }
+    if (awaits_successor(member)) {
+        if (member->map_due_ms == 0) {
+            member->map_due_ms = member->now_ms + SUCCESSOR_MS;
+        }
+        if (member->now_ms < member->map_due_ms) {
+            return;
+        }
+    }
+    member->map_due_ms = 0;
+    member_spares_follow(member, member->map, map);
+    map_return(member->map);
+    member->map = map_borrow(map);
+    member->plan.outlet.map(member->plan.outlet.context, map);
+}
+
+void member_settle(struct member *member) {
+    member->settle_ms = 0;
+    for (int round = 0; round < ROUNDS_MAX; round++) {
+        bool is_moving = member_group_settle(member);
+        map_settle(member);
+        is_moving |= member_role_settle(member);
+        is_moving |= member_sync_settle(member);
+        is_moving |= member_handover_settle(member);
+        is_moving |= member_yield_settle(member) && member_role_settle(member);
+        if (member->state.map != NULL) {
+            member_failover_explain(member);
+            member_failover_lead(member);
+            member_voters_lead(member);
+        }
+        member_features_settle(member);
+        is_moving |= member_proposals_settle(member);
+        is_moving |= member_join_settle(member);
+        map_settle(member);
+        is_moving |= member_role_settle(member);
+        member_lease_settle(member);
+        if (!is_moving) {
+            break;
+        }
+    }
+    if (member->is_beating) {
+        member->is_beating = false;
+        member_detector_beat(member);
+        member_lease_settle(member);
+    }
+    member_targets_settle(member);
+}
+
+/* For news that changes neither this node's role nor its lease. The leader of a thousand nodes gets
+ * tens of thousands of such messages in a second, and looks at all nodes when it settles. So a
+ * large cluster collects them for some milliseconds. */
+static void settle_soon(struct member *member) {
+    const struct map *map = member->state.map;
+    uint64_t wait_ms = map == NULL || member->meets != NULL ? 0 : map->nodes_count / NODES_PER_MS;
+    if (wait_ms == 0) {
+        member_settle(member);
+    } else if (member->settle_ms == 0) {
+        member->settle_ms = member->now_ms + wait_ms;
+    }
+}
+
+/* Whether the node is in the map, and in another shard than this one. */
+static bool is_distant(const struct member *member, const struct raft_id *id) {
+    const struct map *map = member->state.map;
+    uint16_t place = map == NULL ? (uint16_t)MAP_NOBODY : map_find(map, id->bytes);
+    return place != MAP_NOBODY && !member_is_mate(member, place);
+}
+
+static void settle_news(struct member *member, bool can_wait) {
+    if (can_wait) {
+        settle_soon(member);
+    } else {
+        member_settle(member);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+static void facts_set(struct member *member, const struct map_facts *facts) {
+    struct map_facts old = member->facts;
+    member->facts = (struct map_facts){
+        .port = facts->port, .tls_port = facts->tls_port, .bus_port = facts->bus_port};
+    /* Behind the zeros there is nothing, so that equal facts have equal bytes. */
+    memcpy(member->facts.ip, facts->ip, strnlen(facts->ip, MAP_IP_BYTES - 1));
+    memcpy(member->facts.hostname, facts->hostname, strnlen(facts->hostname, MAP_NAME_BYTES - 1));
+    memcpy(member->facts.human_name, facts->human_name,
+           strnlen(facts->human_name, MAP_NAME_BYTES - 1));
+    memcpy(member->facts.zone, facts->zone, strnlen(facts->zone, MAP_ZONE_BYTES - 1));
+    if (member->facts.ip[0] == '\0') {
+        memcpy(member->facts.ip, old.ip, sizeof(old.ip)); /* as others see it */
+    }
+}
+
+static enum raft_store_status file_open(struct member *member, struct buffer *report) {
+    int status = member_file_load(member->plan.disk, &member->file);
+    if (status == -ENOENT) {
+        member->plan.outlet.draw(member->plan.outlet.context, member->file.id.bytes, RAFT_ID_BYTES);
+        member_group_found_alone(member, false);
+        member_file_free(&member->file);
+        member->file = member->next;
+        member->next = MEMBER_FILE_EMPTY;
+    } else if (status == -EBADMSG) {
+        buffer_append_string(report, MEMBER_FILE_NAME
+                             " is damaged, or of another version: a node without its name cannot "
+                             "go on. Remove the folder, and let it join as a new one.");
+        return RAFT_STORE_DAMAGED;
+    } else if (status != 0) {
+        buffer_format(report, "Cannot read " MEMBER_FILE_NAME ": %s.", strerror(-status));
+        return RAFT_STORE_FAILED;
+    }
+    member->file.starts++;
+    uint64_t promise_ms = member_promise_ms(member);
+    if (member->file.promise_ms < promise_ms) {
+        member->file.promise_ms = promise_ms;
+    }
+    status = member_file_save(member->plan.disk, &member->file);
+    if (status != 0) {
+        buffer_format(report, "Cannot write " MEMBER_FILE_NAME ": %s.", strerror(-status));
+    }
+    return status == 0 ? RAFT_STORE_DONE : RAFT_STORE_FAILED;
+}
+
+enum raft_store_status member_open(const struct member_plan *plan, uint64_t now_ms,
+                                   struct member **opened, struct buffer *report) {
+    struct member *member = memory_alloc_zeroed(sizeof(*member));
+    *opened = NULL;
+    member->plan = *plan;
+    member->timing = member_timing_of(plan->settings.node_timeout_ms);
+    member->now_ms = now_ms;
+    member->ran_ms = now_ms;
+    member->replication.workers_ms = now_ms;
+    member->beat_ms = now_ms;
+    member->role = MEMBER_WAITS;
+    member->file = MEMBER_FILE_EMPTY;
+    member->next = MEMBER_FILE_EMPTY;
+    member->nodes = memory_alloc(MEMBER_PEERS_MAX * sizeof(*member->nodes));
+    facts_set(member, &plan->facts);
+    plan->outlet.draw(plan->outlet.context, member->start.bytes, RAFT_ID_BYTES);
+    enum raft_store_status status = file_open(member, report);
+    member_lease_open(member);
+    member->nodes[0] = (struct member_node){.id = member->file.id};
+    member->node_count = 1;
+    member_nodes_index(member);
+    if (status == RAFT_STORE_DONE) {
+        status = (enum raft_store_status)member_group_enter(member, report);
+    }
+    if (status != RAFT_STORE_DONE) {
+        member_close(member);
+        return status;
+    }
+    *opened = member;
+    member_settle(member);
+    return status;
+}
+
+void member_close(struct member *member) {
+    member_group_leave(member);
+    while (member->proposals != NULL) {
+        struct member_proposal *next = member->proposals->next;
+        buffer_free(&member->proposals->bytes);
+        memory_free(member->proposals);
+        member->proposals = next;
+    }
+    member_meets_free(member);
+    member_balance_free(member);
+    member_state_free(&member->state);
+    map_return(member->map);
+    member_file_free(&member->file);
+    member_file_free(&member->next);
+    memory_free((void *)(uintptr_t)member->replication.followers);
+    buffer_free(&member->problem);
+    buffer_free(&member->weakness_text);
+    buffer_free(&member->weakness_counts);
+    memory_free(member->nodes);
+    memory_free(member);
+}
+
+/* ---- events ---- */
+
+static void event_begin(struct member *member, uint64_t now_ms) {
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+    member_detector_run(member);
+    member_nodes_trim(member);
+}
+
+void member_tick(struct member *member, uint64_t now_ms) {
+    event_begin(member, now_ms);
+    member_group_tick(member);
+    if (member->now_ms >= member->beat_ms) {
+        member->beat_ms = member->now_ms + member->timing.heartbeat_ms;
+        member->beats++;
+        member->is_beating = true;
+        member_routes_beat(member);
+        member_weakness_beat(member);
+        member_addresses_beat(member);
+        member_balance_beat(member);
+    }
+    member_settle(member);
+}
+
+/* The earlier of two times, of which the second may be 0: none. */
+static uint64_t earlier(uint64_t time_ms, uint64_t other_ms) {
+    return other_ms != 0 && other_ms < time_ms ? other_ms : time_ms;
+}
+
+uint64_t member_tick_ms(const struct member *member) {
+    uint64_t raft_ms = member->log == NULL ? member->reopen_ms : raft_member_tick_ms(member->log);
+    uint64_t tick_ms = raft_ms < member->beat_ms ? raft_ms : member->beat_ms;
+    tick_ms = earlier(tick_ms, member->settle_ms);
+    tick_ms = earlier(tick_ms, member->voters_ask_ms);
+    return earlier(tick_ms, member->map_due_ms);
+}
+
+void member_link_up(struct member *member, const struct raft_id *id, const char *ip,
+                    uint16_t bus_port, uint64_t now_ms) {
+    event_begin(member, now_ms);
+    if (!raft_id_equal(id, &member->file.id)) {
+        struct member_node *node = member_node_get(member, id);
+        node->is_linked = true;
+        member_route_end(member, node);
+        node->is_dead = false;
+        node->is_greeted = false;
+        node->is_anew = false;
+        node->told_ms = 0;
+        memset(node->ip, 0, sizeof(node->ip));
+        memcpy(node->ip, ip, strnlen(ip, MAP_IP_BYTES - 1));
+        node->bus_port = bus_port;
+        member_hello_send(member, node);
+    }
+    for (struct member_meet *meet = member->meets; meet != NULL; meet = meet->next) {
+        if (raft_id_is_none(&meet->contact.id) && meet->contact.bus_port == bus_port &&
+            strcmp(meet->contact.ip, ip) == 0) {
+            meet->contact.id = *id;
+        }
+    }
+    settle_news(member, is_distant(member, id));
+}
+
+void member_link_down(struct member *member, const struct raft_id *id, bool is_dead,
+                      uint64_t now_ms) {
+    event_begin(member, now_ms);
+    struct member_node *node = member_node_find(member, id);
+    if (node != NULL && node != member_self(member)) {
+        node->route.heard_ms = node->is_linked ? member->now_ms : node->route.heard_ms;
+        member->routes.has_work |= node->is_linked;
+        node->is_linked = false;
+        node->is_greeted = false;
+        node->is_dead = is_dead && !node->route.is_used;
+    }
+    settle_news(member, is_distant(member, id));
+}
+
+/* Passes a message of this node's group to the part that it is for. */
+static void own_received(struct member *member, struct member_node *node,
+                         const struct member_message *message) {
+    switch (message->kind) {
+    case MEMBER_PULSE:
+        member_pulse_received(member, node, &message->pulse);
+        break;
+    case MEMBER_FORWARD:
+        member_forward_received(member, message->bytes);
+        break;
+    case MEMBER_RAFT:
+        member_raft_received(member, message->bytes);
+        break;
+    case MEMBER_MAKE_WAY:
+    case MEMBER_MAKE_WAY_ANSWER:
+        member_make_way_received(member, node, message);
+        break;
+    case MEMBER_CENSUS:
+        member_census_received(member, message);
+        break;
+    case MEMBER_BALANCE:
+    case MEMBER_FIGURES:
+        member_balance_received(member, node, message);
+        break;
+    case MEMBER_WHERE:
+    case MEMBER_ADDRESSES:
+        member_addresses_received(member, node, message);
+        break;
+    default:
+        member_join_received(member, node, message);
+        break;
+    }
+}
+
+/* A number that changes with all that the other parts read of the consensus. */
+static uint64_t consensus_mark(const struct member *member) {
+    if (member->log == NULL || raft_member_problem(member->log) != NULL) {
+        return 0;
+    }
+    struct raft_status status;
+    raft_status_read(raft_member_raft(member->log), &status);
+    const uint64_t facts[] = {status.role,         status.term,       status.applied,
+                              status.commit_heard, status.last_index, status.config_index};
+    return XXH3_64bits_withSeed(facts, sizeof(facts), bytes_load_u64(status.leader.bytes)) | 1;
+}
+
+/* Whether the message, which has been taken in, was one of those that come all the time. */
+static bool is_routine(const struct member *member, const struct raft_id *source,
+                       const struct member_message *message, uint64_t mark_before) {
+    if (!raft_id_equal(&message->group, &member->file.group)) {
+        return false;
+    }
+    switch (message->kind) {
+    case MEMBER_RAFT:
+        return mark_before == consensus_mark(member);
+    case MEMBER_PULSE:
+        return message->pulse.asked_epoch == 0 && is_distant(member, source);
+    case MEMBER_HELLO:
+    case MEMBER_CENSUS:
+        return is_distant(member, source);
+    default:
+        return false;
+    }
+}
+
+/* Takes in a frame that has come through relays. A frame that makes no sense is dropped: the
+ * relay's link is not to blame. Of a hello only the version counts; the rest is about a link. */
+static void relayed_received(struct member *member, const struct member_node *sender,
+                             struct member_node *source, struct member_message *message) {
+    const struct member_outlet *outlet = &member->plan.outlet;
+    const struct member_relay frame = message->relay;
+    if (frame.kind != BUS_MEMBER) {
+        if (outlet->relayed != NULL && member->map != NULL &&
+            map_find(member->map, sender->id.bytes) != MAP_NOBODY) {
+            outlet->relayed(outlet->context, &source->id, frame.kind, frame.body);
+        }
+        return;
+    }
+    if (!member_message_read(frame.body, message) || !may_be_relayed(message->kind) ||
+        !raft_id_equal(&message->group, &member->file.group)) {
+        return;
+    }
+    uint64_t mark = consensus_mark(member);
+    if (message->kind == MEMBER_HELLO) {
+        member_features_told(member, source, &message->hello.features);
+    } else {
+        own_received(member, source, message);
+    }
+    settle_news(member, is_routine(member, &source->id, message, mark));
+}
+
+/* Takes in a message that has come over the link of the node. */
+static void direct_received(struct member *member, struct member_node *node,
+                            struct member_message *message) {
+    node->route.heard_ms = member->now_ms;
+    if (is_about_routes(message->kind)) {
+        struct member_node *source = member_route_received(member, node, message);
+        if (source != NULL) {
+            relayed_received(member, node, source, message);
+        }
+        return;
+    }
+    struct raft_id id = node->id;
+    uint64_t mark = consensus_mark(member);
+    if (is_about_joining(message->kind)) {
+        member_join_received(member, node, message);
+    } else if (raft_id_equal(&message->group, &member->file.group)) {
+        node->group = message->group;
+        node->is_greeted = true;
+        own_received(member, node, message);
+    } else {
+        member_foreign_received(member, node, message);
+    }
+    settle_news(member, is_routine(member, &id, message, mark));
+}
+
+bool member_receive(struct member *member, const struct raft_id *source, struct span bytes,
+                    uint64_t now_ms) {
+    event_begin(member, now_ms);
+    struct member_node *node = member_node_find(member, source);
+    struct member_message *message = memory_alloc(sizeof(*message));
+    bool is_known = member_message_read(bytes, message);
+    if (is_known && node != NULL && node->is_linked) {
+        direct_received(member, node, message);
+    } else {
+        member_settle(member);
+    }
+    memory_free(message);
+    if (!is_known && member_message_is_unknown(bytes)) {
+        member->unknown_messages++;
+        is_known = true;
+    }
+    return is_known;
+}
+
+void member_replication_set(struct member *member, const struct member_replication *replication,
+                            uint64_t now_ms) {
+    event_begin(member, now_ms);
+    struct member_replication old = member->replication;
+    bool is_news = replication->is_stopped != old.is_stopped ||
+                   replication->is_loaded != old.is_loaded ||
+                   replication->role_epoch != old.role_epoch;
+    member->replication = *replication;
+    member->readings++;
+    member->replication.followers = NULL;
+    if (replication->follower_count > 0) {
+        member->replication.followers = memory_copy(
+            replication->followers, replication->follower_count * sizeof(*replication->followers));
+    }
+    memory_free((void *)(uintptr_t)old.followers);
+    member->is_beating |= is_news && member->role == MEMBER_WAITS;
+    member_settle(member);
+}
+
+void member_set_facts(struct member *member, const struct map_facts *facts, uint64_t now_ms) {
+    event_begin(member, now_ms);
+    facts_set(member, facts);
+    member_settle(member);
+}
+
+/* The log keeps the times that it was opened with. */
+void member_set_settings(struct member *member, const struct member_settings *settings,
+                         uint64_t now_ms) {
+    event_begin(member, now_ms);
+    member->plan.settings = *settings;
+    member->timing = member_timing_of(settings->node_timeout_ms);
+    member_settle(member);
+}
+
+/* ---- wishes ---- */
+
+/* A client sees its own change. */
+static void propose_done(struct member *member, uint64_t ticket, const char *error) {
+    if (member->map_due_ms != 0) {
+        member->map_due_ms = member->now_ms;
+        map_settle(member);
+    }
+    member->plan.outlet.answer(member->plan.outlet.context, ticket, error);
+}
+
+void member_propose(struct member *member, uint64_t ticket, struct span changes, uint64_t now_ms) {
+    event_begin(member, now_ms);
+    /* It has left, but its disk does not take that yet: the change is not for its next cluster. */
+    if (member->next.phase == MEMBER_FOUNDS) {
+        propose_done(member, ticket, MEMBER_IS_LEAVING);
+        member_settle(member);
+        return;
+    }
+    struct buffer bytes = BUFFER_EMPTY;
+    struct member_entry entry = {.kind = MEMBER_ENTRY_CHANGES};
+    buffer_append_span(&bytes, changes);
+    if (!member_propose_entry(member, &entry, &bytes, propose_done, ticket,
+                              member_wish_ms(member))) {
+        propose_done(member, ticket, "ERR Too many changes of the cluster wait");
+    }
+    member_settle(member);
+}
+
+/* ---- state ---- */
+
+static bool misses_primary(const struct member *member) {
+    const struct map_shard *shard = member_shard(member);
+    if (shard == NULL || shard->primary == member_me(member)) {
+        return false;
+    }
+    const struct member_node *primary = member_node_at((struct member *)member, shard->primary);
+    return member_is_silent(member, primary, member->timing.failed_ms);
+}
+
+/* The map may show them as well: nobody can change it. */
+static bool misses_owner(const struct member *member) {
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
+        if (i != member_me(member) && map_is_primary(map, i) &&
+            map->shards[map->nodes[i].shard].slots > 0 &&
+            member_is_silent(member, member_node_at((struct member *)member, i),
+                             member->timing.failed_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An owner of slots needs the promise of each member in sync. If a suspected node is still a
+ * member, the group cannot decide, and these slots are not served. */
+static bool is_held_up(const struct member *member) {
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
+        if (map->nodes[i].is_in_sync && map->shards[map->nodes[i].shard].slots > 0 &&
+            member_is_suspected(member, member_node_at((struct member *)member, i))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void member_status_read(const struct member *member, struct member_status *status) {
+    bool lacks_leader =
+        member->lost_ms != 0 && member->now_ms - member->lost_ms >= member->timing.failed_ms;
+    struct raft_config none = RAFT_CONFIG_EMPTY;
+    struct raft_status log = {.role = RAFT_FOLLOWER, .config = &none};
+    if (member->log != NULL) {
+        raft_status_read(raft_member_raft(member->log), &log);
+    }
+    const struct map_shard *shard = member_shard(member);
+    *status = (struct member_status){
+        .id = member->file.id,
+        .group = member->file.group,
+        .leader = log.leader,
+        .is_leader = log.role == RAFT_LEADER,
+        .is_voter = raft_config_has_voter(log.config, &member->file.id),
+        .lacks_leader = lacks_leader,
+        .lacks_primary = lacks_leader && misses_primary(member),
+        .lacks_owner = lacks_leader && misses_owner(member),
+        .is_held_up = is_held_up(member),
+        .voters = (uint16_t)raft_config_voters(log.config),
+        .term = log.term,
+        .applied = log.applied,
+        .lease_until_ms = member->lease_until_ms,
+        .unknown_messages = member->unknown_messages,
+        .problem = member->problem.length == 0 ? NULL : member->problem.bytes,
+        .quorum = shard == NULL ? 0 : shard->quorum,
+        .weakness = member->weakness_text.length <= 1 ? NULL : member->weakness_text.bytes,
+        .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,
+    };
+}
+
+bool member_peer_read(const struct member *member, const struct raft_id *id,
+                      struct member_peer *peer) {
+    const struct member_node *node = member_node_find(member, id);
+    if (node == NULL) {
+        return false;
+    }
+    bool is_told = node->census_ms > node->heard_ms || !node->is_heard;
+    *peer = (struct member_peer){
+        .is_linked = node->is_linked,
+        .is_relayed = node->route.is_used,
+        .is_suspected = member_is_suspected(member, node),
+        .is_loading =
+            is_told ? node->census.is_loading : (node->pulse.flags & MEMBER_PULSE_LOADING) != 0,
+        .heard_ms = is_told ? node->census_ms : node->heard_ms,
+        .position = is_told ? node->census.position : node->pulse.position,
+        .disk = member_disk_of(node),
+    };
+    return true;
+}
+
+struct map *member_map(const struct member *member) {
+    return member->map;
+}

@@ -1,0 +1,96 @@
+#include "core/cluster/member/member_core.h"
+
+/* How a group comes to write what version 0.1.0 cannot read (core/store/features.h).
+ *
+ *   a command needs a level -> all nodes of the map have said in a hello that they know it
+ *   -> an entry of the group's log -> each node's commands may write it, for good
+ *
+ * The entry names the nodes that know it, so it is void if another one came in meanwhile. Of two
+ * groups that are to be merged each must know what the other one writes: that is looked at when
+ * they meet, so that the error comes soon, and when the entry is applied, so that it is true. */
+
+static uint16_t lower(uint16_t one, uint16_t other) {
+    return one < other ? one : other;
+}
+
+static uint16_t higher(uint16_t one, uint16_t other) {
+    return one > other ? one : other;
+}
+
+/* What a node has said stays true while it is away. */
+static uint16_t known_by(const struct member *member, const unsigned char id[MAP_ID_BYTES]) {
+    struct raft_id node_id;
+    memcpy(node_id.bytes, id, MAP_ID_BYTES);
+    if (raft_id_equal(&node_id, &member->file.id)) {
+        return member->plan.features;
+    }
+    const struct member_node *node = member_node_find(member, &node_id);
+    return node == NULL ? 0 : node->features.known;
+}
+
+struct member_features member_features(const struct member *member) {
+    return (struct member_features){
+        .known = member->plan.features,
+        .known_by_group = higher(member->features_known, member->state.features),
+        .used = member->state.features,
+    };
+}
+
+void member_features_told(struct member *member, struct member_node *node,
+                          const struct member_features *features) {
+    if (node->features.known != features->known) {
+        member->features_index = 0;
+    }
+    node->features = *features;
+}
+
+void member_features_settle(struct member *member) {
+    const struct map *map = member->state.map;
+    if (map == NULL || map->index == member->features_index) {
+        return;
+    }
+    member->features_index = map->index;
+    member->features_known = member->plan.features;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        member->features_known = lower(member->features_known, known_by(member, map->nodes[i].id));
+    }
+}
+
+bool member_features_clash(const struct member *member, const struct member_node *node) {
+    return node->features.known < member->state.features ||
+           member->plan.features < node->features.used;
+}
+
+void member_features_behind(const struct member *member, uint16_t features, struct buffer *names) {
+    const struct map *map = member->state.map;
+    for (uint16_t i = 0; map != NULL && i < map->nodes_count; i++) {
+        const struct map_facts *facts = &map->nodes[i].facts;
+        if (known_by(member, map->nodes[i].id) < features) {
+            buffer_format(names, "%s%s:%u", names->length == 0 ? "" : ", ", map_facts_host(facts),
+                          map_facts_port(facts, false));
+        }
+    }
+}
+
+static void proposed(struct member *member, uint64_t ticket, const char *error) {
+    (void)ticket;
+    (void)error; /* who wants it asks again */
+    member->is_features_proposed = false;
+}
+
+void member_features_propose(struct member *member, uint16_t features) {
+    if (features > member->state.features && features <= member->features_known &&
+        !member->is_features_proposed && member_me(member) != MAP_NOBODY) {
+        struct member_entry entry = {.kind = MEMBER_ENTRY_FEATURES,
+                                     .features = features,
+                                     .nodes = member_state_nodes(&member->state)};
+        struct buffer nothing = BUFFER_EMPTY;
+        member->is_features_proposed =
+            member_propose_entry(member, &entry, &nothing, proposed, 0, member_wish_ms(member));
+    }
+}
+
+void member_want_features(struct member *member, uint16_t features, uint64_t now_ms) {
+    member_features_propose(member, features);
+    member_tick(member, now_ms);
+}

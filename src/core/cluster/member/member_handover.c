@@ -1,0 +1,485 @@
+#include "base/memory.h"
+#include "core/cluster/member/member_core.h"
+
+#define ASK_MS 100
+/* A hand-over fails if the successor's replication link has not worked for this time. */
+#define UNLINKED_MS 1000
+/* Shorter troubles of a disk pass: room that is set aside is given up, or a snapshot lets the log
+ * go. */
+#define RELIEF_MS 2000
+#define RELIEF_RETRY_MS 30000
+#define DISK_TRUSTED_MS 30000
+/* A primary that is to stop waits so long for a replica without progress: a replica dials again
+ * within this time. */
+#define COMING_PATIENCE_MS 2000
+/* The end of the time to stop is kept for the hand-over itself, and for the votes. */
+#define LEAVE_RESERVE_MS 2000
+
+/* CLUSTER FAILOVER, SIGTERM and a disk that takes no writes: a primary makes way
+ *
+ *   replica -- make way --> primary: its writes wait (role.is_paused)
+ *                           the replica holds all of its log
+ *                           its lease ends, and it proposes the replica
+ *   the entry is applied: the replica serves, the primary follows it and its clients are sent there
+ *
+ * Until it has proposed, the primary may go on as if nothing had been.
+ */
+
+/* ---- the primary ---- */
+
+static const struct map *map_of(const struct member *member) {
+    return member->state.map;
+}
+
+static uint16_t place_of(const struct member *member, const struct raft_id *id) {
+    return map_of(member) == NULL ? (uint16_t)MAP_NOBODY : map_find(map_of(member), id->bytes);
+}
+
+static void hand_begin(struct member *member, const struct raft_id *to) {
+    member->hand = (struct member_wish){.is_active = true,
+                                        .deadline_ms = member->now_ms + member_wish_ms(member)};
+    member->hand_to = *to;
+    member->hand_linked_ms = member->now_ms;
+}
+
+static void make_way_answer(struct member *member, const struct raft_id *to, uint64_t epoch,
+                            const char *error) {
+    struct member_message answer = {.kind = MEMBER_MAKE_WAY_ANSWER};
+    answer.make_way.epoch = epoch;
+    memcpy(answer.make_way.error, error, strnlen(error, MEMBER_ERROR_MAX));
+    member_send(member, to, &answer);
+}
+
+static void hand_end(struct member *member, const char *error) {
+    member->hand.is_active = false;
+    make_way_answer(member, &member->hand_to, member->epoch, error);
+}
+
+static void hand_done(struct member *member, uint64_t ticket, const char *error) {
+    if (error != NULL && member->hand.is_active && ticket == member->epoch) {
+        hand_end(member, error);
+    }
+}
+
+/* Serves no more, and gives its place away. */
+static void give_place(struct member *member, const struct member_node *to) {
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    struct buffer changes = BUFFER_EMPTY;
+    change->kind = MAP_SUCCEED;
+    memcpy(change->node, to->id.bytes, MAP_ID_BYTES);
+    memcpy(change->peer, to->pulse.start.bytes, MAP_ID_BYTES);
+    change->epoch = member->epoch;
+    change->flag = true;
+    map_change_write(change, &changes);
+    memory_free(change);
+    member->hand.is_done = true;
+    member_lease_settle(member); /* before anybody hears of it */
+    member_propose_changes(member, &changes, hand_done, member->epoch);
+}
+
+static bool hand_settle(struct member *member) {
+    if (!member->hand.is_active || member->hand.is_done) {
+        return false;
+    }
+    uint16_t place = place_of(member, &member->hand_to);
+    if (place == MAP_NOBODY || !member_is_mate(member, place)) {
+        /* Writes wait, and other replicas are refused meanwhile. */
+        hand_end(member, "ERR The node is no replica of this primary any more");
+        return true;
+    }
+    const struct member_node *to = member_node_find(member, &member->hand_to);
+    const struct member_replication *replication = &member->replication;
+    if (member_reaches(to) && map_of(member)->nodes[place].is_in_sync && replication->is_paused &&
+        to->is_follower && to->position == replication->position && to->is_heard &&
+        to->pulse.epoch == member->epoch && !member->is_sync_proposed) {
+        give_place(member, to);
+        return true;
+    }
+    /* A link that has just ended may come back. */
+    if (to != NULL && !member_reaches(to) &&
+        member_is_silent(member, to, member->timing.silent_ms)) {
+        hand_end(member, "ERR The replica is gone");
+        return true;
+    }
+    if (to == NULL || !member_lacks_data_link(member, to)) {
+        member->hand_linked_ms = member->now_ms;
+    } else if (member->now_ms - member->hand_linked_ms >= UNLINKED_MS) {
+        hand_end(member, "ERR The replica has no replication link to its primary");
+        return true;
+    }
+    if (member->now_ms >= member->hand.deadline_ms) {
+        hand_end(member, "ERR The replica did not come to hold all that its primary holds in time");
+        return true;
+    }
+    return false;
+}
+
+void member_make_way_received(struct member *member, struct member_node *node,
+                              const struct member_message *message) {
+    uint64_t epoch = message->make_way.epoch;
+    if (message->kind == MEMBER_MAKE_WAY_ANSWER) {
+        if (member->fail_over.is_active && epoch == member->fail_over_epoch &&
+            message->make_way.error[0] != '\0') {
+            member_answer(member, &member->fail_over, message->make_way.error);
+        }
+        return;
+    }
+    if (epoch != member->epoch) {
+        return; /* One of the two is behind. The replica asks again, or hears who took over. */
+    }
+    uint16_t place = place_of(member, &node->id);
+    if (member->role != MEMBER_PRIMARY || place == MAP_NOBODY || !member_is_mate(member, place)) {
+        make_way_answer(member, &node->id, epoch, "ERR The node is not the primary any more");
+    } else if (!member->hand.is_active) {
+        hand_begin(member, &node->id);
+    } else if (!raft_id_equal(&member->hand_to, &node->id)) {
+        make_way_answer(member, &node->id, epoch, "ERR Another replica takes over just now");
+    }
+}
+
+/* ---- the replica ---- */
+
+static void put_leavers(const struct member *member, struct map_change *change,
+                        struct buffer *changes) {
+    const struct map_shard *shard = member_shard(member);
+    for (uint16_t i = 0; i < map_of(member)->nodes_count; i++) {
+        if (member_is_mate(member, i) && i != shard->primary &&
+            map_of(member)->nodes[i].is_in_sync) {
+            change->kind = MAP_IN_SYNC;
+            memcpy(change->node, map_of(member)->nodes[i].id, MAP_ID_BYTES);
+            map_change_write(change, changes);
+        }
+    }
+}
+
+static void force_done(struct member *member, uint64_t ticket, const char *error) {
+    if (error != NULL && member->fail_over.is_active && member->fail_over.ticket == ticket) {
+        member_answer(member, &member->fail_over, error);
+    }
+}
+
+/* Nobody is asked but the voters. Others of the set may hold less: they join again. */
+static void force(struct member *member) {
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    struct buffer changes = BUFFER_EMPTY;
+    change->epoch = member->epoch;
+    put_leavers(member, change, &changes);
+    memcpy(change->node, member->file.id.bytes, MAP_ID_BYTES);
+    if (member->fail_over_how == MEMBER_TAKEOVER) {
+        change->kind = MAP_IN_SYNC;
+        change->flag = true;
+        map_change_write(change, &changes);
+    }
+    change->kind = MAP_SUCCEED;
+    change->flag = false;
+    memcpy(change->peer, member->start.bytes, MAP_ID_BYTES);
+    map_change_write(change, &changes);
+    memory_free(change);
+    member->fail_over.is_done = true;
+    member_propose_changes(member, &changes, force_done, member->fail_over.ticket);
+}
+
+static void force_settle(struct member *member) {
+    if (!member->fail_over.is_done && member->now_ms >= member->promised_until_ms) {
+        member_refuse_epoch(member, map_of(member)->index);
+        const struct member_replication *replication = &member->replication;
+        if (member->role == MEMBER_WAITS && replication->is_stopped && replication->is_loaded) {
+            force(member);
+        }
+    }
+}
+
+static bool fail_over_settle(struct member *member) {
+    if (!member->fail_over.is_active) {
+        return false;
+    }
+    if (member->role == MEMBER_PRIMARY) {
+        member_answer(member, &member->fail_over, NULL);
+        return true;
+    }
+    if (member->epoch != member->fail_over_epoch) {
+        member_answer(member, &member->fail_over, "ERR Another node has become the primary");
+        return true;
+    }
+    if (member->now_ms >= member->fail_over.deadline_ms) {
+        member_answer(member, &member->fail_over, "ERR The fail-over did not end in time");
+        return true;
+    }
+    if (member->fail_over_how != MEMBER_HAND_OVER) {
+        force_settle(member);
+    } else if (member->make_way_ms == 0 || member->now_ms - member->make_way_ms >= ASK_MS) {
+        member->make_way_ms = member->now_ms;
+        struct member_message message = {.kind = MEMBER_MAKE_WAY};
+        message.make_way.epoch = member->epoch;
+        struct raft_id primary;
+        memcpy(primary.bytes, map_of(member)->nodes[member_shard(member)->primary].id,
+               MAP_ID_BYTES);
+        member_send(member, &primary, &message);
+    }
+    return false;
+}
+
+/* NULL, or why the writes of this replica's primary need not wait for it. */
+static const char *refusal(const struct member *member, enum member_failover how) {
+    if (how != MEMBER_HAND_OVER || member->replication.disk == MEMBER_DISK_WRITES) {
+        return NULL;
+    }
+    return member->replication.disk == MEMBER_DISK_FULL
+               ? "ERR The disk of this replica is full, so it cannot take over. Make room there"
+               : "ERR The disk of this replica fails, so it cannot take over. Its log has the "
+                 "error";
+}
+
+void member_fail_over(struct member *member, uint64_t ticket, enum member_failover how,
+                      uint64_t now_ms) {
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+    const struct map_shard *shard = member_shard(member);
+    const char *refused = refusal(member, how);
+    if (shard == NULL || shard->primary == member_me(member)) {
+        member->plan.outlet.answer(member->plan.outlet.context, ticket,
+                                   "ERR You should send CLUSTER FAILOVER to a replica");
+    } else if (member->fail_over.is_active) {
+        member->plan.outlet.answer(member->plan.outlet.context, ticket,
+                                   "ERR A fail-over is under way already");
+    } else if (refused != NULL) {
+        member->plan.outlet.answer(member->plan.outlet.context, ticket, refused);
+    } else {
+        member_wish_begin(member, &member->fail_over, ticket, 0);
+        member->fail_over_how = how;
+        member->fail_over_epoch = shard->epoch;
+        member->make_way_ms = 0;
+    }
+    member_settle(member);
+}
+
+/* A disk that was in trouble is trusted again after a while. Version 0.1.0 does not tell of its
+ * disk, and is in no group that uses later features. */
+static bool is_trusted(const struct member *member, const struct member_node *node) {
+    bool tells = node->features.known != 0 || member->state.features != 0;
+    return tells && member_disk_of(node) == MEMBER_DISK_WRITES &&
+           (node->trouble_ms == 0 || member->now_ms - node->trouble_ms >= DISK_TRUSTED_MS);
+}
+
+/* The one in sync that holds most, and first of those whose disks are trusted. */
+static const struct member_node *successor(struct member *member, bool must_be_trusted) {
+    const struct member_node *best = NULL;
+    for (uint16_t i = 0; map_of(member) != NULL && i < map_of(member)->nodes_count; i++) {
+        const struct member_node *node = member_node_at(member, i);
+        if (!member_is_mate(member, i) || !map_of(member)->nodes[i].is_in_sync ||
+            map_of(member)->nodes[i].no_failover || !node->is_follower || node->stops_ms != 0 ||
+            member_lacks_data_link(member, node) ||
+            member_is_silent(member, node, member->timing.silent_ms)) {
+            continue;
+        }
+        int trust = is_trusted(member, node) - (best != NULL && is_trusted(member, best));
+        if (best == NULL || trust > 0 || (trust == 0 && node->position > best->position)) {
+            best = node;
+        }
+    }
+    return best != NULL && must_be_trusted && !is_trusted(member, best) ? NULL : best;
+}
+
+/* ---- a disk that takes no writes ----
+ *
+ * A primary whose disk has been full, or has failed, for RELIEF_MS hands over by itself to a
+ * replica that can write. This cannot go to and fro: see is_trusted(). An attempt that failed is
+ * repeated after RELIEF_RETRY_MS.
+ */
+
+/* Notes which disks of the shard take no writes. */
+static void note_troubles(struct member *member) {
+    const struct map *map = map_of(member);
+    MAP_FOR_SHARD(map, map->nodes[member_me(member)].shard, i) {
+        struct member_node *node = member_node_at(member, i);
+        if (member_disk_of(node) != MEMBER_DISK_WRITES) {
+            node->trouble_ms = member->now_ms;
+        }
+    }
+    if (member->role != MEMBER_PRIMARY || member->replication.disk == MEMBER_DISK_WRITES) {
+        member->trouble_since_ms = 0;
+    } else if (member->trouble_since_ms == 0) {
+        member->trouble_since_ms = member->now_ms;
+    }
+}
+
+/* A leader has to write what it proposes. If its disk fails, it asks another voter once to lead. */
+static bool gives_leadership(struct member *member, uint64_t trouble_ms) {
+    return member->replication.disk == MEMBER_DISK_FAILS && member_leads(member) &&
+           trouble_ms < RELIEF_MS + member->timing.election_ms && member_transfer(member);
+}
+
+static bool relief_settle(struct member *member) {
+    note_troubles(member);
+    uint64_t trouble_ms =
+        member->trouble_since_ms == 0 ? 0 : member->now_ms - member->trouble_since_ms;
+    if (trouble_ms < RELIEF_MS || member->now_ms < member->relief_ms || member->hand.is_active) {
+        return false;
+    }
+    const struct member_node *to = successor(member, true);
+    if (to == NULL || gives_leadership(member, trouble_ms)) {
+        return false;
+    }
+    bool fails = member->replication.disk == MEMBER_DISK_FAILS;
+    char text[MAP_ID_TEXT_BYTES];
+    member_say(member, MEMBER_WARNING,
+               "This primary accepts no writes, since its disk %s: replica %s takes over.",
+               fails ? "fails" : "is full", map_id_format(text, to->id.bytes));
+    member->relief_ms = member->now_ms + RELIEF_RETRY_MS;
+    hand_begin(member, &to->id);
+    return true;
+}
+
+/* ---- before the node stops ---- */
+
+/* The others may need this vote: member_voters.c. A leader of version 0.1.0 spares nobody: it
+ * replaces voters that have failed, and lets one of two go once the other one votes alone. */
+static bool is_needed(const struct member *member) {
+    struct raft_id id = member_leader(member);
+    const struct member_node *leader = member_node_find(member, &id);
+    bool can_spare = leader == NULL || leader->features.known != 0;
+    bool is_spared = can_spare ? member->is_spared : member_has_votes_without(member);
+    return member_votes_with(member) > 0 && !is_spared;
+}
+
+/* In a cluster of two nodes the one that stays is to vote alone. True: that, another leader, or its
+ * leave is to be waited for. */
+static bool leave_vote(struct member *member) {
+    if (!member_leads(member)) {
+        return is_needed(member);
+    }
+    if (member->leads_since_ms == 0) {
+        return true; /* Just elected, it may not have heard those that it can hand over to. */
+    }
+    if (member_votes_with(member) > 2) {
+        member->leave.is_done = member->leave.is_done || member_transfer(member);
+        /* If only nodes without a vote stay, one of them gets a vote first. */
+        return member->leave.is_done || member_can_retire(member, &member->file.id);
+    }
+    if (member_can_retire(member, &member->file.id)) {
+        member_retire(member, &member->file.id);
+        member->leave.is_done = true;
+    }
+    return member->leave.is_done;
+}
+
+/* Most of the voters are gone, perhaps all are told to end: nothing can be handed over. */
+static bool nobody_leads(const struct member *member) {
+    return member_lacks_votes(member) ||
+           (member->lost_ms != 0 &&
+            member->now_ms - member->lost_ms >= 2 * member->timing.election_ms);
+}
+
+/* Whether the replica could succeed this primary once it is in sync. The last pulse of a silent
+ * replica may be of an earlier process, so then only its link to the log counts. */
+static bool may_come(struct member *member, uint16_t place) {
+    const struct member_node *node = member_node_at(member, place);
+    if (map_of(member)->nodes[place].no_failover) {
+        return false;
+    }
+    if (member_is_silent(member, node, member->timing.silent_ms)) {
+        return node->is_follower || member->replication.is_copying;
+    }
+    return node->stops_ms == 0 && member_disk_of(node) == MEMBER_DISK_WRITES;
+}
+
+/* When the replica was last seen to load its data, to get its copy, or to catch up. 0: never. */
+static uint64_t progress_ms(const struct member *member, const struct member_node *node) {
+    if (member_is_silent(member, node, member->timing.silent_ms)) {
+        return 0;
+    }
+    if (node->is_follower) {
+        bool is_behind = node->position < node->mark ||
+                         (node->heir_reading != 0 && node->position < node->heir_mark);
+        /* After a full copy, a replica reports no position until its snapshot is on disk. */
+        return !is_behind ? 0 : node->position == 0 ? member->now_ms : node->moved_ms;
+    }
+    bool loads = (node->pulse.flags & MEMBER_PULSE_LOADING) != 0;
+    return loads || member->replication.is_copying ? member->now_ms : 0;
+}
+
+/* Notes the progress of replicas on their way into the in-sync set. Returns true if this primary is
+ * to serve on and wait for one of them. */
+static bool await_successor(struct member *member) {
+    uint64_t began_ms = member_self(member)->stops_ms;
+    uint64_t reserve_ms = (member->leave.deadline_ms - began_ms) / 4;
+    reserve_ms = reserve_ms < LEAVE_RESERVE_MS ? reserve_ms : LEAVE_RESERVE_MS;
+    bool is_any_coming = false;
+    uint64_t last_ms = member->coming_ms != 0 ? member->coming_ms : member->now_ms;
+    MEMBER_FOR_MATES(member, i) {
+        if (may_come(member, i)) {
+            uint64_t ms = progress_ms(member, member_node_at(member, i));
+            last_ms = ms > last_ms ? ms : last_ms;
+            is_any_coming = true;
+        }
+    }
+    if (!is_any_coming || member->now_ms + reserve_ms >= member->leave.deadline_ms) {
+        return false;
+    }
+    if (member->coming_ms == 0) {
+        member_say(member, MEMBER_NOTICE,
+                   "No replica can take over yet. This primary serves on while one catches up.");
+    }
+    member->coming_ms = last_ms;
+    /* A replica needs a heartbeat to promise, and another one to be seen in the set. */
+    return member->now_ms - last_ms < COMING_PATIENCE_MS + 2 * member->timing.heartbeat_ms;
+}
+
+/* Takes the next step before the node stops: a successor for its shard, then its vote. */
+static bool leave_settle(struct member *member) {
+    if (!member->leave.is_active) {
+        return false;
+    }
+    if (nobody_leads(member)) {
+        member_answer(member, &member->leave, "ERR Nobody leads the cluster any more");
+        return true;
+    }
+    if (member->now_ms >= member->leave.deadline_ms) {
+        bool lacks_votes = member->role != MEMBER_PRIMARY && is_needed(member);
+        member_answer(member, &member->leave,
+                      lacks_votes ? "ERR Too few voters are left: without this node the cluster "
+                                    "cannot decide, and primaries may answer CLUSTERDOWN"
+                                  : "ERR The hand-over did not end in time");
+        return true;
+    }
+    if (member->hand.is_active) {
+        return false;
+    }
+    const struct member_node *to = member->role == MEMBER_PRIMARY ? successor(member, false) : NULL;
+    if (to != NULL) {
+        hand_begin(member, &to->id);
+        return true;
+    }
+    if ((member->role == MEMBER_PRIMARY && await_successor(member)) || leave_vote(member)) {
+        return false;
+    }
+    member_answer(member, &member->leave, NULL);
+    return true;
+}
+
+void member_leave(struct member *member, uint64_t ticket, uint64_t timeout_ms, uint64_t now_ms) {
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+    member_wish_begin(member, &member->leave, ticket, timeout_ms);
+    member->is_spared = false;
+    member->coming_ms = 0;
+    member_self(member)->stops_ms = member->now_ms;
+    member->is_beating = true;
+    member_settle(member);
+}
+
+void member_stay(struct member *member, uint64_t now_ms) {
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+    member_self(member)->stops_ms = 0;
+    if (member->leave.is_active) {
+        member_answer(member, &member->leave, "ERR The node does not stop");
+    }
+}
+
+bool member_handover_settle(struct member *member) {
+    if (member->state.map == NULL || member_me(member) == MAP_NOBODY) {
+        return false;
+    }
+    bool has_fail_over = fail_over_settle(member);
+    bool has_leave = leave_settle(member);
+    bool has_relief = relief_settle(member);
+    return hand_settle(member) || has_fail_over || has_leave || has_relief;
+}

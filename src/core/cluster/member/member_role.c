@@ -1,0 +1,135 @@
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/cluster/member/member_core.h"
+
+/* ---- another epoch, another primary: what was promised and granted in the last one is over
+ * ---- */
+
+static void epoch_set(struct member *member, uint64_t epoch) {
+    member->epoch = epoch;
+    member->asks_since_ms = 0;
+    member->voters_until_ms = 0;
+    member->voters_ask_ms = 0;
+    if (member->hand.is_active) {
+        member->hand.is_active = false; /* it was done, or somebody else was faster */
+    }
+    member_sync_forget(member);
+}
+
+static enum member_role_kind role_of(const struct member *member) {
+    const struct map_shard *shard = member_shard(member);
+    bool refuses = member->file.refused_epoch == shard->epoch;
+    if (shard->primary == member_me(member)) {
+        bool is_granted = memcmp(shard->granted, member->start.bytes, MAP_ID_BYTES) == 0;
+        return is_granted && !refuses ? MEMBER_PRIMARY : MEMBER_WAITS;
+    }
+    return refuses ? MEMBER_WAITS : MEMBER_REPLICA;
+}
+
+/* ---- telling ---- */
+
+/* A former primary has none: writes that still wait there may be missing at its successor, also if
+ * members of the successor's in-sync set had them. */
+static size_t list_peers(const struct member *member, struct raft_id *peers) {
+    const struct map *map = member->state.map;
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        if (member->role == MEMBER_PRIMARY && map->nodes[i].is_in_sync &&
+            !member_node_at((struct member *)member, i)->is_leaving) {
+            memcpy(peers[count++].bytes, map->nodes[i].id, MAP_ID_BYTES);
+        }
+    }
+    return count;
+}
+
+/* Lists the replicas that an election could choose, now or once they have joined the set. */
+static size_t list_heirs(struct member *member, struct raft_id *heirs) {
+    const struct map *map = member->state.map;
+    bool has_heirs = member->role == MEMBER_PRIMARY && member_may_move(member);
+    size_t count = 0;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (has_heirs &&
+            (map->nodes[i].is_in_sync || node->is_joining || node->heir_reading != 0)) {
+            heirs[count++] = node->id;
+        }
+    }
+    return count;
+}
+
+static void role_fill(const struct member *member, struct member_role *role) {
+    const struct map *map = member->state.map;
+    const struct map_shard *shard = member_shard(member);
+    memset(role, 0, sizeof(*role)); /* so that equal ones have equal bytes */
+    role->kind = member->role;
+    role->epoch = shard->epoch;
+    role->is_paused = member->hand.is_active;
+    role->quorum = shard->quorum;
+    role->is_known = member_may_move(member) && member_is_known(member);
+    if (member->role == MEMBER_REPLICA) {
+        memcpy(role->primary.bytes, map->nodes[shard->primary].id, MAP_ID_BYTES);
+        role->facts = map->nodes[shard->primary].facts;
+    }
+}
+
+/* Tells the role if anything of it has changed, and returns whether it has. */
+static bool role_tell(struct member *member) {
+    struct raft_id *peers = memory_alloc((size_t)2 * MAP_NODES_MAX * sizeof(*peers));
+    struct member_role *role = memory_alloc(sizeof(*role));
+    role_fill(member, role);
+    size_t count = list_peers(member, peers);
+    role->heir_count = list_heirs(member, peers + count);
+    uint64_t hash = XXH3_64bits(role, sizeof(*role));
+    hash = XXH3_64bits_withSeed(peers, (count + role->heir_count) * sizeof(*peers), hash) | 1;
+    bool is_new = hash != member->role_hash;
+    if (is_new) {
+        member->role_hash = hash;
+        role->peers = peers;
+        role->peer_count = count;
+        role->heirs = peers + count;
+        member->plan.outlet.role(member->plan.outlet.context, role);
+    }
+    memory_free(role);
+    memory_free(peers);
+    return is_new;
+}
+
+static void say_role(const struct member *member) {
+    static const char *const words[] = {
+        [MEMBER_WAITS] = "waits for the cluster to choose a primary of its shard",
+        [MEMBER_PRIMARY] = "is a primary",
+        [MEMBER_REPLICA] = "is a replica",
+    };
+    member_say((struct member *)member, MEMBER_NOTICE, "This node %s, epoch %llu.",
+               words[member->role], (unsigned long long)member->epoch);
+}
+
+bool member_role_settle(struct member *member) {
+    const struct map_shard *shard = member_shard(member);
+    if (shard == NULL) {
+        return false;
+    }
+    bool is_new_epoch = shard->epoch != member->epoch;
+    if (is_new_epoch) {
+        epoch_set(member, shard->epoch);
+    }
+    member_refusal_settle(member);
+    enum member_role_kind role = role_of(member);
+    bool is_new = role != member->role || is_new_epoch;
+    if (is_new && member->lease_until_ms != 0) {
+        member->lease_until_ms = 0;
+        member->plan.outlet.lease(member->plan.outlet.context, 0);
+    }
+    if (role != member->role) {
+        member->replication.is_stopped = false; /* until the replication says so in this role */
+    }
+    member->role = role;
+    if (is_new) {
+        say_role(member);
+    }
+    bool is_told = role_tell(member);
+    if (is_new) {
+        member->is_beating = true; /* who is concerned hears of it at once */
+    }
+    return is_told;
+}

@@ -1,0 +1,401 @@
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
+
+#define SPARE_LOOK_NODES 100u
+
+/* What a primary knows of its replicas in this epoch. */
+void member_sync_forget(struct member *member) {
+    for (size_t i = 0; i < member->node_count; i++) {
+        struct member_node *node = &member->nodes[i];
+        node->granted_until_ms = 0;
+        node->is_leaving = false;
+        node->is_follower = false;
+        node->has_mark = false;
+        node->heir_reading = 0;
+        node->position = 0;
+        node->moved_ms = member->now_ms;
+        node->orphan_ms = 0;
+    }
+    member->sync_index = 0;
+    member->sync_set_hash = 0;
+    member->quorum_reading = 0;
+}
+
+static uint64_t set_hash(const struct member *member) {
+    const struct map *map = member->state.map;
+    uint64_t hash = member->epoch | 1;
+    MEMBER_FOR_MATES(member, i) {
+        if (map->nodes[i].is_in_sync) {
+            hash = XXH3_64bits_withSeed(map->nodes[i].id, MAP_ID_BYTES, hash);
+        }
+    }
+    return hash;
+}
+
+/* ---- followers: their marks ---- */
+
+/* Clears the replication state of nodes outside this shard. That state is no longer updated, so it
+ * would be stale if such a node joined the shard. */
+static void forget_others(struct member *member) {
+    const struct map *map = member->state.map;
+    if (member->sync_index == map->index) {
+        return;
+    }
+    member->sync_index = map->index;
+    for (size_t i = 0; i < member->node_count; i++) {
+        struct member_node *node = &member->nodes[i];
+        if (!node->is_follower && !node->has_mark && !node->is_leaving) {
+            continue;
+        }
+        uint16_t place = map_find(map, node->id.bytes);
+        if (place == MAP_NOBODY || !member_is_mate(member, place)) {
+            node->is_follower = false;
+            node->has_mark = false;
+            node->is_leaving = false;
+        }
+    }
+}
+
+/* The set has changed: what was acknowledged until now, a new member must hold. */
+static void marks_renew(struct member *member) {
+    uint64_t hash = set_hash(member);
+    for (size_t i = 0; hash != member->sync_set_hash && i < member->node_count; i++) {
+        member->nodes[i].has_mark = false;
+    }
+    member->quorum_reading = hash == member->sync_set_hash ? member->quorum_reading : 0;
+    member->sync_set_hash = hash;
+}
+
+/* Notes how far each replica of the shard has come. */
+static void follow(struct member *member) {
+    const struct member_replication *replication = &member->replication;
+    MEMBER_FOR_MATES(member, i) {
+        member_node_at(member, i)->is_follower = false;
+    }
+    for (size_t i = 0; i < replication->follower_count; i++) {
+        struct member_node *node = member_node_find(member, &replication->followers[i].id);
+        uint16_t place = map_find(member->state.map, replication->followers[i].id.bytes);
+        if (node == NULL || place == MAP_NOBODY || !member_is_mate(member, place)) {
+            continue;
+        }
+        uint64_t position = replication->followers[i].position;
+        if (position != node->position || position >= replication->position) {
+            node->moved_ms = member->now_ms;
+        }
+        node->is_follower = true;
+        node->position = position;
+        if (!node->has_mark) {
+            node->has_mark = true;
+            node->mark = replication->position;
+        }
+    }
+    MEMBER_FOR_MATES(member, i) {
+        struct member_node *node = member_node_at(member, i);
+        node->has_mark &= node->is_follower;
+    }
+}
+
+/* ---- proposals, one at a time ---- */
+
+static void propose_done(struct member *member, uint64_t ticket, const char *error) {
+    (void)ticket;
+    (void)error; /* another epoch: then all of this is somebody else's */
+    member->is_sync_proposed = false;
+    for (size_t i = 0; i < member->node_count; i++) {
+        member->nodes[i].is_joining = false;
+    }
+}
+
+static void put_change(const struct member *member, const struct map_change *change,
+                       struct buffer *changes) {
+    struct map_change *copy = memory_copy(change, sizeof(*change));
+    copy->epoch = member->epoch;
+    map_change_write(copy, changes);
+    memory_free(copy);
+}
+
+static bool is_gone(const struct member *member, const struct member_node *node) {
+    return member_is_silent(member, node, member->timing.silent_ms) ||
+           member_holds_up_lease(member, node);
+}
+
+/* Writes the change by which the replica joins the in-sync set or leaves it, and logs it. */
+static void put_in_sync(struct member *member, uint16_t node, enum map_change_kind kind, bool flag,
+                        struct buffer *changes) {
+    static const char *const reasons[] = {
+        [MEMBER_DISK_WRITES] = "",
+        [MEMBER_DISK_FULL] = ": its disk is full",
+        [MEMBER_DISK_FAILS] = ": its disk fails",
+    };
+    const struct member_node *who = member_node_at(member, node);
+    struct map_change change = {.kind = kind, .flag = flag};
+    memcpy(change.node, member->state.map->nodes[node].id, MAP_ID_BYTES);
+    put_change(member, &change, changes);
+    char text[MAP_ID_TEXT_BYTES];
+    member_say(member, MEMBER_NOTICE, "Replica %s %s the in-sync set%s.",
+               map_id_format(text, change.node), flag ? "joins" : "leaves",
+               flag || is_gone(member, who) ? "" : reasons[member_disk_of(who)]);
+}
+
+/* ---- members that leave ---- */
+
+/* It lacks some of the log, and has come to hold no more of it for a while. */
+static bool is_stuck(const struct member *member, const struct member_node *node) {
+    uint64_t since_ms = node->moved_ms > member->woke_ms ? node->moved_ms : member->woke_ms;
+    return node->position < member->replication.position &&
+           member->now_ms - since_ms >= member->timing.failed_ms;
+}
+
+/* A member that is gone leaves once the others hold what it held, and until then there is no lease.
+ * So one that is stuck leaves with it. If its disk takes no writes, or only relays reach it, it
+ * leaves before that, unless the quorum needs it. `left`: members that are not gone. */
+static bool must_leave(const struct member *member, const struct member_node *node,
+                       bool is_any_gone, uint32_t left) {
+    bool has_cause = member_disk_of(node) != MEMBER_DISK_WRITES || node->route.is_used;
+    bool is_spare = has_cause && left > member_shard(member)->quorum;
+    return is_gone(member, node) || (is_stuck(member, node) && (is_any_gone || is_spare));
+}
+
+/* Members that are to leave cease to count for the quorum: it may be that their links to this log
+ * live, so what they acknowledge would be held by nobody who stays. True: one more does, or counts
+ * again. */
+static bool mark_leaving(struct member *member) {
+    const struct map *map = member->state.map;
+    bool is_any_gone = false;
+    uint32_t left = 1; /* this node */
+    MEMBER_FOR_MATES(member, i) {
+        if (map->nodes[i].is_in_sync) {
+            bool is_one = is_gone(member, member_node_at(member, i));
+            is_any_gone |= is_one;
+            left += !is_one;
+        }
+    }
+    bool has_changed = false;
+    MEMBER_FOR_MATES(member, i) {
+        struct member_node *node = member_node_at(member, i);
+        bool is_leaving = map->nodes[i].is_in_sync && must_leave(member, node, is_any_gone, left);
+        left -= is_leaving && !is_gone(member, node);
+        if (is_leaving != node->is_leaving) {
+            node->is_leaving = is_leaving;
+            node->leaving_ms = member->now_ms;
+            node->leaving_reading = member->readings;
+            node->leaving_mark = 0;
+            has_changed = true;
+        }
+    }
+    return has_changed;
+}
+
+/* Counts the staying members whose replication links have outlasted the leaver's trouble. That
+ * trouble began before the leaver ceased to count, and before its next two heartbeats were due. */
+static uint32_t count_linked(struct member *member, const struct member_node *leaver) {
+    const struct map *map = member->state.map;
+    uint64_t since_ms = leaver->heard_ms + 2 * member->timing.heartbeat_ms;
+    since_ms = leaver->leaving_ms < since_ms ? leaver->leaving_ms : since_ms;
+    uint32_t linked = 1; /* this node */
+    for (size_t i = 0; i < member->replication.follower_count; i++) {
+        const struct member_follower *follower = &member->replication.followers[i];
+        uint16_t place = map_find(map, follower->id.bytes);
+        linked += place != MAP_NOBODY && member_is_mate(member, place) &&
+                  map->nodes[place].is_in_sync && !member_node_at(member, place)->is_leaving &&
+                  follower->heard_ms >= since_ms;
+    }
+    return linked;
+}
+
+/* Whether the shard can do without the leaver as a successor. If the staying members lack the links
+ * for a quorum, the leaver may be the only node that has them. A member that is gone holds up the
+ * lease, so the primary waits only until a relay to that member would have been found. */
+static bool is_dispensable(struct member *member, const struct member_node *leaver) {
+    return count_linked(member, leaver) >= member_shard(member)->quorum ||
+           (is_gone(member, leaver) &&
+            member->now_ms - leaver->leaving_ms >= member->timing.silent_ms);
+}
+
+/* Writes the changes by which the leaving members leave. If the `staying` members are too few to
+ * confirm a write, the others become reserves, once the group has agreed on the level for that.
+ * Otherwise a leaver can no longer be elected, so only dispensable members leave. */
+static void put_leavers(struct member *member, uint32_t staying, struct buffer *changes) {
+    const struct map *map = member->state.map;
+    const struct map_shard *shard = member_shard(member);
+    bool are_reserves = staying < shard->quorum && shard->slots > 0 &&
+                        member_features(member).known_by_group >= FEATURES_LINKS;
+    if (are_reserves && member->state.features < FEATURES_LINKS) {
+        member_features_propose(member, FEATURES_LINKS);
+        return;
+    }
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        if (map->nodes[i].is_in_sync && node->is_leaving &&
+            (staying < shard->quorum || is_dispensable(member, node))) {
+            put_in_sync(member, i, are_reserves ? MAP_RESERVE : MAP_IN_SYNC, false, changes);
+        }
+    }
+}
+
+/* They leave once those that stay hold all that they held when they counted last: that is known
+ * from the next reading on, or if they do not follow the log any more it is no more than there was
+ * of it. A primary that does not hear the voters either removes nobody: probably it hears nothing
+ * at all, and a member must succeed it. */
+static void remove_leaving(struct member *member, struct buffer *changes) {
+    const struct map *map = member->state.map;
+    uint64_t held = 0;
+    uint64_t stays = UINT64_MAX;
+    uint32_t staying = 1; /* this node */
+    uint32_t leaving = 0;
+    MEMBER_FOR_MATES(member, i) {
+        if (map->nodes[i].is_in_sync) {
+            struct member_node *node = member_node_at(member, i);
+            if (node->is_leaving && node->leaving_reading == member->readings) {
+                return;
+            }
+            if (node->is_leaving && node->leaving_mark == 0) {
+                node->leaving_mark = member->replication.position;
+            }
+            uint64_t most = node->is_follower ? node->position : node->leaving_mark;
+            held = node->is_leaving && most > held ? most : held;
+            stays = !node->is_leaving && node->position < stays ? node->position : stays;
+            staying += !node->is_leaving;
+            leaving += node->is_leaving;
+        }
+    }
+    if (leaving > 0 && stays >= held && member_hears_voters(member)) {
+        put_leavers(member, staying, changes);
+    }
+}
+
+/* ---- members that join ---- */
+
+/* A follower in the set may be elected, so it must have every slot that was moved here. Its mark
+ * may be older than these. So it becomes an heir first, for whom moves wait, and joins when it has
+ * what the log held by then. */
+static bool has_moved_slots(struct member *member, struct member_node *node) {
+    if (!member_may_move(member)) {
+        return true;
+    }
+    if (node->heir_reading == 0) {
+        node->heir_reading = member->readings;
+        node->heir_mark = 0;
+    }
+    if (node->heir_reading == member->readings) {
+        return false;
+    }
+    if (node->heir_mark == 0) {
+        node->heir_mark = member->replication.position;
+    }
+    return node->position >= node->heir_mark;
+}
+
+/* Moves do not wait for a follower that is gone or stuck on its way into the set. It begins again
+ * with a new mark. */
+static void drop_heirs(struct member *member) {
+    MEMBER_FOR_MATES(member, i) {
+        struct member_node *node = member_node_at(member, i);
+        if (node->heir_reading != 0 && (!node->is_follower || is_stuck(member, node))) {
+            node->heir_reading = 0;
+            node->has_mark = false;
+        }
+    }
+}
+
+static void add_followers(struct member *member, struct buffer *changes) {
+    const struct map *map = member->state.map;
+    MEMBER_FOR_MATES(member, i) {
+        struct member_node *node = member_node_at(member, i);
+        if (!map->nodes[i].is_in_sync && node->is_follower && node->has_mark &&
+            node->position >= node->mark && node->is_heard && node->pulse.epoch == member->epoch &&
+            node->granted_until_ms > member->now_ms &&
+            (node->pulse.flags & (MEMBER_PULSE_REFUSES | MEMBER_PULSE_LOADING)) == 0 &&
+            !member_is_silent(member, node, member->timing.silent_ms) &&
+            has_moved_slots(member, node)) {
+            node->is_joining = true;
+            node->heir_reading = 0;
+            put_in_sync(member, i, MAP_IN_SYNC, true, changes);
+        }
+    }
+}
+
+/* Every member holds what there was when the quorum was to change: what was acknowledged under the
+ * old one is safe under any. Meanwhile replies wait for the larger one. */
+static bool quorum_may_change(struct member *member) {
+    const struct map *map = member->state.map;
+    if (member->quorum_reading == 0) {
+        member->quorum_reading = member->readings;
+        member->quorum_mark = 0;
+    }
+    if (member->quorum_reading == member->readings) {
+        return false;
+    }
+    if (member->quorum_mark == 0) {
+        member->quorum_mark = member->replication.position;
+    }
+    bool is_held = true;
+    MEMBER_FOR_MATES(member, i) {
+        const struct member_node *node = member_node_at(member, i);
+        is_held &= !map->nodes[i].is_in_sync ||
+                   (node->is_follower && node->position >= member->quorum_mark);
+    }
+    return is_held;
+}
+
+static void set_quorum(struct member *member, struct buffer *changes) {
+    uint16_t quorum = member->plan.settings.quorum == 0 ? 1 : member->plan.settings.quorum;
+    const struct map_shard *shard = member_shard(member);
+    if (shard->quorum == quorum && !shard->lacks_member) {
+        member->quorum_reading = 0;
+    } else if (quorum_may_change(member)) {
+        struct map_change change = {.kind = MAP_QUORUM, .slot = quorum};
+        memcpy(change.node, member->file.id.bytes, MAP_ID_BYTES);
+        put_change(member, &change, changes);
+    }
+}
+
+/* Gives a spare replica to a shard that lacks one. Each look compares all shards, and nobody is in
+ * a hurry. So a large cluster skips a heartbeat for each SPARE_LOOK_NODES. */
+static void give_replica(struct member *member, struct buffer *changes) {
+    uint64_t beats = 1 + member->state.map->nodes_count / SPARE_LOOK_NODES;
+    if (!member->is_beating || member->beats % beats != 0 ||
+        !member->plan.settings.migrates_replicas) {
+        return;
+    }
+    struct map_change change;
+    if (member_spares_give(member, &change)) {
+        put_change(member, &change, changes);
+    }
+}
+
+bool member_sync_settle(struct member *member) {
+    if (member->role != MEMBER_PRIMARY || member_me(member) == MAP_NOBODY ||
+        member->state.merge.number != 0) {
+        return false;
+    }
+    forget_others(member);
+    marks_renew(member);
+    follow(member);
+    drop_heirs(member);
+    if (member->is_sync_proposed || member->hand.is_active || !member->replication.is_loaded) {
+        return false; /* Who is being removed counts for nothing until that is settled. */
+    }
+    if (mark_leaving(member)) {
+        return true;
+    }
+    struct buffer changes = BUFFER_EMPTY;
+    remove_leaving(member, &changes);
+    if (changes.length == 0) {
+        add_followers(member, &changes);
+    }
+    if (changes.length == 0) {
+        set_quorum(member, &changes);
+    }
+    if (changes.length == 0) {
+        give_replica(member, &changes);
+    }
+    member->is_sync_proposed = changes.length > 0;
+    if (member->is_sync_proposed) {
+        member_propose_changes(member, &changes, propose_done, 0);
+    }
+    buffer_free(&changes);
+    return false;
+}

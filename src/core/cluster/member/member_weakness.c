@@ -1,0 +1,86 @@
+#include "base/memory.h"
+#include "core/cluster/member/member_core.h"
+
+/* Looked at with every so many heartbeats. */
+#define LOOK_BEATS 10
+
+/* The leader hears every node, each other one those of its shard. Of the rest the map tells. */
+static struct weakness_node look_at(struct member *member, uint16_t i, uint16_t my_shard) {
+    const struct map_node *place = &member->state.map->nodes[i];
+    const struct member_node *node = member_node_at(member, i);
+    bool is_heard = member->leads_since_ms != 0 || place->shard == my_shard;
+    return (struct weakness_node){
+        .is_away = place->has_failed ||
+                   (is_heard && member_is_silent(member, node, member->timing.failed_ms)),
+        .is_voter = member_is_voter(member, &node->id),
+        .is_disk_low = member_disk_is_low(node),
+        .disk = member_disk_of(node),
+    };
+}
+
+/* Finds what is weak now. The slots of a map are searched only once if none of them is marked. */
+static void find(struct member *member, struct weaknesses *found) {
+    const struct map *map = member->state.map;
+    uint16_t count = map == NULL ? 0 : map->nodes_count;
+    uint16_t me = member_me(member);
+    uint16_t my_shard = me < count ? map->nodes[me].shard : (uint16_t)MAP_NOBODY;
+    struct weakness_node *nodes = memory_alloc_zeroed((count + 1u) * sizeof(*nodes));
+    for (uint16_t i = 0; i < count; i++) {
+        nodes[i] = look_at(member, i, my_shard);
+    }
+    struct member_status status;
+    member_status_read(member, &status);
+    struct weakness_view view = {
+        .map = map,
+        .nodes = nodes,
+        .voters = status.voters,
+        .has_leader = !raft_id_is_none(&status.leader),
+        .is_overridden = member_is_overridden(member),
+        .is_unmarked = map != NULL && map->index == member->unmarked_index &&
+                       memcmp(map->group, member->unmarked_group.bytes, MAP_ID_BYTES) == 0,
+    };
+    weakness_find(&view, found);
+    if (map != NULL && weakness_count(found, WEAKNESS_HALF_MOVED) == 0) {
+        member->unmarked_index = map->index;
+        memcpy(member->unmarked_group.bytes, map->group, MAP_ID_BYTES);
+    }
+    memory_free(nodes);
+}
+
+/* A line of the log for each kind. */
+static void say(struct member *member, const struct weaknesses *list, bool is_over) {
+    for (enum weakness_kind kind = 0; kind < WEAKNESS_KINDS; kind++) {
+        struct buffer text = BUFFER_EMPTY;
+        if (is_over ? weakness_write_title(list, kind, &text)
+                    : weakness_write_kind(list, kind, &text)) {
+            member_say(member, is_over ? MEMBER_NOTICE : MEMBER_WARNING, "Cluster: %s%.*s%s",
+                       is_over ? "this is over: " : "", (int)text.length, text.bytes,
+                       is_over ? "." : "");
+        }
+        buffer_free(&text);
+    }
+}
+
+static void show(struct member *member, const struct weaknesses *told) {
+    buffer_clear(&member->weakness_text);
+    weakness_write(told, &member->weakness_text);
+    buffer_append_byte(&member->weakness_text, '\0');
+    buffer_clear(&member->weakness_counts);
+    weakness_write_counts(told, &member->weakness_counts);
+    buffer_append_byte(&member->weakness_counts, '\0');
+}
+
+void member_weakness_beat(struct member *member) {
+    if (member->beats % LOOK_BEATS != 1) {
+        return;
+    }
+    struct weaknesses *lists = memory_alloc(3 * sizeof(*lists));
+    struct weaknesses *found = &lists[0];
+    find(member, found);
+    weakness_follow(&member->weaknesses, found, member->now_ms, &lists[1], &lists[2]);
+    say(member, &lists[1], false);
+    say(member, &lists[2], true);
+    weakness_told(&member->weaknesses, found);
+    show(member, found);
+    memory_free(lists);
+}

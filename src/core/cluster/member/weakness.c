@@ -1,0 +1,446 @@
+#include "core/cluster/member/weakness.h"
+
+#include "base/memory.h"
+#include "core/cluster/map/placement.h"
+
+#include <stdio.h>
+
+/* With fewer, one of them decides alone. */
+#define VOTERS_LEAST 3
+/* The default of log-segment-size. */
+#define DISK_LOG_BYTES ((uint64_t)64 << 20)
+#define DISK_ENOUGH_PARTS 10
+
+/* A sentence is "TITLE (NAMES): EXPLANATION." Clients split a value of INFO at "," and "=" if it
+ * has both, so there is no "=". */
+struct kind_row {
+    const char *code;
+    const char *title;
+    const char *explanation; /* and what helps */
+};
+
+static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
+    [WEAKNESS_NO_MAP] = {"no_map", "The node waits for the map of the cluster that it joins", NULL},
+    [WEAKNESS_TWO_CLUSTERS] =
+        {"two_clusters",
+         "The cluster was founded anew by CLUSTER OVERRIDE, and the old one goes on",
+         "both may take writes for the same slots. CLUSTER MEET of a node of the other one makes "
+         "them one again, with the data of the new one: what the old one took meanwhile is kept in "
+         "divergence/"},
+    [WEAKNESS_NO_MAJORITY] = {"no_majority", "No majority of the voters is there",
+                              "the map cannot change, and no primary can be replaced. If they run "
+                              "at new addresses, send CLUSTER MEET with each of these to one node"},
+    [WEAKNESS_SHARD_DOWN] =
+        {"shard_down",
+         "A primary has failed, and nobody can take its place without losing what it has "
+         "acknowledged",
+         "its slots are down until it is back, or CLUSTER FAILOVER TAKEOVER overrides at a "
+         "replica"},
+    [WEAKNESS_NO_QUORUM] =
+        {"no_quorum", "The write quorum is out of reach",
+         "clients of this shard get NOQUORUM errors. Start the missing replicas, or lower "
+         "write-quorum"},
+    [WEAKNESS_DISK_FULL] =
+        {"disk_full", "The disk is full, or the log has reached log-size-max",
+         "a primary refuses writes, and a replica falls behind. Make room there, or raise "
+         "log-size-max"},
+    [WEAKNESS_DISK_FAILS] = {"disk_fails", "The disk fails",
+                             "a primary refuses writes, and a replica falls behind. The log of "
+                             "that node has the error"},
+    [WEAKNESS_DISK_LOW] = {"disk_low", "The disk is nearly full",
+                           "snapshots and writes will soon fail there. Make room on that disk"},
+    [WEAKNESS_HALF_MOVED] =
+        {"half_moved", "Slots are half moved",
+         "clients get ASK and TRYAGAIN for them. If no tool is moving them any more, run "
+         "tarn-cluster heal"},
+    [WEAKNESS_FEW_VOTERS] = {"few_voters", "Fewer than three voters",
+                             "if the one that votes is lost, no primary is replaced"},
+    [WEAKNESS_VOTERS_TOGETHER] =
+        {"voters_together", "Most of the voters are in one zone or on one host",
+         "after its loss no primary is replaced. Add nodes in a third zone or on a third host, or "
+         "lower cluster-voters"},
+    [WEAKNESS_SINGLE_COPY] =
+        {"single_copy", "The data has a single copy",
+         "no replica is in sync, so the slots are lost with the node. Start its replica, or run "
+         "tarn-cluster heal"},
+    [WEAKNESS_ONE_ZONE] =
+        {"one_zone", "The loss of one zone would stop a shard",
+         "too many of its copies are there. Run tarn-cluster heal, or add nodes in another zone"},
+    [WEAKNESS_ONE_HOST] =
+        {"one_host", "The loss of one host would stop a shard",
+         "too many of its copies are there. Run tarn-cluster heal, or add nodes on another host"},
+};
+
+/* ---- finding ---- */
+
+static struct weakness *add(struct weaknesses *found, enum weakness_kind kind) {
+    if (found->count == WEAKNESSES_MAX) {
+        return NULL;
+    }
+    struct weakness *weakness = &found->items[found->count++];
+    *weakness = (struct weakness){.kind = kind};
+    return weakness;
+}
+
+static void write_address(const struct map_node *node, char name[WEAKNESS_NAME_BYTES]) {
+    const struct map_facts *facts = &node->facts;
+    snprintf(name, WEAKNESS_NAME_BYTES, "%s:%u", map_facts_host(facts),
+             map_facts_port(facts, false));
+}
+
+static struct weakness *add_shard(struct weaknesses *found, enum weakness_kind kind,
+                                  const struct map *map, uint16_t shard) {
+    struct weakness *weakness = add(found, kind);
+    if (weakness != NULL) {
+        memcpy(weakness->subject, map->shards[shard].id, MAP_ID_BYTES);
+        write_address(&map->nodes[map->shards[shard].primary], weakness->name);
+    }
+    return weakness;
+}
+
+static void add_node(struct weaknesses *found, enum weakness_kind kind,
+                     const struct map_node *node) {
+    struct weakness *weakness = add(found, kind);
+    if (weakness != NULL) {
+        memcpy(weakness->subject, node->id, MAP_ID_BYTES);
+        write_address(node, weakness->name);
+    }
+}
+
+/* If all nodes name the same zone, the cluster is not meant to outlive that zone. */
+static bool has_several_zones(const struct map *map) {
+    for (uint16_t i = 1; i < map->nodes_count; i++) {
+        if (strcmp(map->nodes[i].facts.zone, map->nodes[0].facts.zone) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Copies of a shard's data that are whole and there. */
+struct copies {
+    uint32_t count;
+    uint32_t in_one_zone; /* the most that one zone has, if they name their zones ... */
+    uint32_t on_one_host; /* ... and one host */
+    uint16_t nodes[MAP_NODES_MAX];
+};
+
+/* Different zones are different hosts, though a proxy may give them one address. */
+static bool is_one_host(const struct map_facts *a, const struct map_facts *b) {
+    bool are_named = a->zone[0] != '\0' && b->zone[0] != '\0';
+    return placement_is_one_host(a, b) && (!are_named || placement_is_one_zone(a, b));
+}
+
+static void copies_compare(const struct map *map, uint32_t i, struct copies *copies) {
+    const struct map_facts *facts = &map->nodes[copies->nodes[i]].facts;
+    uint32_t in_zone = 0;
+    uint32_t on_host = 0;
+    for (uint32_t j = 0; j < copies->count; j++) {
+        const struct map_facts *other = &map->nodes[copies->nodes[j]].facts;
+        in_zone += facts->zone[0] != '\0' && placement_is_one_zone(facts, other);
+        on_host += is_one_host(facts, other);
+    }
+    copies->in_one_zone = in_zone > copies->in_one_zone ? in_zone : copies->in_one_zone;
+    copies->on_one_host = on_host > copies->on_one_host ? on_host : copies->on_one_host;
+}
+
+static void copies_read(const struct weakness_view *view, uint16_t shard, struct copies *copies) {
+    const struct map *map = view->map;
+    copies->count = 0;
+    copies->in_one_zone = 0;
+    copies->on_one_host = 0;
+    MAP_FOR_SHARD(map, shard, i) {
+        if (map->nodes[i].is_in_sync && !view->nodes[i].is_away) {
+            copies->nodes[copies->count++] = i;
+        }
+    }
+    for (uint32_t i = 0; i < copies->count; i++) {
+        copies_compare(map, i, copies);
+    }
+}
+
+/* The shard goes on without any one of so many copies, but not without so many at once. Behind a
+ * write quorum W, W must be left for writes, and all but W - 1 for a failover. */
+static bool would_stop(uint32_t copies, uint32_t lost, uint32_t quorum) {
+    uint32_t needed = quorum > 1 && quorum <= copies ? copies - quorum + 1 : 1;
+    needed = quorum > needed ? quorum : needed;
+    return lost == copies || (copies > needed && copies - lost < needed);
+}
+
+/* Finds what a shard with slots lacks: a primary, its write quorum, or copies that stand apart. */
+static void find_in_shard(const struct weakness_view *view, uint16_t shard, bool has_zones,
+                          struct weaknesses *found) {
+    const struct map *map = view->map;
+    const struct map_shard *place = &map->shards[shard];
+    if (map->nodes[place->primary].has_failed) {
+        add_shard(found, WEAKNESS_SHARD_DOWN, map, shard);
+    }
+    if (view->nodes[place->primary].is_away) {
+        return;
+    }
+    struct copies copies;
+    copies_read(view, shard, &copies);
+    if (copies.count < place->quorum) {
+        struct weakness *weakness = add_shard(found, WEAKNESS_NO_QUORUM, map, shard);
+        size_t length = weakness == NULL ? 0 : strlen(weakness->name);
+        if (weakness != NULL) {
+            snprintf(weakness->name + length, sizeof(weakness->name) - length,
+                     " has %u of %u members", copies.count, place->quorum);
+        }
+    }
+    if (copies.count <= 1) {
+        add_shard(found, WEAKNESS_SINGLE_COPY, map, shard);
+        return;
+    }
+    if (has_zones && would_stop(copies.count, copies.in_one_zone, place->quorum)) {
+        add_shard(found, WEAKNESS_ONE_ZONE, map, shard);
+    }
+    if (would_stop(copies.count, copies.on_one_host, place->quorum)) {
+        add_shard(found, WEAKNESS_ONE_HOST, map, shard);
+    }
+}
+
+/* Finds the nodes whose disk takes no writes, or soon will not. */
+static void find_disks(const struct weakness_view *view, struct weaknesses *found) {
+    for (uint16_t i = 0; i < view->map->nodes_count; i++) {
+        const struct weakness_node *node = &view->nodes[i];
+        if (!node->is_away && (node->disk != MEMBER_DISK_WRITES || node->is_disk_low)) {
+            add_node(found,
+                     node->disk == MEMBER_DISK_FULL    ? WEAKNESS_DISK_FULL
+                     : node->disk == MEMBER_DISK_FAILS ? WEAKNESS_DISK_FAILS
+                                                       : WEAKNESS_DISK_LOW,
+                     &view->map->nodes[i]);
+        }
+    }
+}
+
+bool weakness_disk_is_low(uint64_t free_bytes, uint64_t disk_bytes, uint64_t data_bytes) {
+    return free_bytes < disk_bytes / DISK_ENOUGH_PARTS && free_bytes < DISK_LOG_BYTES + data_bytes;
+}
+
+/* Two nodes share the largest thing that the cluster has several of: a zone, or else a host. */
+static bool are_together(const struct map_node *a, const struct map_node *b, bool has_zones) {
+    return has_zones ? placement_is_one_zone(&a->facts, &b->facts)
+                     : placement_is_one_host(&a->facts, &b->facts);
+}
+
+/* Finds a majority of the voters in one zone or on one host, if the cluster has nodes elsewhere. */
+static void find_voters(const struct weakness_view *view, bool has_zones,
+                        struct weaknesses *found) {
+    const struct map *map = view->map;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        size_t voters = 0;
+        size_t nodes = 0;
+        for (uint16_t j = 0; view->nodes[i].is_voter && j < map->nodes_count; j++) {
+            bool is_near = are_together(&map->nodes[i], &map->nodes[j], has_zones);
+            nodes += is_near;
+            voters += is_near && view->nodes[j].is_voter;
+        }
+        if (2 * voters > view->voters && nodes < map->nodes_count) {
+            add_node(found, WEAKNESS_VOTERS_TOGETHER, &map->nodes[i]);
+        }
+    }
+}
+
+/* A shard's slots that CLUSTER SETSLOT has marked as migrating or importing. */
+struct marked {
+    uint32_t count;
+    uint16_t first;
+};
+
+/* Finds the shards with marked slots. The first such slot is a part of the subject. So a tool that
+ * gets on from slot to slot causes only short weaknesses, which are never told. */
+static void find_half_moved(const struct map *map, struct weaknesses *found) {
+    struct marked *shards = memory_alloc_zeroed((map->nodes_count + 1u) * sizeof(*shards));
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const struct map_slot *place = &map->slots[slot];
+        uint16_t shard = place->owner == MAP_NOBODY && place->importer != MAP_NOBODY
+                             ? map->nodes[place->importer].shard
+                             : place->owner;
+        if ((place->migrating_to != MAP_NOBODY || place->importer != MAP_NOBODY) &&
+            shard != MAP_NOBODY && shards[shard].count++ == 0) {
+            shards[shard].first = slot;
+        }
+    }
+    for (uint16_t shard = 0; shard < map->nodes_count; shard++) {
+        const struct marked *marked = &shards[shard];
+        struct weakness *weakness =
+            marked->count == 0 ? NULL : add_shard(found, WEAKNESS_HALF_MOVED, map, shard);
+        if (weakness != NULL) {
+            memcpy(weakness->subject, &marked->first, sizeof(marked->first));
+            size_t length = strlen(weakness->name);
+            snprintf(weakness->name + length, sizeof(weakness->name) - length, " has %u",
+                     marked->count);
+        }
+    }
+    memory_free(shards);
+}
+
+void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
+    found->count = 0;
+    if (view->map == NULL) {
+        add(found, WEAKNESS_NO_MAP);
+        return;
+    }
+    if (view->is_overridden) {
+        add(found, WEAKNESS_TWO_CLUSTERS);
+    }
+    if (!view->has_leader) {
+        add(found, WEAKNESS_NO_MAJORITY);
+    }
+    if (!view->is_unmarked) {
+        find_half_moved(view->map, found);
+    }
+    bool has_zones = has_several_zones(view->map);
+    if (view->voters < VOTERS_LEAST) {
+        add(found, WEAKNESS_FEW_VOTERS);
+    } else {
+        find_voters(view, has_zones, found);
+    }
+    find_disks(view, found);
+    for (uint16_t shard = 0; shard < view->map->nodes_count; shard++) {
+        if (view->map->shards[shard].epoch != 0 && view->map->shards[shard].slots > 0) {
+            find_in_shard(view, shard, has_zones, found);
+        }
+    }
+}
+
+/* ---- over time ---- */
+
+static struct weakness_record *record_of(struct weakness_history *history,
+                                         const struct weakness *weakness) {
+    for (size_t i = 0; i < history->count; i++) {
+        struct weakness_record *record = &history->records[i];
+        if (record->weakness.kind == weakness->kind &&
+            memcmp(record->weakness.subject, weakness->subject, MAP_ID_BYTES) == 0) {
+            return record;
+        }
+    }
+    if (history->count == WEAKNESSES_MAX) {
+        return NULL;
+    }
+    struct weakness_record *record = &history->records[history->count++];
+    *record = (struct weakness_record){.weakness = *weakness};
+    return record;
+}
+
+static void list_add(struct weaknesses *list, const struct weakness *weakness) {
+    list->items[list->count++] = *weakness;
+}
+
+/* Tells of a weakness once it has been there, or has been gone, for long enough. False: there is
+ * nothing to remember any more. */
+static bool record_follow(struct weakness_record *record, bool is_there, uint64_t now_ms,
+                          struct weaknesses *begun, struct weaknesses *over) {
+    if (is_there != record->is_there) {
+        record->is_there = is_there;
+        record->since_ms = now_ms;
+    }
+    uint64_t lasting_ms = is_there && record->weakness.kind == WEAKNESS_HALF_MOVED
+                              ? WEAKNESS_HALF_MOVED_MS
+                              : WEAKNESS_LASTING_MS;
+    if (is_there != record->is_told && now_ms - record->since_ms >= lasting_ms) {
+        record->is_told = is_there;
+        list_add(is_there ? begun : over, &record->weakness);
+    }
+    return record->is_there || record->is_told;
+}
+
+void weakness_follow(struct weakness_history *history, const struct weaknesses *found,
+                     uint64_t now_ms, struct weaknesses *begun, struct weaknesses *over) {
+    bool is_found[WEAKNESSES_MAX] = {false};
+    begun->count = 0;
+    over->count = 0;
+    for (size_t i = 0; i < found->count; i++) {
+        struct weakness_record *record = record_of(history, &found->items[i]);
+        if (record != NULL) {
+            record->weakness = found->items[i]; /* its name may be another one */
+            is_found[record - history->records] = true;
+        }
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < history->count; i++) {
+        if (record_follow(&history->records[i], is_found[i], now_ms, begun, over)) {
+            history->records[kept++] = history->records[i];
+        }
+    }
+    history->count = kept;
+}
+
+void weakness_told(const struct weakness_history *history, struct weaknesses *told) {
+    told->count = 0;
+    for (size_t i = 0; i < history->count; i++) {
+        if (history->records[i].is_told) {
+            list_add(told, &history->records[i].weakness);
+        }
+    }
+}
+
+/* ---- texts ---- */
+
+size_t weakness_count(const struct weaknesses *list, enum weakness_kind kind) {
+    size_t count = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        count += list->items[i].kind == kind;
+    }
+    return count;
+}
+
+static void write_names(const struct weaknesses *list, enum weakness_kind kind,
+                        struct buffer *text) {
+    size_t written = 0;
+    for (size_t i = 0; i < list->count && written < WEAKNESS_NAMES_MAX; i++) {
+        const struct weakness *weakness = &list->items[i];
+        if (weakness->kind == kind && weakness->name[0] != '\0') {
+            buffer_format(text, "%s%s", written++ == 0 ? " (" : ", ", weakness->name);
+        }
+    }
+    size_t count = weakness_count(list, kind);
+    if (written > 0 && count > written) {
+        buffer_format(text, " and %zu more", count - written);
+    }
+    if (written > 0) {
+        buffer_append_byte(text, ')');
+    }
+}
+
+bool weakness_write_title(const struct weaknesses *list, enum weakness_kind kind,
+                          struct buffer *text) {
+    if (weakness_count(list, kind) == 0) {
+        return false;
+    }
+    buffer_append_string(text, kind_rows[kind].title);
+    write_names(list, kind, text);
+    return true;
+}
+
+bool weakness_write_kind(const struct weaknesses *list, enum weakness_kind kind,
+                         struct buffer *text) {
+    if (!weakness_write_title(list, kind, text)) {
+        return false;
+    }
+    if (kind_rows[kind].explanation != NULL) {
+        buffer_format(text, ": %s", kind_rows[kind].explanation);
+    }
+    buffer_append_byte(text, '.');
+    return true;
+}
+
+void weakness_write(const struct weaknesses *list, struct buffer *text) {
+    for (enum weakness_kind kind = 0; kind < WEAKNESS_KINDS; kind++) {
+        size_t before = text->length;
+        if (before > 0) {
+            buffer_append_string(text, WEAKNESS_SEPARATOR);
+        }
+        if (!weakness_write_kind(list, kind, text)) {
+            text->length = before;
+        }
+    }
+}
+
+void weakness_write_counts(const struct weaknesses *list, struct buffer *text) {
+    for (enum weakness_kind kind = 0; kind < WEAKNESS_KINDS; kind++) {
+        buffer_format(text, "%s%s=%zu", kind == 0 ? "" : ",", kind_rows[kind].code,
+                      weakness_count(list, kind));
+    }
+}

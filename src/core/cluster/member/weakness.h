@@ -1,0 +1,115 @@
+/* Weaknesses: what a cluster could not survive now, or needs a person for. INFO cluster and the log
+ * tell them.
+ *
+ *   weakness_find()    the map, who is away, whose disk is full -> what is weak at this moment
+ *   weakness_follow()  that, and the time -> what has lasted long enough to be told, or is over
+ *   weakness_write()   sentences for people; weakness_write_counts(): numbers for programs
+ *
+ * Pure functions. Each kind is a row of the table in weakness.c.
+ */
+#ifndef TARN_MEMBER_WEAKNESS_H
+#define TARN_MEMBER_WEAKNESS_H
+
+#include "core/cluster/member/member.h"
+
+/* Of more at a time, some are not told. */
+#define WEAKNESSES_MAX 256
+/* A sentence names no more shards or nodes. */
+#define WEAKNESS_NAMES_MAX 8
+/* An election or a restart passes sooner, and is not told. */
+#define WEAKNESS_LASTING_MS 2000
+/* A slot that a tool moves key by key mostly arrives sooner. */
+#define WEAKNESS_HALF_MOVED_MS 5000
+#define WEAKNESS_NAME_BYTES (MAP_NAME_BYTES + 48)
+/* Stands between two sentences, and in none of them. */
+#define WEAKNESS_SEPARATOR " | "
+
+/* The worst first: so they are told. */
+enum weakness_kind {
+    WEAKNESS_NO_MAP,
+    WEAKNESS_TWO_CLUSTERS,
+    WEAKNESS_NO_MAJORITY,
+    WEAKNESS_SHARD_DOWN,
+    WEAKNESS_NO_QUORUM,
+    WEAKNESS_DISK_FULL,
+    WEAKNESS_DISK_FAILS,
+    WEAKNESS_DISK_LOW,
+    WEAKNESS_HALF_MOVED,
+    WEAKNESS_FEW_VOTERS,
+    WEAKNESS_VOTERS_TOGETHER,
+    WEAKNESS_SINGLE_COPY,
+    WEAKNESS_ONE_ZONE,
+    WEAKNESS_ONE_HOST,
+    WEAKNESS_KINDS,
+};
+
+struct weakness {
+    enum weakness_kind kind;
+    unsigned char subject[MAP_ID_BYTES]; /* the shard or node; zero: the cluster */
+    char name[WEAKNESS_NAME_BYTES];      /* its address; "" for the cluster */
+};
+
+struct weaknesses {
+    size_t count;
+    struct weakness items[WEAKNESSES_MAX];
+};
+
+/* What a node knows of another one. */
+struct weakness_node {
+    bool is_away;
+    bool is_voter;
+    bool is_disk_low;
+    enum member_disk disk;
+};
+
+struct weakness_view {
+    const struct map *map;             /* NULL: none has come yet */
+    const struct weakness_node *nodes; /* of the map, in its order */
+    size_t voters;
+    bool has_leader;
+    bool is_overridden; /* two clusters take writes for the same slots */
+    bool is_unmarked;   /* the caller knows that no slot is migrating or importing */
+};
+
+void weakness_find(const struct weakness_view *view, struct weaknesses *found);
+/* Returns how many weaknesses of this kind the list has. */
+size_t weakness_count(const struct weaknesses *list, enum weakness_kind kind);
+
+/* A node with so little free disk could not save its data again, or begin a new file of the log. A
+ * tenth of the disk is always enough, since some nodes never save. */
+bool weakness_disk_is_low(uint64_t free_bytes, uint64_t disk_bytes, uint64_t data_bytes);
+
+/* ---- over time ---- */
+
+struct weakness_record {
+    struct weakness weakness;
+    uint64_t since_ms; /* it began, or ended */
+    bool is_there;
+    bool is_told;
+};
+
+struct weakness_history {
+    size_t count;
+    struct weakness_record records[WEAKNESSES_MAX];
+};
+
+/* Answers what is to be told now: what has begun, and what is over. */
+void weakness_follow(struct weakness_history *history, const struct weaknesses *found,
+                     uint64_t now_ms, struct weaknesses *begun, struct weaknesses *over);
+/* All that was told, and is not over. */
+void weakness_told(const struct weakness_history *history, struct weaknesses *told);
+
+/* ---- texts ---- */
+
+/* Appends a sentence for all of this kind. False: there are none. */
+bool weakness_write_kind(const struct weaknesses *list, enum weakness_kind kind,
+                         struct buffer *text);
+/* The same without an explanation: what is over. */
+bool weakness_write_title(const struct weaknesses *list, enum weakness_kind kind,
+                          struct buffer *text);
+/* Appends the sentences of all kinds, with WEAKNESS_SEPARATOR between them. */
+void weakness_write(const struct weaknesses *list, struct buffer *text);
+/* Appends "single_copy=2,one_zone=0 ...": each kind with the number of its shards or nodes. */
+void weakness_write_counts(const struct weaknesses *list, struct buffer *text);
+
+#endif

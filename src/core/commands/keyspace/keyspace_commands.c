@@ -1,0 +1,282 @@
+#include "core/commands/keyspace/keyspace_commands.h"
+
+#include "base/glob.h"
+#include "base/memory.h"
+#include "core/commands/keyspace/keys.h"
+#include "core/store/hidden_slots.h"
+
+/* On a replica, whose expired keys stay, RANDOMKEY gives up after so many of them: as in Redis. */
+#define RANDOM_TRIES_MAX 100
+
+/* ---- KEYS ---- */
+
+struct listing {
+    struct call *call;
+    struct span pattern;
+    bool takes_any;
+};
+
+static void list_key(void *element, void *context) {
+    const struct listing *listing = context;
+    struct call *call = listing->call;
+    struct span key = entry_key(element);
+    if (reply_is_full(call->reply)) {
+        return;
+    }
+    if ((listing->takes_any || glob_match(listing->pattern, key)) &&
+        !keys_is_expired(call, element)) {
+        reply_bulk(call->reply, key);
+        call->gather->count++;
+    }
+}
+
+static void keys(struct call *call) {
+    struct gather *gather = call->gather;
+    const struct store *store = call->environment->keyspace->stores[gather->store_index];
+    struct listing listing = {
+        .call = call,
+        .pattern = call->args[1],
+        .takes_any = glob_is_any(call->args[1]),
+    };
+    if (gather_is_first(gather)) {
+        gather->mark = reply_mark_here(call->reply);
+    }
+    for (uint32_t slot = store_next_visible_slot(store, call->database, 0);
+         slot < SLOTS && !reply_is_full(call->reply);
+         slot = store_next_visible_slot(store, call->database, slot + 1)) {
+        const struct table *table = store_table(store, call->database, (uint16_t)slot);
+        uint64_t position = 0;
+        do {
+            position = table_scan(table, position, list_key, &listing);
+        } while (position != 0);
+    }
+    if (gather_is_last(gather)) {
+        reply_array_at(call->reply, gather->mark, gather->count);
+    }
+}
+
+/* ---- RANDOMKEY ---- */
+
+/* Any entry of the database in all stores with equal chance, or NULL. */
+static struct entry *random_entry(const struct call *call) {
+    const struct keyspace *keyspace = call->environment->keyspace;
+    struct random *random = call->environment->random;
+    uint64_t count = keyspace_visible_keys(keyspace, call->database);
+    if (count == 0) {
+        return NULL;
+    }
+    uint64_t place = random_below(random, count);
+    uint32_t i = 0;
+    while (place >= store_visible_keys(keyspace->stores[i], call->database)) {
+        place -= store_visible_keys(keyspace->stores[i], call->database);
+        i++;
+    }
+    return store_random_visible(keyspace->stores[i], call->database, random);
+}
+
+static void randomkey(struct call *call) {
+    for (int tries = 1;; tries++) {
+        const struct entry *entry = random_entry(call);
+        if (entry == NULL) {
+            reply_null(call->reply);
+            return;
+        }
+        bool is_last = call->keeps_expired && tries == RANDOM_TRIES_MAX;
+        if (is_last || !keys_is_expired(call, entry)) {
+            reply_bulk(call->reply, entry_key(entry));
+            return;
+        }
+        keys_let_go(call, entry);
+    }
+}
+
+/* ---- databases ---- */
+
+static void dbsize(struct call *call) {
+    struct gather *gather = call->gather;
+    const struct store *store = call->environment->keyspace->stores[gather->store_index];
+    gather->count += store_visible_keys(store, call->database);
+    if (gather_is_last(gather)) {
+        reply_integer(call->reply, (int64_t)gather->count);
+    }
+}
+
+/* ASYNC and SYNC mean the same here: a flush takes the tables away at once, and what they held is
+ * freed by and by without holding up anyone. False: the reply is a syntax error. */
+static bool parse_flush_options(struct call *call) {
+    if (call->args_count == 1 || (call->args_count == 2 && (span_is(call->args[1], "async") ||
+                                                            span_is(call->args[1], "sync")))) {
+        return true;
+    }
+    call_reply_syntax_error(call);
+    return false;
+}
+
+static bool is_used(const struct keyspace *keyspace, uint32_t database) {
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        if (keyspace->stores[i]->databases[database] != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Empties a database. As in Redis, clients drop their caches even if it was empty. Returns the
+ * number of removed keys. */
+static uint64_t flush(struct call *call, uint32_t database) {
+    call_invalidate_all(call);
+    const struct effect effect = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
+    return is_used(call->environment->keyspace, database) ? call_emit_to_database(call, &effect)
+                                                          : 0;
+}
+
+/* Tells the observer of a command on whole databases, which held so many keys. */
+static void tell_change(const struct call *call, enum databases_change change, uint64_t keys) {
+    const struct call_observer *observer = &call->environment->observer;
+    if (observer->databases != NULL) {
+        observer->databases(observer->context, call, change, keys);
+    }
+}
+
+static void flushdb(struct call *call) {
+    if (parse_flush_options(call)) {
+        tell_change(call, DATABASES_FLUSHED, flush(call, call->database));
+        reply_ok(call->reply);
+    }
+}
+
+static void flushall(struct call *call) {
+    if (parse_flush_options(call)) {
+        uint64_t keys = 0;
+        for (uint32_t i = 0; i < call->environment->keyspace->database_count; i++) {
+            keys += flush(call, i);
+        }
+        tell_change(call, DATABASES_ALL_FLUSHED, keys);
+        reply_ok(call->reply);
+    }
+}
+
+/* Both numbers are read before either is looked at: Redis' order of errors. */
+static void swapdb(struct call *call) {
+    if (call->environment->keyspace->has_one_database) {
+        reply_error(call->reply, "ERR SWAPDB is not allowed in cluster mode");
+        return;
+    }
+    static const char *const errors[2] = {"ERR invalid first DB index",
+                                          "ERR invalid second DB index"};
+    int64_t numbers[2];
+    for (uint32_t i = 0; i < 2; i++) {
+        if (!call_integer(call, i + 1, &numbers[i], errors[i])) {
+            return;
+        }
+        if (numbers[i] < INT32_MIN || numbers[i] > INT32_MAX) {
+            reply_error(call->reply, errors[i]);
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        if (numbers[i] < 0 || numbers[i] >= call->environment->keyspace->database_count) {
+            reply_error(call->reply, "ERR DB index is out of range");
+            return;
+        }
+    }
+    uint64_t keys = 0;
+    if (numbers[0] != numbers[1]) {
+        keys = keyspace_keys(call->environment->keyspace, (uint32_t)numbers[0]) +
+               keyspace_keys(call->environment->keyspace, (uint32_t)numbers[1]);
+        call_emit_to_database(call, &(struct effect){.kind = EFFECT_DATABASE_SWAP,
+                                                     .number = numbers[0] << 32 | numbers[1]});
+    }
+    tell_change(call, DATABASES_SWAPPED, keys);
+    reply_ok(call->reply);
+}
+
+/* ---- rows ---- */
+
+static const char *const tips_of_flush[] = {"request_policy:all_shards",
+                                            "response_policy:all_succeeded", NULL};
+
+const struct command keyspace_commands[] = {
+    {
+        .name = "dbsize",
+        .arity = 1,
+        .flags = COMMAND_READONLY | COMMAND_FAST | COMMAND_GATHERS,
+        .categories = CATEGORY_KEYSPACE,
+        .run = dbsize,
+        .group = "server",
+        .since = "1.0.0",
+        .complexity = "O(1)",
+        .summary = "Answers how many keys the database has.",
+        .syntax = "",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:agg_sum"),
+    },
+    {
+        .name = "flushall",
+        .arity = -1,
+        .flags = COMMAND_WRITE | COMMAND_ALL_WORKERS | COMMAND_WAITS,
+        .rules = RULE_FLUSHES_ALL | RULE_DELETES,
+        .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,
+        .run = flushall,
+        .group = "server",
+        .since = "1.0.0",
+        .complexity = "O(1); memory is freed by and by",
+        .summary = "Removes all keys of all databases.",
+        .syntax = "[flush-type=ASYNC@4.0.0|SYNC@6.2.0]",
+        .tips = tips_of_flush,
+    },
+    {
+        .name = "flushdb",
+        .arity = -1,
+        .flags = COMMAND_WRITE | COMMAND_ALL_WORKERS,
+        .rules = RULE_DELETES,
+        .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,
+        .run = flushdb,
+        .group = "server",
+        .since = "1.0.0",
+        .complexity = "O(1); memory is freed by and by",
+        .summary = "Removes all keys of the database.",
+        .syntax = "[flush-type=ASYNC@4.0.0|SYNC@6.2.0]",
+        .tips = tips_of_flush,
+    },
+    {
+        .name = "keys",
+        .arity = 2,
+        .flags = COMMAND_READONLY | COMMAND_GATHERS,
+        .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,
+        .run = keys,
+        .group = "generic",
+        .since = "1.0.0",
+        .complexity = "O(N) with N the number of keys in the database",
+        .summary = "Answers all keys that match a pattern.",
+        .syntax = "pattern",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "nondeterministic_output_order"),
+    },
+    {
+        .name = "randomkey",
+        .arity = 1,
+        .flags = COMMAND_READONLY | COMMAND_ALL_WORKERS,
+        .categories = CATEGORY_KEYSPACE,
+        .run = randomkey,
+        .group = "generic",
+        .since = "1.0.0",
+        .complexity = "O(1)",
+        .summary = "Answers any key of the database.",
+        .syntax = "",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:special",
+                             "nondeterministic_output"),
+    },
+    {
+        .name = "swapdb",
+        .arity = 3,
+        .flags = COMMAND_WRITE | COMMAND_FAST | COMMAND_ALL_WORKERS,
+        .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,
+        .databases = {.first = 1},
+        .run = swapdb,
+        .group = "server",
+        .since = "4.0.0",
+        .complexity = "O(N) with N the number of watched keys in both databases",
+        .summary = "Lets two databases change places.",
+        .syntax = "index1 index2",
+    },
+    {.name = NULL},
+};

@@ -1,0 +1,71 @@
+#include "core/commands/keyspace/restoring.h"
+
+#include "base/hash/crc64.h"
+#include "core/store/payload/dump_footer.h"
+
+void restoring_init(struct restoring *restoring, int64_t now_ms) {
+    /* The decoding is left out: it is large, and most payloads need none. */
+    restoring->begun_ms = now_ms;
+    restoring->is_unfinished = false;
+    restoring->checked_bytes = 0;
+    restoring->crc = CRC64_EMPTY;
+    restoring->is_decoding = false;
+    restoring->translated = BUFFER_EMPTY;
+    restoring->content = VALUE_CONTENT_EMPTY;
+}
+
+/* Adds the next piece of the payload to the checksum. True: that was the last one. */
+static bool check_piece(struct restoring *restoring, struct span payload) {
+    size_t left = payload.length - restoring->checked_bytes;
+    size_t length = left < RESTORING_CHECKED_BYTES ? left : RESTORING_CHECKED_BYTES;
+    restoring->crc =
+        crc64_add(restoring->crc, span_of(payload.bytes + restoring->checked_bytes, length));
+    restoring->checked_bytes += length;
+    return length == left;
+}
+
+/* Begins to decode the payload. A string or a single pack is decoded at once. */
+static enum value_decode_status begin(struct restoring *restoring, struct store *store) {
+    enum value_decode_status status =
+        value_translate(&restoring->payload, restoring->version, &restoring->translated);
+    if (status != VALUE_DECODED) {
+        return status;
+    }
+    restoring->is_decoding = value_decode_begin(store, restoring->payload, &restoring->decoding);
+    return restoring->is_decoding ? VALUE_DECODED
+                                  : value_decode(store, restoring->payload, &restoring->content);
+}
+
+enum restoring_status restoring_step(struct restoring *restoring, struct store *store,
+                                     struct span dumped, enum value_decode_status *decoded) {
+    if (dumped.length < DUMP_FOOTER_BYTES) {
+        return RESTORING_WRONG_FOOTER;
+    }
+    if (!restoring->is_decoding) {
+        restoring->payload = span_of(dumped.bytes, dumped.length - DUMP_FOOTER_BYTES);
+        if (!check_piece(restoring, restoring->payload)) {
+            return RESTORING_UNFINISHED;
+        }
+        if (!dump_footer_read(dumped.bytes + restoring->payload.length, restoring->crc,
+                              &restoring->version)) {
+            return RESTORING_WRONG_FOOTER;
+        }
+        *decoded = begin(restoring, store);
+    }
+    if (restoring->is_decoding) {
+        if (!decoding_step(&restoring->decoding)) {
+            return RESTORING_UNFINISHED;
+        }
+        restoring->is_decoding = false;
+        *decoded = decoding_finish(&restoring->decoding, &restoring->content);
+    }
+    return RESTORING_OVER;
+}
+
+void restoring_end(struct restoring *restoring, struct store *store) {
+    if (restoring->is_decoding) {
+        decoding_drop(&restoring->decoding);
+    }
+    value_content_free(store, &restoring->content);
+    buffer_free(&restoring->translated);
+}

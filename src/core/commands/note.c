@@ -1,0 +1,225 @@
+#include "core/commands/note.h"
+
+#include "base/memory.h"
+#include "base/option.h"
+#include "base/varint.h"
+#include "core/store/slot_text.h"
+
+#define SHARDED 1
+#define SET_AS_BITS 0
+/* A note's effect has at least so many bytes beside its text. */
+#define OVERHEAD_BYTES_MIN (sizeof(NOTE_CHANNEL) + 7)
+
+bool note_is(const struct effect *effect) {
+    return effect->kind == EFFECT_MESSAGE && effect->number == SHARDED &&
+           span_equal(effect->field, span_of_string(NOTE_CHANNEL));
+}
+
+/* Flips the slots that are in `flipped`. */
+static void flip_slots(struct slot_set *set, const struct slot_set *flipped) {
+    for (size_t i = 0; i < SLOT_SET_BYTES; i++) {
+        set->bits[i] ^= flipped->bits[i];
+    }
+}
+
+/* The slots from `first` on and before `end`. */
+struct run {
+    uint32_t first;
+    uint32_t end;
+};
+
+/* Goes on to the set's next run. False: there is none. */
+static bool next_run(const struct slot_set *set, struct run *run) {
+    run->first = slot_set_next(set, run->end);
+    run->end = slot_set_next_missing(set, run->first);
+    return run->first < SLOTS;
+}
+
+/* ---- reading ---- */
+
+static bool take_run(struct span *rest, uint64_t *slot, struct slot_set *set) {
+    uint64_t gap = 0;
+    uint64_t length = 0;
+    if (!varint_read(rest, &gap) || !varint_read(rest, &length) || gap > SLOTS - *slot ||
+        length > SLOTS - *slot - gap) {
+        return false;
+    }
+    for (*slot += gap; length > 0; length--) {
+        slot_set_add(set, (uint16_t)(*slot)++);
+    }
+    return true;
+}
+
+/* The set is empty before. */
+static bool take_set(struct span *rest, struct slot_set *set) {
+    uint64_t form = 0;
+    if (!varint_read(rest, &form) || (form == SET_AS_BITS && rest->length < SLOT_SET_BYTES)) {
+        return false;
+    }
+    if (form == SET_AS_BITS) {
+        memcpy(set->bits, rest->bytes, SLOT_SET_BYTES);
+        *rest = span_of(rest->bytes + SLOT_SET_BYTES, rest->length - SLOT_SET_BYTES);
+    }
+    for (uint64_t slot = 0; form > 1; form--) {
+        if (!take_run(rest, &slot, set)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool take_change(struct span *rest, struct note_change *change) {
+    return varint_read(rest, &change->keys) && varint_read_span(rest, &change->command) &&
+           varint_read_span(rest, &change->arguments) && varint_read_span(rest, &change->client) &&
+           varint_read_span(rest, &change->name) && varint_read_span(rest, &change->user);
+}
+
+bool note_read(const struct effect *effect, struct note *note) {
+    if (!note_is(effect) || effect->value.length == 0) {
+        return false;
+    }
+    struct span rest = span_of(effect->value.bytes + 1, effect->value.length - 1);
+    if (effect->value.bytes[0] == NOTE_CHANGE) {
+        *note = (struct note){.kind = NOTE_CHANGE};
+        return take_change(&rest, &note->change);
+    }
+    if (effect->value.bytes[0] == NOTE_PADDING) {
+        *note = (struct note){.kind = NOTE_PADDING};
+        return true;
+    }
+    *note = (struct note){.kind = NOTE_SLOTS};
+    if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
+        !take_set(&rest, &note->slots_after)) {
+        return false;
+    }
+    flip_slots(&note->slots_after, &note->slots);
+    return true;
+}
+
+/* ---- writing ---- */
+
+static void put_set(struct buffer *out, const struct slot_set *set) {
+    const size_t begin = out->length;
+    uint64_t runs = 0;
+    for (struct run run = {0}; next_run(set, &run);) {
+        runs++;
+    }
+    varint_append(out, 1 + runs);
+    uint32_t end_before = 0;
+    for (struct run run = {0}; next_run(set, &run); end_before = run.end) {
+        varint_append(out, run.first - end_before);
+        varint_append(out, run.end - run.first);
+    }
+    if (out->length - begin > SLOT_SET_BYTES) {
+        out->length = begin;
+        varint_append(out, SET_AS_BITS);
+        buffer_append(out, set->bits, SLOT_SET_BYTES);
+    }
+}
+
+static void put_change(struct buffer *out, const struct note_change *change) {
+    const struct span texts[] = {change->command, change->arguments, change->client, change->name,
+                                 change->user};
+    varint_append(out, change->keys);
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        varint_append(out, texts[i].length);
+        buffer_append_span(out, texts[i]);
+    }
+}
+
+static struct effect effect_of(struct span text) {
+    return (struct effect){
+        .kind = EFFECT_MESSAGE,
+        .field = span_of_string(NOTE_CHANNEL),
+        .value = text,
+        .number = SHARDED,
+        .expiry_ms = ENTRY_NO_EXPIRY,
+    };
+}
+
+struct effect note_effect(const struct note *note, struct buffer *room) {
+    ASSERT(room->length == 0);
+    ASSERT(note->kind != NOTE_PADDING);
+    buffer_append_byte(room, (char)note->kind);
+    if (note->kind == NOTE_CHANGE) {
+        put_change(room, &note->change);
+    } else {
+        struct slot_set difference = note->slots_after;
+        flip_slots(&difference, &note->slots);
+        put_set(room, &note->slots);
+        put_set(room, &difference);
+    }
+    return effect_of(buffer_span(room));
+}
+
+void note_write_padding(struct buffer *content, size_t bytes) {
+    const size_t before = content->length;
+    const size_t length = bytes > OVERHEAD_BYTES_MIN ? bytes - OVERHEAD_BYTES_MIN : 1;
+    char *text = memory_alloc_zeroed(length);
+    text[0] = NOTE_PADDING;
+    effect_write(content, &(struct effect_record){.effect = effect_of(span_of(text, length)),
+                                                  .slot = EFFECT_NODE_SLOT});
+    memory_free(text);
+    ASSERT(content->length - before >= bytes);
+}
+
+/* ---- text ---- */
+
+static bool needs_quotes(struct span word) {
+    for (size_t i = 0; i < word.length; i++) {
+        const unsigned char byte = (unsigned char)word.bytes[i];
+        if (byte <= ' ' || byte > '~' || byte == '"') {
+            return true;
+        }
+    }
+    return word.length == 0;
+}
+
+void note_append_word(struct buffer *text, struct span word) {
+    const bool is_long = word.length > NOTE_WORD_BYTES_MAX;
+    const struct span shown = span_of(word.bytes, is_long ? NOTE_WORD_BYTES_MAX : word.length);
+    if (needs_quotes(shown)) {
+        option_quote(shown, text);
+    } else {
+        buffer_append_span(text, shown);
+    }
+    buffer_append_string(text, is_long ? "..." : "");
+}
+
+void note_append_arguments(struct buffer *text, const struct span *args, uint32_t count) {
+    for (uint32_t i = 0; i < count && i < NOTE_ARGUMENTS_MAX; i++) {
+        buffer_append_string(text, i == 0 ? "" : " ");
+        note_append_word(text, args[i]);
+    }
+    if (count > NOTE_ARGUMENTS_MAX) {
+        buffer_format(text, " ... (%u more)", count - NOTE_ARGUMENTS_MAX);
+    }
+}
+
+static void append_set(struct buffer *text, const char *name, const struct slot_set *set) {
+    buffer_format(text, " %s=%s", name, slot_set_is_empty(set) ? "none" : "");
+    slot_text_append(text, set);
+}
+
+static void append_text(struct buffer *text, const char *name, struct span value) {
+    buffer_format(text, " %s=", name);
+    option_quote(value, text);
+}
+
+void note_append_fields(struct buffer *text, const struct note *note) {
+    if (note->kind == NOTE_PADDING) {
+        buffer_append_string(text, " padding");
+        return;
+    }
+    if (note->kind == NOTE_SLOTS) {
+        append_set(text, "slots", &note->slots);
+        append_set(text, "slots_after", &note->slots_after);
+        return;
+    }
+    append_text(text, "command", note->change.command);
+    append_text(text, "arguments", note->change.arguments);
+    append_text(text, "client", note->change.client);
+    append_text(text, "name", note->change.name);
+    append_text(text, "user", note->change.user);
+    buffer_format(text, " keys=%llu", (unsigned long long)note->change.keys);
+}

@@ -1,0 +1,73 @@
+/* Notes: facts that a primary writes into its log, most of them for a later undo. They change no
+ * data.
+ *
+ *   KIND     TELLS
+ *   change   which command, client and user made a large change. It ends the change's group
+ *   slots    which slots the shard had whole, from the slots note before it up to this one
+ *   padding  nothing: it lengthens its frame (core/replication/redis_padding.h)
+ *
+ * A note is a sharded message (core/commands/effect.h) on NOTE_CHANNEL. Every version reads that
+ * effect, so notes need no feature level. The message's text begins with the kind, in one byte.
+ * Numbers are varints (base/varint.h), and a text is its length and its bytes.
+ *
+ *   KIND     BEHIND THE FIRST BYTE
+ *   change   keys, then the texts command, arguments, client, name and user
+ *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it
+ *   padding  zeros
+ *
+ * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
+ * number of slots since the run before it, and its own length. The shorter form is written.
+ *
+ * A reader ignores what follows the fields that it knows, so later versions can append fields.
+ */
+#ifndef TARN_COMMANDS_NOTE_H
+#define TARN_COMMANDS_NOTE_H
+
+#include "core/commands/effect_codec.h"
+#include "core/store/slot_set.h"
+
+#define NOTE_CHANNEL "__tarn__:note"
+/* A command, script or transaction that changes more keys than this leaves a note. */
+#define NOTE_KEYS_MIN 1000
+/* A note shows so many arguments, and so many bytes of an argument or a name. */
+#define NOTE_ARGUMENTS_MAX 6
+#define NOTE_WORD_BYTES_MAX 80
+
+/* Permanent. */
+enum note_kind { NOTE_CHANGE = 1, NOTE_SLOTS = 2, NOTE_PADDING = 3 };
+
+struct note_change {
+    struct span command;   /* its name in upper case, such as FLUSHALL */
+    struct span arguments; /* the first ones as printable text, shortened */
+    struct span client;    /* its address */
+    struct span name;      /* of CLIENT SETNAME, or empty */
+    struct span user;
+    uint64_t keys; /* that it changed; 0 where that is not known */
+};
+
+struct note {
+    enum note_kind kind;
+    struct note_change change;
+    struct slot_set slots;
+    struct slot_set slots_after; /* that the writer had from this note on: for its successor */
+};
+
+/* Whether the effect is a note of any kind. */
+bool note_is(const struct effect *effect);
+/* False: the effect is no note, or one that this version does not know. Spans point into the
+ * effect's value. */
+bool note_read(const struct effect *effect, struct note *note);
+/* Answers the note as an effect. Its value is appended to `room`, which must be empty. */
+struct effect note_effect(const struct note *note, struct buffer *room);
+/* Appends a padding note to a frame's content, as a group of its own of at least so many bytes. */
+void note_write_padding(struct buffer *content, size_t bytes);
+
+/* Appends the word as printable ASCII, shortened. A word with blanks or other bytes is quoted as
+ * redis-cli does it. */
+void note_append_word(struct buffer *text, struct span word);
+/* Appends the first arguments as such words, and how many are left out. */
+void note_append_arguments(struct buffer *text, const struct span *args, uint32_t count);
+/* Appends the note's fields for tarn-log, each behind a blank. */
+void note_append_fields(struct buffer *text, const struct note *note);
+
+#endif

@@ -1,0 +1,75 @@
+#include "core/commands/sort/sort_pattern.h"
+
+#include "core/commands/hash/hash.h"
+
+/* Where the arrow is in front of a field's name; the length: there is none. */
+static size_t find_arrow(struct span text) {
+    for (size_t i = 0; i + 2 < text.length; i++) {
+        if (memcmp(text.bytes + i, "->", 2) == 0) {
+            return i;
+        }
+    }
+    return text.length;
+}
+
+struct sort_pattern sort_pattern_parse(struct span text) {
+    struct sort_pattern pattern = {.is_element = span_equal(text, span_of("#", 1))};
+    const char *star = text.length == 0 ? NULL : memchr(text.bytes, '*', text.length);
+    if (star == NULL) {
+        return pattern;
+    }
+    size_t before = (size_t)(star - text.bytes);
+    pattern.has_star = true;
+    pattern.before = span_of(text.bytes, before);
+    pattern.behind = span_of(star + 1, text.length - before - 1);
+    size_t arrow = find_arrow(pattern.behind);
+    if (arrow != pattern.behind.length) {
+        pattern.field =
+            span_of(pattern.behind.bytes + arrow + 2, pattern.behind.length - arrow - 2);
+        pattern.behind.length = arrow;
+    }
+    return pattern;
+}
+
+bool sort_pattern_stays_in_slot(const struct sort_pattern *pattern, uint16_t slot) {
+    if (!pattern->has_star) {
+        return true;
+    }
+    struct span start = pattern->before;
+    const char *open = memchr(start.bytes, '{', start.length);
+    const char *close =
+        open == NULL ? NULL : memchr(open, '}', start.length - (size_t)(open - start.bytes));
+    return close != NULL && close != open + 1 && slot_of_key(start) == slot;
+}
+
+bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *pattern,
+                       struct span element, char *scratch, struct sort_value *value) {
+    *value = (struct sort_value){.text = element};
+    if (!pattern->has_star) {
+        return pattern->is_element;
+    }
+    buffer_clear(&reading->key);
+    buffer_append_span(&reading->key, pattern->before);
+    buffer_append_span(&reading->key, element);
+    buffer_append_span(&reading->key, pattern->behind);
+    struct span key = buffer_span(&reading->key);
+    const struct entry *entry = call_read(reading->call, key);
+    if (entry == NULL) {
+        return false;
+    }
+    if (pattern->field.length != 0) {
+        struct timed_value found;
+        bool is_hash = value_type_of(entry) == VALUE_HASH || entry_is_expiring_hash(entry);
+        bool is_found =
+            is_hash && hash_find(reading->call, call_store(reading->call, slot_of_key(key)), entry,
+                                 pattern->field, scratch, &found);
+        value->text = is_found ? found.value : value->text;
+        return is_found;
+    }
+    if (value_type_of(entry) != VALUE_STRING) {
+        return false;
+    }
+    value->string = entry;
+    value->text = value_string(entry, scratch);
+    return true;
+}

@@ -1,0 +1,55 @@
+#include "core/commands/wait.h"
+
+#include "core/commands/command.h"
+
+#include <math.h>
+
+#define MS_PER_SECOND 1000
+
+void call_wait(struct call *call, const struct call_wait *wait) {
+    if (!call_may_wait(call)) {
+        reply_null_array(call->reply);
+        return;
+    }
+    ASSERT((call->command->flags & COMMAND_BLOCKING) != 0);
+    ASSERT(wait->keys_count > 0 && wait->first_key + wait->keys_count <= call->args_count);
+    call->waiting->is_wanted = true;
+    call->waiting->wanted = *wait;
+}
+
+/* The moment at which the timeout ends must fit an int64_t. */
+static bool check_timeout(struct call *call, long double timeout_ms) {
+    if (timeout_ms < 0) {
+        reply_error(call->reply, "ERR timeout is negative");
+        return false;
+    }
+    if (timeout_ms > (long double)(INT64_MAX - call->now_ms)) {
+        reply_error(call->reply, "ERR timeout is out of range");
+        return false;
+    }
+    return true;
+}
+
+bool call_timeout_seconds(struct call *call, uint32_t i, int64_t *timeout_ms) {
+    long double seconds = 0;
+    if (!number_parse_long_double(call->args[i], &seconds)) {
+        reply_error(call->reply, "ERR timeout is not a float or out of range");
+        return false;
+    }
+    long double rounded_ms = ceill(seconds * MS_PER_SECOND);
+    if (!check_timeout(call, rounded_ms)) {
+        return false;
+    }
+    *timeout_ms = (int64_t)rounded_ms;
+    return true;
+}
+
+bool call_timeout_ms(struct call *call, uint32_t i, int64_t *timeout_ms) {
+    int64_t wanted_ms;
+    if (!call_integer(call, i, &wanted_ms, "ERR timeout is not an integer or out of range") ||
+        !check_timeout(call, (long double)wanted_ms)) {
+        return false;
+    }
+    *timeout_ms = wanted_ms;
+    return true;
+}

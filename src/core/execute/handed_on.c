@@ -1,0 +1,64 @@
+#include "core/execute/handed_on.h"
+
+#include "base/assertion.h"
+#include "base/numbers.h"
+#include "core/store/slot.h"
+
+static const struct {
+    const char *name;
+    const char *subcommand; /* NULL: all of them */
+    enum handed_on kind;
+    unsigned left_out;
+} rows[] = {
+    {"pfcount", NULL, HANDED_ON_READ, 0},
+    {"eval", NULL, HANDED_ON_SCRIPT, 0},
+    {"evalsha", NULL, HANDED_ON_SCRIPT, 0},
+    {"script", NULL, HANDED_ON_SCRIPT, 0},
+    {"function", NULL, HANDED_ON_LIBRARY, 0},
+    {"trimslots", NULL, HANDED_ON_TRIMMED_SLOTS, 0},
+    {"cluster", "flushslot", HANDED_ON_TRIMMED_SLOTS, 0},
+    {"cluster", "syncslots", HANDED_ON_LEFT_OUT, LEFT_OUT_SLOT_MOVES},
+};
+
+enum handed_on handed_on_kind(const struct span *args, uint32_t args_count, unsigned *left_out) {
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        if (span_is(args[0], rows[i].name) &&
+            (rows[i].subcommand == NULL ||
+             (args_count > 1 && span_is(args[1], rows[i].subcommand)))) {
+            *left_out |= rows[i].left_out;
+            return rows[i].kind;
+        }
+    }
+    return HANDED_ON_WRITE;
+}
+
+const char *left_out_text(unsigned bit) {
+    if (bit == LEFT_OUT_MODULE_RECORDS) {
+        return "Left out: empty records of modules. They hold no data.";
+    }
+    ASSERT(bit == LEFT_OUT_SLOT_MOVES);
+    return "Left out: reports on slots that move (CLUSTER SYNCSLOTS). The keys are taken.";
+}
+
+/* ---- slots ---- */
+
+static bool read_slot(struct span text, uint16_t *slot) {
+    uint64_t number;
+    if (!number_parse_unsigned(text, &number) || number >= SLOTS) {
+        return false;
+    }
+    *slot = (uint16_t)number;
+    return true;
+}
+
+bool trimmed_slots_range(const struct span *args, uint32_t args_count, uint32_t number,
+                         uint16_t range[2]) {
+    if (span_is(args[0], "cluster")) {
+        bool is_there = number == 0 && args_count > 2 && read_slot(args[2], &range[0]);
+        range[1] = range[0];
+        return is_there;
+    }
+    uint32_t at = 3 + 2 * number;
+    return at + 1 < args_count && read_slot(args[at], &range[0]) &&
+           read_slot(args[at + 1], &range[1]);
+}

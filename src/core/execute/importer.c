@@ -1,0 +1,435 @@
+#include "core/execute/importer.h"
+
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/store/payload/dump_footer.h"
+#include "core/store/payload/value_codec.h"
+#include "core/store/slot_memory.h"
+
+#include <stdio.h>
+
+/* Shows as much of a key or command as helps to find it. */
+#define SHOWN_BYTES_MAX 64
+
+void importer_init(struct importer *importer, const struct importer_plan *plan) {
+    *importer = (struct importer){
+        .environment = plan->environment,
+        .commands = plan->commands,
+        .scripts = plan->scripts,
+        .now_ms = plan->now_ms,
+        .keeps_expired = plan->keeps_expired,
+        .reason = IMPORT_FAILED,
+        .restore = command_table_row(plan->commands, "restore"),
+    };
+    reply_init(&importer->reply, 2);
+}
+
+void importer_free(struct importer *importer) {
+    reply_free(&importer->reply);
+}
+
+/* ---- reports ---- */
+
+static void report_text(struct buffer *report, struct span text) {
+    for (size_t i = 0; i < text.length && i < SHOWN_BYTES_MAX; i++) {
+        char byte = text.bytes[i];
+        buffer_append_byte(report, byte >= ' ' && byte <= '~' ? byte : '?');
+    }
+}
+
+/* What is refused: "key \"name\" of database 3: " and the reason. */
+struct refusal {
+    enum import_status status;
+    const char *reason;
+};
+
+static bool refuse_key(struct importer *importer, const struct rdb_key *key, struct refusal refusal,
+                       struct buffer *report) {
+    buffer_append_string(report, "key \"");
+    report_text(report, key->key);
+    buffer_format(report, "\" of database %u: %s", key->database, refusal.reason);
+    importer->reason = refusal.status;
+    return false;
+}
+
+/* 'command "LPUSH" of key "jobs" in database 3: '. The first argument of nearly all commands that
+ * are not known here is a key. */
+static void report_command(struct importer *importer, const struct aof_command *command,
+                           struct buffer *report) {
+    const struct command_entry *container;
+    const struct command_entry *entry =
+        command_table_resolve(importer->commands, command->args, command->args_count, &container);
+    uint32_t key = entry == NULL || entry->command->keys[0].begin <= 0
+                       ? 1
+                       : (uint32_t)entry->command->keys[0].begin;
+    buffer_append_string(report, "command \"");
+    report_text(report, command->args[0]);
+    if (key < command->args_count) {
+        buffer_append_string(report, "\" of key \"");
+        report_text(report, command->args[key]);
+    }
+    buffer_format(report, "\" in database %u: ", command->database);
+}
+
+static bool refuse_command(struct importer *importer, const struct aof_command *command,
+                           const char *reason, struct buffer *report) {
+    report_command(importer, command, report);
+    buffer_append_string(report, reason);
+    importer->reason = IMPORT_REFUSED;
+    return false;
+}
+
+/* Counts a command that failed during the import. Only the first error text is kept. */
+static void note_failure(struct importer *importer, const char *subject, struct span error) {
+    struct import_result *result = &importer->result;
+    if (result->failed_commands++ == 0) {
+        snprintf(result->failure, sizeof(result->failure), "%s%.*s", subject, (int)error.length,
+                 error.bytes);
+    }
+}
+
+void importer_log_left_out(unsigned left_out) {
+    for (unsigned bit = 1; bit != 0 && bit <= left_out; bit <<= 1) {
+        if ((left_out & bit) != 0) {
+            log_notice("%s", left_out_text(bit));
+        }
+    }
+}
+
+/* ---- keys ---- */
+
+static int64_t access_of(const struct store *store, const struct rdb_key *key) {
+    enum maxmemory_policy policy = store->options->maxmemory_policy;
+    if (maxmemory_policy_is_lfu(policy) && key->frequency != RDB_NO_ACCESS) {
+        return store_access_frequency(store, (uint8_t)key->frequency);
+    }
+    if (!maxmemory_policy_is_lfu(policy) && key->idle_seconds != RDB_NO_ACCESS) {
+        return store_access_idle(store, (uint64_t)key->idle_seconds);
+    }
+    return VALUE_ACCESS_NEW;
+}
+
+static void emit_key(struct importer *importer, const struct rdb_key *key, struct place *place,
+                     struct value_content *content) {
+    struct call call = {
+        .environment = importer->environment,
+        .command = importer->restore,
+        .args = &key->key,
+        .args_count = 1,
+        .database = key->database,
+        .reply = &importer->reply,
+    };
+    call_emit(&call, place,
+              &(struct effect){
+                  .kind = EFFECT_VALUE_RESTORE,
+                  .value = key->payload,
+                  .content = content,
+                  .number = access_of(place->store, key),
+                  .expiry_ms = key->expiry_ms,
+              });
+    importer->result.keys++;
+}
+
+static bool take_key(struct importer *importer, const struct rdb_key *key, struct buffer *report) {
+    struct place place = {
+        .key = key->key, .database = key->database, .slot = slot_of_key(key->key)};
+    place.store = keyspace_store(importer->environment->keyspace, place.slot);
+    place.hash = store_hash(place.store, key->key);
+    place_find(&place);
+    if (place.cell != NULL) {
+        return refuse_key(importer, key,
+                          (struct refusal){IMPORT_DAMAGED, "expected it once, found it twice"},
+                          report);
+    }
+    struct value_content content;
+    store_charge(place.store, place.slot);
+    switch (value_decode(place.store, key->payload, &content)) {
+    case VALUE_DECODED:
+        emit_key(importer, key, &place, &content);
+        return true;
+    case VALUE_EMPTY:
+        importer->result.empty_keys++;
+        return true;
+    case VALUE_NO_MEMORY:
+        return refuse_key(importer, key, (struct refusal){IMPORT_FAILED, "no memory for its value"},
+                          report);
+    default:
+        return refuse_key(importer, key,
+                          (struct refusal){IMPORT_DAMAGED, "expected a value, found a damaged one"},
+                          report);
+    }
+}
+
+bool importer_key(struct importer *importer, const struct rdb_key *key, struct buffer *report) {
+    if (key->database >= importer->environment->keyspace->database_count) {
+        return refuse_key(importer, key,
+                          (struct refusal){IMPORT_REFUSED, "there are not so many databases"},
+                          report);
+    }
+    if (key->key.length > ENTRY_KEY_BYTES_MAX) {
+        return refuse_key(importer, key,
+                          (struct refusal){IMPORT_REFUSED, "a key of this length is too long"},
+                          report);
+    }
+    bool is_expired = key->expiry_ms != ENTRY_NO_EXPIRY && key->expiry_ms <= importer->now_ms;
+    if (is_expired && !importer->keeps_expired) {
+        importer->result.expired_keys++;
+        return true;
+    }
+    return take_key(importer, key, report);
+}
+
+/* ---- commands ---- */
+
+static void change_libraries(struct importer *importer, const struct effect *effect) {
+    struct call call = {
+        .environment = importer->environment,
+        .command = importer->restore,
+        .reply = &importer->reply,
+        .now_ms = importer->now_ms,
+    };
+    call_emit_to_database(&call, effect);
+}
+
+void importer_library(struct importer *importer, struct span source) {
+    struct buffer name = BUFFER_EMPTY;
+    struct buffer error = BUFFER_EMPTY;
+    if (library_read_name(source, &name, &error)) {
+        change_libraries(importer, &(struct effect){.kind = EFFECT_LIBRARY_PUT,
+                                                    .field = buffer_span(&name),
+                                                    .value = source});
+        importer->result.libraries++;
+    } else {
+        note_failure(importer, "a library of functions: ", buffer_span(&error));
+    }
+    buffer_free(&name);
+    buffer_free(&error);
+}
+
+static void restore_libraries(struct importer *importer, struct span payload) {
+    struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
+    struct span source;
+    unsigned version;
+    if (dump_footer_take(&payload, &version)) {
+        while (library_dump_next(&payload, &scratch, &source)) {
+            importer_library(importer, source);
+        }
+    }
+    rdb_scratch_free(&scratch);
+}
+
+/* FUNCTION LOAD, DELETE, FLUSH or RESTORE, which a redis-server has run. */
+static void run_of_functions(struct importer *importer, const struct aof_command *command) {
+    const struct span *args = command->args;
+    uint32_t count = command->args_count;
+    if (count < 2) {
+        return;
+    }
+    bool flushes = span_is(args[1], "flush") ||
+                   (span_is(args[1], "restore") && count == 4 && span_is(args[3], "flush"));
+    if (flushes) {
+        change_libraries(importer, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
+    }
+    if (span_is(args[1], "load") && count > 2) {
+        importer_library(importer, args[count - 1]);
+    } else if (span_is(args[1], "delete") && count > 2) {
+        change_libraries(importer,
+                         &(struct effect){.kind = EFFECT_LIBRARY_DELETE, .field = args[2]});
+    } else if (span_is(args[1], "restore") && count > 2) {
+        restore_libraries(importer, args[2]);
+    }
+}
+
+/* ---- slots that the server gave away ---- */
+
+static void delete_any_key(struct importer *importer, struct place *place,
+                           const struct table *table, struct buffer *key) {
+    const struct entry *entry = table_random(table, importer->environment->random);
+    buffer_clear(key);
+    buffer_append_span(key, entry_key(entry));
+    place->key = buffer_span(key);
+    place->hash = store_hash(place->store, place->key);
+    place_find(place);
+    struct call call = {
+        .environment = importer->environment,
+        .command = importer->restore,
+        .args = &place->key,
+        .args_count = 1,
+        .database = place->database,
+        .reply = &importer->reply,
+        .now_ms = importer->now_ms,
+        .is_of_primary = true,
+    };
+    call_emit(&call, place, &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_DEL_ID});
+}
+
+static void empty_slot(struct importer *importer, uint16_t slot) {
+    struct buffer key = BUFFER_EMPTY;
+    struct place place = {.slot = slot,
+                          .store = keyspace_store(importer->environment->keyspace, slot)};
+    store_charge(place.store, slot);
+    for (; place.database < importer->environment->keyspace->database_count; place.database++) {
+        const struct table *table = store_table(place.store, place.database, slot);
+        while (table != NULL && table->element_count > 0) {
+            delete_any_key(importer, &place, table, &key);
+        }
+    }
+    buffer_free(&key);
+}
+
+static void empty_slots(struct importer *importer, const struct aof_command *command) {
+    uint16_t range[2];
+    for (uint32_t i = 0; trimmed_slots_range(command->args, command->args_count, i, range); i++) {
+        for (uint32_t slot = range[0]; slot <= range[1]; slot++) {
+            empty_slot(importer, (uint16_t)slot);
+        }
+    }
+    importer->result.commands++;
+}
+
+/* ---- commands that run ---- */
+
+static bool begins_with(struct span text, const char *beginning) {
+    size_t length = strlen(beginning);
+    return text.length >= length && memcmp(text.bytes, beginning, length) == 0;
+}
+
+/* Whether the error says that the command's form or value is not known here. The redis-server knew
+ * it, so the data would differ. Other errors follow from the data. A script gets its errors from
+ * the commands that it calls, and got them there, too; but it must be known. */
+static bool is_unknown_form(const struct aof_command *command, struct span error) {
+    static const char *const beginnings[] = {
+        "ERR syntax error", "ERR unknown",         "ERR Unknown",      "ERR Unsupported",
+        "ERR unsupported",  "ERR Bad data format", "ERR DUMP payload",
+    };
+    if (span_is(command->args[0], "eval") || span_is(command->args[0], "evalsha")) {
+        return begins_with(error, "NOSCRIPT");
+    }
+    for (size_t i = 0; i < sizeof(beginnings) / sizeof(beginnings[0]); i++) {
+        if (begins_with(error, beginnings[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Takes the reply of a command that has run. False: the command is refused. */
+static bool take_reply(struct importer *importer, const struct aof_command *command,
+                       struct buffer *report) {
+    struct span reply = buffer_span(&importer->reply.buffer);
+    bool is_taken = true;
+    if (reply.length > 3 && reply.bytes[0] == '-') {
+        struct span error = span_of(reply.bytes + 1, reply.length - 3);
+        if (is_unknown_form(command, error)) {
+            refuse_command(importer, command, "", report);
+            buffer_append_span(report, error);
+            is_taken = false;
+        } else {
+            struct buffer subject = BUFFER_EMPTY;
+            report_command(importer, command, &subject);
+            buffer_append_byte(&subject, '\0');
+            note_failure(importer, subject.bytes, error);
+            buffer_free(&subject);
+        }
+    }
+    importer->result.commands += is_taken;
+    reply_clear(&importer->reply);
+    return is_taken;
+}
+
+static bool run(struct importer *importer, const struct command *row,
+                const struct aof_command *command, struct buffer *report) {
+    struct call call = {
+        .environment = importer->environment,
+        .command = row,
+        .args = command->args,
+        .args_count = command->args_count,
+        .database = command->database,
+        .reply = &importer->reply,
+        .now_ms = importer->now_ms,
+        .is_of_primary = true,
+    };
+    row->run(&call);
+    return take_reply(importer, command, report);
+}
+
+static bool run_script(struct importer *importer, const struct aof_command *command,
+                       struct buffer *report) {
+    if (importer->scripts.run == NULL) {
+        return true; /* SCRIPT LOAD: no data depends on it. */
+    }
+    importer->scripts.run(importer->scripts.context, command, &importer->reply);
+    return take_reply(importer, command, report);
+}
+
+/* ---- commands ---- */
+
+/* How a command of another server is carried out here. */
+struct treatment {
+    enum handed_on kind;
+    const struct command *row; /* of a command that runs */
+};
+
+/* Decides on a command that does not write, or that is not known here. */
+static const char *find_refusal(struct importer *importer, const struct aof_command *command,
+                                struct treatment *treatment) {
+    treatment->kind =
+        handed_on_kind(command->args, command->args_count, &importer->result.left_out);
+    if (treatment->kind == HANDED_ON_WRITE) {
+        return treatment->row == NULL ? "this version has no such command"
+                                      : "expected a command that writes data";
+    }
+    bool needs_server = treatment->kind == HANDED_ON_SCRIPT && importer->scripts.run == NULL &&
+                        !span_is(command->args[0], "script");
+    return needs_server ? "only a server can run scripts. Start tarn-server on the file" : NULL;
+}
+
+/* Finds the row of an imported command, and decides how it is carried out. Returns false, with the
+ * reason in `report`, if it cannot be. */
+static bool look_up(struct importer *importer, const struct aof_command *command,
+                    struct treatment *treatment, struct buffer *report) {
+    if (command->database >= importer->environment->keyspace->database_count) {
+        return refuse_command(importer, command, "there are not so many databases", report);
+    }
+    const struct command_entry *container;
+    const struct command_entry *entry =
+        command_table_resolve(importer->commands, command->args, command->args_count, &container);
+    bool runs = entry != NULL && entry->command->run != NULL;
+    *treatment = (struct treatment){.kind = HANDED_ON_WRITE, .row = runs ? entry->command : NULL};
+    if (!runs || (entry->command->flags & COMMAND_WRITE) == 0) {
+        const char *refusal = find_refusal(importer, command, treatment);
+        if (refusal != NULL) {
+            return refuse_command(importer, command, refusal, report);
+        }
+    }
+    return treatment->row == NULL || command_arity_fits(treatment->row, command->args_count) ||
+           refuse_command(importer, command, "found the wrong number of arguments", report);
+}
+
+bool importer_knows(struct importer *importer, const struct aof_command *command,
+                    struct buffer *report) {
+    struct treatment treatment;
+    return look_up(importer, command, &treatment, report);
+}
+
+bool importer_command(struct importer *importer, const struct aof_command *command,
+                      struct buffer *report) {
+    struct treatment treatment;
+    if (!look_up(importer, command, &treatment, report)) {
+        return false;
+    }
+    switch (treatment.kind) {
+    case HANDED_ON_LEFT_OUT:
+        return true;
+    case HANDED_ON_LIBRARY:
+        run_of_functions(importer, command);
+        return true;
+    case HANDED_ON_TRIMMED_SLOTS:
+        empty_slots(importer, command);
+        return true;
+    case HANDED_ON_SCRIPT:
+        return run_script(importer, command, report);
+    default:
+        return run(importer, treatment.row, command, report);
+    }
+}

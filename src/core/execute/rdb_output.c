@@ -1,0 +1,56 @@
+#include "core/execute/rdb_output.h"
+
+#include <unistd.h>
+
+/* Its size is said once. */
+static void begin_database(struct rdb_output *output, uint32_t number) {
+    struct rdb_database database = {.number = number};
+    struct rdb_database *sizes = (struct rdb_database *)(void *)output->sizes.bytes;
+    size_t count = output->sizes.length / sizeof(database);
+    for (size_t i = 0; i < count; i++) {
+        if (sizes[i].number == number) {
+            database = sizes[i];
+            sizes[i] = sizes[count - 1];
+            output->sizes.length -= sizeof(database);
+            break;
+        }
+    }
+    rdb_writer_database(output->writer, &database);
+}
+
+static bool is_wanted(const struct rdb_output *output) {
+    const atomic_bool *gives_up = output->plan->gives_up;
+    return (gives_up == NULL || !atomic_load_explicit(gives_up, memory_order_relaxed)) &&
+           rdb_writer_error(output->writer) == 0;
+}
+
+bool rdb_output_goes_on(struct rdb_output *output) {
+    const struct conversion_plan *plan = output->plan;
+    output->lacks_room = plan->has_room != NULL && !plan->has_room(plan->context);
+    return !output->lacks_room && is_wanted(output);
+}
+
+bool rdb_output_key(struct rdb_output *output, uint32_t database) {
+    const struct conversion_plan *plan = output->plan;
+    if (!is_wanted(output)) {
+        return false;
+    }
+    if (output->keys == 0 || database != output->database) {
+        begin_database(output, database);
+    }
+    if (UNLIKELY(plan->key_delay_us > 0)) {
+        usleep((useconds_t)plan->key_delay_us);
+    }
+    output->database = database;
+    output->keys++;
+    return true;
+}
+
+bool rdb_output_elements(struct rdb_output *output, uint32_t database,
+                         struct rdb_elements *elements) {
+    if (!rdb_output_key(output, database)) {
+        return false;
+    }
+    output->error = rdb_elements_write(elements, output->writer, output->clock);
+    return output->error == 0;
+}

@@ -1,0 +1,111 @@
+#include "core/execute/transaction.h"
+
+#include "base/memory.h"
+#include "core/store/watch.h"
+
+void transaction_init(struct transaction *transaction) {
+    *transaction = (struct transaction){0};
+}
+
+void transaction_close(struct transaction *transaction) {
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        queued_command_free(&transaction->commands[i]);
+    }
+    memory_free(transaction->commands);
+    transaction->commands = NULL;
+    transaction->commands_count = 0;
+    transaction->commands_capacity = 0;
+    transaction->queued_bytes = 0;
+    transaction->is_open = false;
+    transaction->is_aborted = false;
+}
+
+void transaction_unwatch(struct transaction *transaction) {
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        memory_free((void *)(uintptr_t)transaction->watched[i].key.bytes);
+    }
+    memory_free(transaction->watched);
+    transaction->watched = NULL;
+    transaction->watched_count = 0;
+    transaction->watched_capacity = 0;
+    transaction->watched_bytes = 0;
+}
+
+void transaction_free(struct transaction *transaction) {
+    transaction_close(transaction);
+    transaction_unwatch(transaction);
+}
+
+static bool commands_grow(struct transaction *transaction) {
+    size_t capacity = (size_t)transaction->commands_capacity * 2 + 4;
+    struct queued_command *commands =
+        capacity > UINT32_MAX
+            ? NULL
+            : memory_try_realloc(transaction->commands, capacity * sizeof(struct queued_command));
+    if (commands == NULL) {
+        return false;
+    }
+    transaction->commands = commands;
+    transaction->commands_capacity = (uint32_t)capacity;
+    return true;
+}
+
+bool transaction_queue(struct transaction *transaction, const struct queued_command *command) {
+    struct queued_command copy;
+    if ((transaction->commands_count == transaction->commands_capacity &&
+         !commands_grow(transaction)) ||
+        !queued_command_copy(&copy, command)) {
+        return false;
+    }
+    transaction->commands[transaction->commands_count++] = copy;
+    transaction->queued_bytes += queued_command_bytes(&copy);
+    return true;
+}
+
+struct watched_key *transaction_watched(struct transaction *transaction, uint32_t database,
+                                        struct span key) {
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        struct watched_key *watched = &transaction->watched[i];
+        if (watched->database == database && span_equal(watched->key, key)) {
+            return watched;
+        }
+    }
+    return NULL;
+}
+
+static bool watched_grow(struct transaction *transaction) {
+    size_t capacity = (size_t)transaction->watched_capacity * 2 + 4;
+    struct watched_key *watched =
+        capacity > UINT32_MAX
+            ? NULL
+            : memory_try_realloc(transaction->watched, capacity * sizeof(struct watched_key));
+    if (watched == NULL) {
+        return false;
+    }
+    transaction->watched = watched;
+    transaction->watched_capacity = (uint32_t)capacity;
+    return true;
+}
+
+bool transaction_watch(struct transaction *transaction, const struct watched_key *watched) {
+    if (transaction->watched_count == transaction->watched_capacity && !watched_grow(transaction)) {
+        return false;
+    }
+    char *key = memory_try_alloc(watched->key.length);
+    if (key == NULL) {
+        return false;
+    }
+    if (watched->key.length != 0) {
+        memcpy(key, watched->key.bytes, watched->key.length);
+    }
+    struct watched_key *added = &transaction->watched[transaction->watched_count++];
+    *added = *watched;
+    added->key = span_of(key, watched->key.length);
+    transaction->watched_bytes += watched->key.length;
+    return true;
+}
+
+size_t transaction_watched_bytes(const struct transaction *transaction) {
+    return transaction->watched_capacity * sizeof(struct watched_key) +
+           transaction->watched_count * sizeof(struct watch) + 2 * transaction->watched_bytes;
+}

@@ -1,0 +1,120 @@
+#include "core/replication/applier.h"
+
+#include "base/memory.h"
+#include "core/commands/replay.h"
+#include "core/store/image/image.h"
+
+#include <string.h>
+
+struct applier {
+    struct replay replay;
+    uint64_t *positions; /* of images, by slot - store.slot_first */
+    bool has_incoming;   /* images have come since the last frame */
+};
+
+static uint64_t image_position(const void *context, uint16_t slot) {
+    const struct applier *applier = context;
+    return applier->positions[slot - applier->replay.store->slot_first];
+}
+
+struct applier *applier_new(struct store *store) {
+    struct applier *applier = memory_alloc_zeroed(sizeof(*applier));
+    applier->positions = memory_alloc_zeroed(store->slot_count * sizeof(applier->positions[0]));
+    applier->replay = (struct replay){
+        .store = store,
+        .image_position = image_position,
+        .context = applier,
+    };
+    return applier;
+}
+
+void applier_free(struct applier *applier) {
+    if (applier != NULL) {
+        memory_free(applier->positions);
+        memory_free(applier);
+    }
+}
+
+void applier_observe(struct applier *applier,
+                     void (*applied)(void *context, const struct effect_record *record),
+                     void *context) {
+    applier->replay.applied = applied;
+    applier->replay.applied_context = context;
+}
+
+/* No image is half done: what gathered them takes no memory any more. */
+static void end_incoming(struct applier *applier) {
+    if (UNLIKELY(applier->has_incoming)) {
+        applier->has_incoming = false;
+        store_drop_all_incoming(applier->replay.store);
+    }
+}
+
+void applier_forget_images(struct applier *applier) {
+    end_incoming(applier);
+    applier->replay.images_end = 0;
+    memset(applier->positions, 0,
+           applier->replay.store->slot_count * sizeof(applier->positions[0]));
+}
+
+void applier_await(struct applier *applier, const struct slot_set *slots) {
+    struct store *store = applier->replay.store;
+    for (uint32_t i = 0; i < store->slot_count; i++) {
+        uint16_t slot = (uint16_t)(store->slot_first + i);
+        if (slot_set_has(slots, slot)) {
+            applier->positions[i] = 0;
+            store_drop_incoming(store, slot);
+        }
+    }
+}
+
+bool applier_image(struct applier *applier, struct span chunk, struct buffer *report) {
+    struct store *store = applier->replay.store;
+    struct image_reader images;
+    struct image_record record;
+    enum image_status status;
+    image_reader_init(&images, chunk);
+    images.libraries = store_owns(store, 0) ? &store->incoming_libraries : NULL;
+    applier->has_incoming = true;
+    const char *at = chunk.bytes;
+    while ((status = image_read(&images, &record)) == IMAGE_DONE) {
+        if (store_owns(store, record.slot)) {
+            status = image_load_incoming(store, &record);
+            if (status != IMAGE_DONE) {
+                break;
+            }
+        }
+        at = images.rest.bytes;
+    }
+    if (status == IMAGE_NO_MEMORY) {
+        buffer_append_string(report, "an image from the primary: no memory for a value");
+    } else if (status != IMAGE_END) {
+        buffer_format(report,
+                      "an image from the primary: expected a record that fits at byte %zu, found "
+                      "another",
+                      (size_t)(at - chunk.bytes));
+    }
+    return status == IMAGE_END;
+}
+
+void applier_slot(struct applier *applier, uint16_t slot, uint64_t position) {
+    struct store *store = applier->replay.store;
+    if (!store_owns(store, slot)) {
+        return;
+    }
+    store_take_incoming(store, slot);
+    applier->positions[slot - store->slot_first] = position;
+    if (applier->replay.images_end < position) {
+        applier->replay.images_end = position;
+    }
+}
+
+struct replay *applier_replay(struct applier *applier) {
+    end_incoming(applier);
+    return &applier->replay;
+}
+
+bool applier_frame(struct applier *applier, uint64_t position, struct span content,
+                   struct buffer *report) {
+    return replay_frame(applier_replay(applier), position, content, report);
+}

@@ -1,0 +1,194 @@
+#include "core/store/entry.h"
+
+static size_t value_bytes(const struct entry_plan *plan) {
+    return entry_kind_is_sized(plan->kind) ? plan->value.length + plan->value_end.length
+                                           : sizeof(plan->fixed);
+}
+
+/* The first form that holds these numbers. */
+static inline enum entry_form form_for(size_t key_length, size_t value_length, int64_t expiry_ms) {
+    if (UNLIKELY(key_length > UINT8_MAX || value_length > UINT16_MAX)) {
+        return ENTRY_WIDE;
+    }
+    if (expiry_ms != ENTRY_NO_EXPIRY &&
+        UNLIKELY(expiry_ms < ENTRY_NEAR_FIRST_MS || expiry_ms > ENTRY_NEAR_LAST_MS)) {
+        return ENTRY_FAR;
+    }
+    return value_length > UINT8_MAX ? ENTRY_MEDIUM : ENTRY_SHORT;
+}
+
+static size_t key_length_bytes(enum entry_form form) {
+    return form == ENTRY_WIDE ? sizeof(uint32_t) : sizeof(uint8_t);
+}
+
+static size_t value_length_bytes(enum entry_form form) {
+    return form == ENTRY_SHORT  ? sizeof(uint8_t)
+           : form == ENTRY_WIDE ? sizeof(uint32_t)
+                                : sizeof(uint16_t);
+}
+
+/* The form and the sizes of the entry that a plan describes. */
+struct measures {
+    enum entry_form form;
+    size_t key_at;
+    size_t value_length;
+    size_t size_bytes;
+};
+
+static inline struct measures measure(const struct entry_plan *plan) {
+    size_t value_length = value_bytes(plan);
+    enum entry_form form = form_for(plan->key.length, value_length, plan->expiry_ms);
+    size_t key_at = sizeof(struct entry) + key_length_bytes(form);
+    key_at += entry_kind_is_sized(plan->kind) ? value_length_bytes(form) : 0;
+    key_at += plan->expiry_ms != ENTRY_NO_EXPIRY ? entry_form_expiry_bytes(form) : 0;
+    return (struct measures){.form = form,
+                             .key_at = key_at,
+                             .value_length = value_length,
+                             .size_bytes = key_at + plan->key.length + value_length};
+}
+
+/* Writes a length of 1, 2 or 4 bytes; answers what is behind it. */
+static inline uint8_t *write_length(uint8_t *at, size_t length_bytes, size_t length) {
+    if (LIKELY(length_bytes == sizeof(uint8_t))) {
+        *at = (uint8_t)length;
+    } else if (length_bytes == sizeof(uint16_t)) {
+        memcpy(at, &(uint16_t){(uint16_t)length}, sizeof(uint16_t));
+    } else {
+        ASSERT(length <= UINT32_MAX);
+        memcpy(at, &(uint32_t){(uint32_t)length}, sizeof(uint32_t));
+    }
+    return at + length_bytes;
+}
+
+static inline void write_expiry(uint8_t *at, enum entry_form form, int64_t expiry_ms) {
+    if (LIKELY(form < ENTRY_FAR)) {
+        int64_t near_ms = expiry_ms - ENTRY_NEAR_FIRST_MS;
+        memcpy(at, &(uint32_t){(uint32_t)near_ms}, sizeof(uint32_t));
+        at[sizeof(uint32_t)] = (uint8_t)(near_ms >> 32);
+    } else {
+        memcpy(at, &expiry_ms, sizeof(expiry_ms));
+    }
+}
+
+/* Writes all that stands before the key. */
+static inline void write_head(struct entry *entry, const struct entry_plan *plan,
+                              const struct measures *measures) {
+    enum entry_form form = measures->form;
+    unsigned head = (unsigned)plan->kind | (unsigned)form | (plan->is_raw ? ENTRY_FLAG_RAW : 0U);
+    uint8_t *at = write_length(entry->rest, key_length_bytes(form), plan->key.length);
+    if (entry_kind_is_sized(plan->kind)) {
+        at = write_length(at, value_length_bytes(form), measures->value_length);
+    }
+    if (plan->expiry_ms != ENTRY_NO_EXPIRY) {
+        head |= ENTRY_FLAG_EXPIRY;
+        write_expiry(at, form, plan->expiry_ms);
+    }
+    entry->head[0] = (uint8_t)head;
+    entry_set_access(entry, plan->access);
+}
+
+static void write_value(char *at, const struct entry_plan *plan) {
+    if (!entry_kind_is_sized(plan->kind)) {
+        memcpy(at, &plan->fixed, sizeof(plan->fixed));
+        return;
+    }
+    if (plan->value.bytes != NULL) {
+        memcpy(at, plan->value.bytes, plan->value.length);
+    }
+    if (plan->value_end.length != 0) {
+        memcpy(at + plan->value.length, plan->value_end.bytes, plan->value_end.length);
+    }
+}
+
+size_t entry_bytes(const struct entry *entry) {
+    struct entry_layout layout = entry_layout(entry);
+    return (size_t)layout.key_at + layout.key_length + layout.value_length;
+}
+
+struct entry *entry_new(struct heap *heap, const struct entry_plan *plan) {
+    struct measures measures = measure(plan);
+    struct entry *entry = heap_packed_alloc(heap, measures.size_bytes);
+    write_head(entry, plan, &measures);
+    char *key = (char *)entry + measures.key_at;
+    memcpy(key, plan->key.bytes, plan->key.length);
+    write_value(key + plan->key.length, plan);
+    return entry;
+}
+
+void entry_free(struct heap *heap, struct entry *entry) {
+    heap_packed_free(heap, entry, entry_bytes(entry));
+}
+
+struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan) {
+    struct entry_layout layout = entry_layout(entry);
+    size_t old_bytes = (size_t)layout.key_at + layout.key_length + layout.value_length;
+    struct measures measures = measure(plan);
+    if (old_bytes != measures.size_bytes &&
+        heap_packed_bytes(old_bytes) != heap_packed_bytes(measures.size_bytes)) {
+        struct entry *moved = entry_new(heap, plan);
+        heap_packed_free(heap, entry, old_bytes);
+        return moved;
+    }
+    /* The key moves first: a longer head would overwrite it. */
+    char *key = (char *)entry + measures.key_at;
+    if (measures.key_at != layout.key_at) {
+        memmove(key, (char *)entry + layout.key_at, layout.key_length);
+    }
+    write_head(entry, plan, &measures);
+    write_value(key + plan->key.length, plan);
+    return entry;
+}
+
+struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes) {
+    ASSERT(entry_kind_is_sized(entry_kind(entry)));
+    struct entry_layout layout = entry_layout(entry);
+    size_t before = (size_t)layout.key_at + layout.key_length;
+    enum entry_form form = entry_form(entry);
+    if (LIKELY(form == form_for(layout.key_length, content_bytes, entry_expiry(entry)))) {
+        entry =
+            heap_packed_realloc(heap, entry, before + layout.value_length, before + content_bytes);
+        write_length(entry->rest + key_length_bytes(form), value_length_bytes(form), content_bytes);
+        return entry;
+    }
+    struct entry_plan plan = entry_plan_of(entry);
+    plan.value = span_of(NULL, content_bytes);
+    struct entry *moved = entry_new(heap, &plan);
+    memcpy(entry_content_bytes(moved), entry_content_bytes(entry),
+           content_bytes < layout.value_length ? content_bytes : layout.value_length);
+    entry_free(heap, entry);
+    return moved;
+}
+
+struct entry_plan entry_plan_of(const struct entry *entry) {
+    struct entry_plan plan = {
+        .kind = entry_kind(entry),
+        .is_raw = entry_has(entry, ENTRY_FLAG_RAW),
+        .expiry_ms = entry_expiry(entry),
+        .access = entry_access(entry),
+        .key = entry_key(entry),
+    };
+    if (entry_kind_is_sized(plan.kind)) {
+        plan.value = entry_content(entry);
+    } else {
+        plan.fixed = entry_fixed(entry);
+    }
+    return plan;
+}
+
+struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t expiry_ms) {
+    struct entry_layout layout = entry_layout(entry);
+    enum entry_form form = entry_form(entry);
+    if (expiry_ms != ENTRY_NO_EXPIRY && entry_has(entry, ENTRY_FLAG_EXPIRY) &&
+        form == form_for(layout.key_length, layout.value_length, expiry_ms)) {
+        write_expiry((uint8_t *)entry + layout.expiry_at, form, expiry_ms);
+        return entry;
+    }
+    if (expiry_ms == ENTRY_NO_EXPIRY && !entry_has(entry, ENTRY_FLAG_EXPIRY)) {
+        return entry;
+    }
+    struct entry_plan plan = entry_plan_of(entry);
+    plan.expiry_ms = expiry_ms;
+    struct entry *moved = entry_new(heap, &plan);
+    entry_free(heap, entry);
+    return moved;
+}

@@ -1,0 +1,280 @@
+/* Entry: a key with its value, expiry and access data, in one allocation.
+ *
+ *   OFFSET  SIZE    MEANING
+ *   0       1       kind (low 4 bits), form (2 bits) and ENTRY_FLAG_*
+ *   1       3       access data: LRU clock in seconds, or LFU minutes (16 bits) and a counter
+ *   4       1 | 4   key length
+ *   ...     1 - 4   value length; absent for kinds of fixed size
+ *   ...     5 | 8   expiry, absent without ENTRY_FLAG_EXPIRY: 5 bytes are ms since
+ *                   ENTRY_NEAR_FIRST_MS, 8 bytes are ms since the epoch
+ *   ...     key     bytes
+ *   ...     value   even kinds: value length bytes
+ *                   odd kinds: 8 bytes, a number (ENTRY_INTEGER) or an address
+ *
+ * The form gives the sizes of these three numbers. An entry has the first form that holds them:
+ *
+ *   FORM          KEY LENGTH  VALUE LENGTH  EXPIRY
+ *   ENTRY_SHORT   1           1             5
+ *   ENTRY_MEDIUM  1           2             5
+ *   ENTRY_FAR     1           2             8
+ *   ENTRY_WIDE    4           4             8
+ *
+ * All numbers are in the machine's order: an entry never leaves the process. Nothing in it is
+ * aligned: it is read by memcpy. An entry belongs to the store whose heap it came from, and to that
+ * store's worker.
+ */
+#ifndef TARN_STORE_ENTRY_H
+#define TARN_STORE_ENTRY_H
+
+#include "base/block.h"
+#include "base/heap.h"
+#include "base/span.h"
+
+#include <stdint.h>
+
+/* Types as Redis counts them: the order is that of TYPE's numbers in RDB files' terms. */
+enum value_type {
+    VALUE_STRING,
+    VALUE_LIST,
+    VALUE_SET,
+    VALUE_SORTED_SET,
+    VALUE_HASH,
+    VALUE_STREAM,
+    VALUE_EXPIRING_HASH, /* ours: a hash to clients */
+    VALUE_TYPES,
+};
+
+/* Strings have the kinds below 4, each type of collection has two: 2 * type + 2 is a pack, 2 * type
+ * + 3 a large one, whose address the entry holds (core/store/type.h). */
+enum entry_kind {
+    ENTRY_BYTES = 0,   /* a string, in the entry */
+    ENTRY_INTEGER = 1, /* a string that is the decimal text of this number */
+    ENTRY_BLOCK = 3,   /* a string of BLOCK_BYTES_MIN bytes or more, or one that grew */
+    ENTRY_LIST_PACK = 2 * VALUE_LIST + 2,          /* a list pack */
+    ENTRY_LIST_SEQUENCE = 2 * VALUE_LIST + 3,      /* core/store/list/list_value.h */
+    ENTRY_SET_PACK = 2 * VALUE_SET + 2,            /* sorted integers, or a list pack */
+    ENTRY_SET_LARGE = 2 * VALUE_SET + 3,           /* core/store/set/set_value.h */
+    ENTRY_SORTED_PACK = 2 * VALUE_SORTED_SET + 2,  /* a list pack of member, score, member, score */
+    ENTRY_SORTED_LARGE = 2 * VALUE_SORTED_SET + 3, /* core/store/sorted_set/sorted_value.h */
+    ENTRY_HASH_PACK = 2 * VALUE_HASH + 2,          /* fields and values; or hash/shaped_hash.h */
+    ENTRY_HASH_TABLE = 2 * VALUE_HASH + 3,         /* a table of fields */
+    ENTRY_STREAM_PACK = 2 * VALUE_STREAM + 2,      /* a stream in the making */
+    ENTRY_STREAM_LARGE = 2 * VALUE_STREAM + 3,     /* core/store/stream/stream_value.h */
+    /* core/store/hash/expiring_value.h */
+    ENTRY_EXPIRING_PACK = 2 * VALUE_EXPIRING_HASH + 2,  /* a list pack */
+    ENTRY_EXPIRING_LARGE = 2 * VALUE_EXPIRING_HASH + 3, /* a table and a sequence */
+    ENTRY_KINDS = 2 * VALUE_TYPES + 2,
+};
+
+enum entry_form {
+    ENTRY_SHORT = 0x00,
+    ENTRY_MEDIUM = 0x10,
+    ENTRY_FAR = 0x20,
+    ENTRY_WIDE = 0x30,
+};
+
+enum {
+    ENTRY_FLAG_EXPIRY = 0x40,
+    ENTRY_FLAG_RAW = 0x80, /* a string that was changed in place: OBJECT ENCODING says raw */
+};
+
+#define ENTRY_KIND_MASK 0x0f
+#define ENTRY_FORM_MASK 0x30
+#define ENTRY_ACCESS_BYTES 3
+#define ENTRY_ACCESS_MAX ((1 << (8 * ENTRY_ACCESS_BYTES)) - 1)
+#define ENTRY_KEY_BYTES_MAX ((size_t)UINT32_MAX)
+#define ENTRY_NO_EXPIRY ((int64_t)-1)
+/* An expiry from 2023 to 2057 is stored as an offset of 5 bytes. Any other one takes 8 bytes. */
+#define ENTRY_NEAR_FIRST_MS INT64_C(1672531200000)
+#define ENTRY_NEAR_BYTES 5
+#define ENTRY_NEAR_LAST_MS (ENTRY_NEAR_FIRST_MS + (INT64_C(1) << 8 * ENTRY_NEAR_BYTES) - 1)
+
+struct entry {
+    uint8_t head[4];
+    uint8_t rest[];
+};
+
+/* Where the parts of an entry are: offsets from its start. */
+struct entry_layout {
+    uint32_t key_length;
+    uint32_t value_length; /* of the bytes behind the key: 8 for kinds of fixed size */
+    uint32_t expiry_at;    /* meaningful with ENTRY_FLAG_EXPIRY */
+    uint32_t key_at;
+};
+
+static inline enum entry_kind entry_kind(const struct entry *entry) {
+    return (enum entry_kind)(entry->head[0] & ENTRY_KIND_MASK);
+}
+
+static inline bool entry_has(const struct entry *entry, unsigned flag) {
+    return (entry->head[0] & flag) != 0;
+}
+
+static inline bool entry_kind_is_sized(enum entry_kind kind) {
+    return kind % 2 == 0;
+}
+
+static inline enum value_type entry_kind_type(enum entry_kind kind) {
+    return kind <= ENTRY_BLOCK ? VALUE_STRING : (enum value_type)(kind / 2 - 1);
+}
+
+static inline enum entry_kind entry_kind_of_pack(enum value_type type) {
+    return (enum entry_kind)(2 * (unsigned)type + 2);
+}
+
+/* A collection whose address the entry holds. */
+static inline bool entry_kind_is_large(enum entry_kind kind) {
+    return kind > ENTRY_BLOCK && !entry_kind_is_sized(kind);
+}
+
+static inline enum entry_form entry_form(const struct entry *entry) {
+    return (enum entry_form)(entry->head[0] & ENTRY_FORM_MASK);
+}
+
+static inline uint32_t entry_form_expiry_bytes(enum entry_form form) {
+    return form < ENTRY_FAR ? ENTRY_NEAR_BYTES : (uint32_t)sizeof(int64_t);
+}
+
+/* Reads the lengths, whose sizes depend on form and kind. */
+static inline struct entry_layout entry_layout(const struct entry *entry) {
+    enum entry_form form = entry_form(entry);
+    struct entry_layout layout = {.key_length = entry->rest[0], .value_length = sizeof(uint64_t)};
+    uint32_t at = 1;
+    if (UNLIKELY(form == ENTRY_WIDE)) {
+        memcpy(&layout.key_length, entry->rest, sizeof(uint32_t));
+        at = sizeof(uint32_t);
+    }
+    if (entry_kind_is_sized(entry_kind(entry))) {
+        if (LIKELY(form == ENTRY_SHORT)) {
+            layout.value_length = entry->rest[at++];
+        } else if (LIKELY(form != ENTRY_WIDE)) {
+            uint16_t length;
+            memcpy(&length, entry->rest + at, sizeof(length));
+            layout.value_length = length;
+            at += (uint32_t)sizeof(length);
+        } else {
+            memcpy(&layout.value_length, entry->rest + at, sizeof(uint32_t));
+            at += (uint32_t)sizeof(uint32_t);
+        }
+    }
+    layout.expiry_at = (uint32_t)sizeof(entry->head) + at;
+    layout.key_at = layout.expiry_at +
+                    (entry_has(entry, ENTRY_FLAG_EXPIRY) ? entry_form_expiry_bytes(form) : 0);
+    return layout;
+}
+
+static inline struct span entry_key(const struct entry *entry) {
+    struct entry_layout layout = entry_layout(entry);
+    return span_of((const char *)entry + layout.key_at, layout.key_length);
+}
+
+/* The bytes behind the key, whatever they mean. */
+static inline struct span entry_content(const struct entry *entry) {
+    struct entry_layout layout = entry_layout(entry);
+    return span_of((const char *)entry + layout.key_at + layout.key_length, layout.value_length);
+}
+
+/* ms since the epoch, or ENTRY_NO_EXPIRY. */
+static inline int64_t entry_expiry(const struct entry *entry) {
+    if (!entry_has(entry, ENTRY_FLAG_EXPIRY)) {
+        return ENTRY_NO_EXPIRY;
+    }
+    const uint8_t *at = (const uint8_t *)entry + entry_layout(entry).expiry_at;
+    if (LIKELY(entry_form(entry) < ENTRY_FAR)) {
+        uint32_t low;
+        memcpy(&low, at, sizeof(low));
+        return ENTRY_NEAR_FIRST_MS + ((int64_t)at[sizeof(low)] << 32 | low);
+    }
+    int64_t expiry_ms;
+    memcpy(&expiry_ms, at, sizeof(expiry_ms));
+    return expiry_ms;
+}
+
+static inline uint32_t entry_access(const struct entry *entry) {
+    return (uint32_t)entry->head[1] | (uint32_t)entry->head[2] << 8 |
+           (uint32_t)entry->head[3] << 16;
+}
+
+static inline void entry_set_access(struct entry *entry, uint32_t access) {
+    entry->head[1] = (uint8_t)access;
+    entry->head[2] = (uint8_t)(access >> 8);
+    entry->head[3] = (uint8_t)(access >> 16);
+}
+
+/* For table_find(): sought is a struct span *. */
+static inline bool entry_equals_key(const void *element, const void *sought) {
+    const struct span *key = sought;
+    struct entry_layout layout = entry_layout(element);
+    return layout.key_length == key->length &&
+           memcmp((const char *)element + layout.key_at, key->bytes, key->length) == 0;
+}
+
+/* What a new entry is made of. */
+struct entry_plan {
+    enum entry_kind kind;
+    bool is_raw;
+    int64_t expiry_ms; /* or ENTRY_NO_EXPIRY */
+    uint32_t access;
+    struct span key;
+    struct span value;     /* kinds with a size; bytes NULL leaves the content unwritten */
+    struct span value_end; /* ENTRY_BYTES: what follows value, or empty */
+    uint64_t fixed;        /* kinds of fixed size: the number or address */
+};
+
+size_t entry_bytes(const struct entry *entry); /* as asked from heap_packed_alloc() */
+struct entry *entry_new(struct heap *heap, const struct entry_plan *plan);
+/* The allocation alone: what it points at is the caller's to free. */
+void entry_free(struct heap *heap, struct entry *entry);
+/* Makes entry what plan says, in its place when the size class allows, else anew. plan.key must be
+ * the entry's own key; plan.value must not point into the entry. Answers where it is now. */
+struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan);
+/* Makes the content of an entry of a sized kind content_bytes long, keeping what fits of it; the
+ * rest is unwritten. In its place when the size class allows. Answers where the entry is now. */
+struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes);
+/* A plan that would make the same entry; spans point into it. */
+struct entry_plan entry_plan_of(const struct entry *entry);
+
+/* Sets the expiry, or takes it away. In its place if the new one has the size of the old one.
+ * Answers where the entry is now. */
+struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t expiry_ms);
+
+/* Typed views of the content. */
+static inline uint64_t entry_fixed(const struct entry *entry) {
+    uint64_t fixed;
+    struct entry_layout layout = entry_layout(entry);
+    memcpy(&fixed, (const char *)entry + layout.key_at + layout.key_length, sizeof(fixed));
+    return fixed;
+}
+
+static inline void entry_set_fixed(struct entry *entry, uint64_t fixed) {
+    struct entry_layout layout = entry_layout(entry);
+    memcpy((char *)entry + layout.key_at + layout.key_length, &fixed, sizeof(fixed));
+}
+
+static inline int64_t entry_integer(const struct entry *entry) {
+    return (int64_t)entry_fixed(entry);
+}
+
+static inline struct block *entry_block(const struct entry *entry) {
+    return (struct block *)(uintptr_t)entry_fixed(entry); // NOLINT
+}
+
+/* The number 0 in the place of what the entry has the address of, which is the caller's now. */
+static inline void entry_empty(struct entry *entry) {
+    ASSERT(!entry_kind_is_sized(entry_kind(entry)));
+    entry->head[0] = (uint8_t)((entry->head[0] & ~ENTRY_KIND_MASK) | ENTRY_INTEGER);
+    entry_set_fixed(entry, 0);
+}
+
+/* What a large collection's type made. */
+static inline void *entry_large(const struct entry *entry) {
+    return (void *)(uintptr_t)entry_fixed(entry); // NOLINT
+}
+
+/* The content for writing: value_length bytes. */
+static inline unsigned char *entry_content_bytes(struct entry *entry) {
+    struct entry_layout layout = entry_layout(entry);
+    return (unsigned char *)entry + layout.key_at + layout.key_length;
+}
+
+#endif

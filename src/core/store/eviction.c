@@ -1,0 +1,316 @@
+#include "core/store/eviction.h"
+
+#include "base/memory.h"
+#include "core/store/hidden_slots.h"
+
+/* ---- which keys ---- */
+
+static enum maxmemory_policy policy_of(const struct store *store) {
+    return store->options->maxmemory_policy;
+}
+
+/* Keys of a database that may be evicted. */
+static uint64_t evictable_keys(const struct store *store, uint32_t database) {
+    const struct database *found = store->databases[database];
+    if (found == NULL || policy_of(store) == MAXMEMORY_NO_EVICTION) {
+        return 0;
+    }
+    return maxmemory_policy_is_volatile(policy_of(store))
+               ? store_visible_volatile_keys(store, database)
+               : store_visible_keys(store, database);
+}
+
+bool eviction_is_possible(const struct store *store) {
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        if (evictable_keys(store, i) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t score_of(const struct store *store, const struct entry *entry) {
+    enum maxmemory_policy policy = policy_of(store);
+    if (maxmemory_policy_is_lru(policy)) {
+        return store_idle_seconds(store, entry);
+    }
+    if (maxmemory_policy_is_lfu(policy)) {
+        return UINT8_MAX - (uint64_t)store_frequency(store, entry);
+    }
+    return UINT64_MAX - (uint64_t)entry_expiry(entry);
+}
+
+/* ---- samples ---- */
+
+/* The first slot with volatile entries from `from` on, round the end, or slot_count. */
+static uint32_t next_volatile_slot(const struct store *store, const struct database *database,
+                                   uint32_t from) {
+    uint32_t index = from;
+    for (uint32_t seen = 0; seen < store->slot_count;) {
+        uint32_t step = 1;
+        if (database->group_earliest_ms[index / STORE_GROUP_SLOTS] == STORE_NO_EARLIEST) {
+            step = STORE_GROUP_SLOTS - index % STORE_GROUP_SLOTS;
+        } else if (database->expiries[index].volatile_count > 0 &&
+                   !store_hides(store, store->slot_first + index)) {
+            return index;
+        }
+        uint32_t left = store->slot_count - index;
+        seen += step < left ? step : left;
+        index = step < left ? index + step : 0;
+    }
+    return store->slot_count;
+}
+
+struct search {
+    struct random *random;
+    struct entry *found;
+    uint32_t seen;
+};
+
+/* Each volatile entry of a bucket with equal chance. */
+static void look_at(void *element, void *context) {
+    struct search *search = context;
+    if (entry_has(element, ENTRY_FLAG_EXPIRY) &&
+        random_below(search->random, ++search->seen) == 0) {
+        search->found = element;
+    }
+}
+
+/* A volatile entry where they are few, or NULL: of any slot that has some. */
+static struct entry *search(struct store *store, uint32_t database_index, uint16_t *slot) {
+    const struct database *database = store->databases[database_index];
+    uint32_t from = (uint32_t)random_below(&store->random, store->slot_count);
+    uint32_t index = next_volatile_slot(store, database, from);
+    if (index == store->slot_count) {
+        return NULL;
+    }
+    *slot = (uint16_t)(store->slot_first + index);
+    struct eviction_pool *pool = store->eviction_pool;
+    struct search search = {.random = &store->random};
+    for (int i = 0; i < EVICTION_BUCKETS_MAX && search.found == NULL; i++) {
+        pool->position = table_scan(&database->slots[index], pool->position, look_at, &search);
+        pool->buckets++;
+    }
+    return search.found;
+}
+
+/* Whether the policy may evict this entry of this slot. */
+static bool is_allowed(const struct store *store, uint16_t slot, const struct entry *entry) {
+    return !store_hides(store, slot) &&
+           (!maxmemory_policy_is_volatile(policy_of(store)) || entry_has(entry, ENTRY_FLAG_EXPIRY));
+}
+
+/* An entry of the database that may be evicted, by chance; NULL: none was found. */
+static struct entry *sample(struct store *store, uint32_t database, uint16_t *slot) {
+    for (int i = 0; i < EVICTION_TRIES_MAX; i++) {
+        struct entry *entry = store_random(store, database, &store->random, slot);
+        store->eviction_pool->buckets++;
+        if (is_allowed(store, *slot, entry)) {
+            return entry;
+        }
+    }
+    if (maxmemory_policy_is_volatile(policy_of(store))) {
+        return search(store, database, slot);
+    }
+    struct entry *entry = store_random_visible(store, database, &store->random);
+    *slot = entry == NULL ? 0 : slot_of_key(entry_key(entry));
+    return entry;
+}
+
+/* ---- the pool ---- */
+
+/* The candidate is new, and the pool has room or a worse one. So most samples are turned away
+ * before their keys are hashed. */
+static bool pool_wants(const struct eviction_pool *pool,
+                       const struct eviction_candidate *candidate) {
+    if (pool->count == EVICTION_POOL_SIZE && pool->candidates[0].score >= candidate->score) {
+        return false;
+    }
+    for (uint32_t i = 0; i < pool->count; i++) {
+        if (pool->candidates[i].entry == candidate->entry) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Takes in a candidate that the pool wants, in place of the worst one when the pool is full. */
+static void pool_offer(struct eviction_pool *pool, const struct eviction_candidate *candidate) {
+    struct eviction_candidate *candidates = pool->candidates;
+    uint32_t place = 0;
+    while (place < pool->count && candidates[place].score < candidate->score) {
+        place++;
+    }
+    if (pool->count < EVICTION_POOL_SIZE) {
+        memmove(&candidates[place + 1], &candidates[place],
+                (pool->count - place) * sizeof(*candidates));
+        pool->count++;
+    } else {
+        place--;
+        memmove(&candidates[0], &candidates[1], place * sizeof(*candidates));
+    }
+    candidates[place] = *candidate;
+}
+
+struct samples {
+    struct eviction_candidate candidates[MAXMEMORY_SAMPLES_MAX];
+    uint32_t count;
+    uint32_t database;
+    uint16_t slot;
+};
+
+static void take_sample(void *element, void *context) {
+    struct samples *samples = context;
+    if (samples->count < MAXMEMORY_SAMPLES_MAX) {
+        __builtin_prefetch(element);
+        samples->candidates[samples->count++] = (struct eviction_candidate){
+            .entry = element,
+            .database = samples->database,
+            .slot = samples->slot,
+        };
+    }
+}
+
+/* A whole bucket costs hardly more than one entry of it, as they come from memory together. Keys
+ * are neighbours by their hashes, which tell nothing of their use. */
+static void take_bucket(struct store *store, struct samples *samples) {
+    const struct table *table =
+        store_random_table(store, samples->database, &store->random, &samples->slot);
+    uint32_t index = (uint32_t)random_below(&store->random, table->bucket_count);
+    table_visit_bucket(table, index, take_sample, samples);
+    store->eviction_pool->buckets++;
+}
+
+/* False: none of the samples may be evicted. */
+static bool offer_samples(struct store *store, struct samples *samples) {
+    bool is_any = false;
+    for (uint32_t i = 0; i < samples->count; i++) {
+        struct eviction_candidate *candidate = &samples->candidates[i];
+        if (!is_allowed(store, candidate->slot, candidate->entry)) {
+            continue;
+        }
+        is_any = true;
+        candidate->score = score_of(store, candidate->entry);
+        if (pool_wants(store->eviction_pool, candidate)) {
+            candidate->hash = store_hash(store, entry_key(candidate->entry));
+            pool_offer(store->eviction_pool, candidate);
+        }
+    }
+    samples->count = 0;
+    return is_any;
+}
+
+static void fill_from(struct store *store, uint32_t database) {
+    struct samples samples;
+    samples.count = 0;
+    samples.database = database;
+    int64_t wanted = store->options->maxmemory_samples;
+    for (int64_t i = 0; i < wanted && samples.count < wanted; i++) {
+        take_bucket(store, &samples);
+    }
+    if (offer_samples(store, &samples)) {
+        return;
+    }
+    for (int64_t i = 0; i < wanted; i++) {
+        struct entry *entry = sample(store, database, &samples.slot);
+        if (entry != NULL) {
+            take_sample(entry, &samples);
+        }
+    }
+    offer_samples(store, &samples);
+}
+
+static bool is_same_address(const void *element, const void *sought) {
+    return element == sought;
+}
+
+/* The candidate's entry if it is what it was, else NULL. */
+static struct entry *candidate_entry(const struct store *store,
+                                     const struct eviction_candidate *candidate) {
+    const struct table *table = store_table(store, candidate->database, candidate->slot);
+    const struct table_cell *cell =
+        table == NULL ? NULL
+                      : table_find(table, candidate->hash, is_same_address, candidate->entry);
+    if (cell == NULL) {
+        return NULL;
+    }
+    struct entry *entry = table_cell_element(*cell);
+    return is_allowed(store, candidate->slot, entry) && score_of(store, entry) >= candidate->score
+               ? entry
+               : NULL;
+}
+
+/* Takes the best candidate out that is still one. */
+static bool pool_take(struct store *store, struct eviction_victim *victim) {
+    struct eviction_pool *pool = store->eviction_pool;
+    while (pool->count > 0) {
+        const struct eviction_candidate *best = &pool->candidates[--pool->count];
+        victim->entry = candidate_entry(store, best);
+        victim->database = best->database;
+        victim->slot = best->slot;
+        if (victim->entry != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- picking ---- */
+
+static bool pick_random(struct store *store, struct eviction_victim *victim) {
+    struct eviction_pool *pool = store->eviction_pool;
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        pool->database = pool->database + 1 < store->database_count ? pool->database + 1 : 0;
+        if (evictable_keys(store, pool->database) > 0) {
+            victim->database = pool->database;
+            victim->entry = sample(store, pool->database, &victim->slot);
+            if (victim->entry != NULL) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static struct eviction_pool *pool_of(struct store *store) {
+    if (store->eviction_pool == NULL) {
+        store->eviction_pool = memory_alloc_zeroed(sizeof(struct eviction_pool));
+    }
+    if (store->eviction_pool->policy != policy_of(store)) {
+        store->eviction_pool->policy = policy_of(store);
+        store->eviction_pool->count = 0;
+    }
+    return store->eviction_pool;
+}
+
+void eviction_look(struct store *store) {
+    enum maxmemory_policy policy = policy_of(store);
+    pool_of(store);
+    for (uint32_t i = 0; i < store->database_count && !maxmemory_policy_is_random(policy); i++) {
+        if (evictable_keys(store, i) > 0) {
+            fill_from(store, i);
+        }
+    }
+}
+
+bool eviction_pick(struct store *store, struct eviction_victim *victim) {
+    eviction_look(store);
+    return maxmemory_policy_is_random(policy_of(store)) ? pick_random(store, victim)
+                                                        : pool_take(store, victim);
+}
+
+uint64_t eviction_best(const struct store *store) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        keys += evictable_keys(store, i);
+    }
+    if (keys == 0 || maxmemory_policy_is_random(policy_of(store))) {
+        return keys;
+    }
+    const struct eviction_pool *pool = store->eviction_pool;
+    if (pool == NULL || pool->count == 0) {
+        return 1;
+    }
+    uint64_t score = pool->candidates[pool->count - 1].score;
+    return score < UINT64_MAX ? score + 1 : score;
+}

@@ -1,0 +1,33 @@
+/* Features: what nodes write that earlier versions cannot read: kinds of effects, events, values
+ * and changes of the map. Whatever is added to them gets the next level, for ever; who knows a
+ * level knows all below it.
+ *
+ *   LEVEL  FROM   WHAT
+ *   0      0.1.0  all that this version wrote
+ *   1      0.2.0  the effect probe
+ *   2      0.2.0  lists, sets, sorted sets, streams, and hashes with fields that expire; with their
+ *                 effects and events; the events of HyperLogLogs and places; messages between
+ *                 replicas and their primary by which a damaged primary is healed
+ *   3      0.2.0  streams with ids of producers (XADD IDMP) or released entries (XNACK): their
+ *                 effects, elements of images and payloads
+ *   4      0.2.0  moves of slots: their changes of the map, effects and messages; read leases
+ *   5      0.2.0  broken links: relayed messages of the bus; reserves of a shard in the map
+ *
+ * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
+ * event has none: it comes with effects of its level or a later one. A cluster writes what is new
+ * once every node of its map knows it (core/cluster/member/member.h), a primary without a cluster
+ * while all of its replicas do. Until then such a command is refused (node/worker/features.h).
+ */
+#ifndef TARN_STORE_FEATURES_H
+#define TARN_STORE_FEATURES_H
+
+enum {
+    FEATURES_PROBE = 1,
+    FEATURES_COLLECTIONS = 2,
+    FEATURES_STREAMS_8_8 = 3,
+    FEATURES_MOVES = 4,
+    FEATURES_LINKS = 5,
+    FEATURES_KNOWN = FEATURES_LINKS, /* by this version */
+};
+
+#endif

@@ -1,0 +1,81 @@
+#include "core/store/hidden_slots.h"
+
+#include "base/memory.h"
+
+static uint32_t words_of(const struct store *store) {
+    return (store->slot_count + 63) / 64;
+}
+
+void store_hide_slots(struct store *store, const struct slot_set *slots) {
+    const uint32_t end = store->slot_first + store->slot_count;
+    memory_free(store->hidden);
+    store->hidden = NULL;
+    for (uint32_t slot = store->slot_first; (slot = slot_set_next(slots, slot)) < end; slot++) {
+        if (store->hidden == NULL) {
+            store->hidden = memory_alloc_zeroed(words_of(store) * sizeof(*store->hidden));
+        }
+        uint32_t index = slot - store->slot_first;
+        store->hidden[index / 64] |= UINT64_C(1) << index % 64;
+    }
+}
+
+uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, uint32_t slot) {
+    const struct database *found = store->databases[database];
+    if (LIKELY(store->hidden == NULL) || found == NULL) {
+        return SLOTS;
+    }
+    uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;
+    for (; index < store->slot_count; index = (index / 64 + 1) * 64) {
+        uint64_t word = (found->non_empty[index / 64] & store->hidden[index / 64]) >> index % 64;
+        if (word != 0) {
+            return store->slot_first + index + (uint32_t)__builtin_ctzll(word);
+        }
+    }
+    return SLOTS;
+}
+
+uint32_t store_next_visible_slot(const struct store *store, uint32_t database, uint32_t slot) {
+    slot = store_next_slot(store, database, slot);
+    while (slot < SLOTS && store_hides(store, slot)) {
+        slot = store_next_slot(store, database, slot + 1);
+    }
+    return slot;
+}
+
+uint64_t store_visible_keys(const struct store *store, uint32_t database) {
+    uint64_t keys = store_keys(store, database);
+    for (uint32_t slot = 0; (slot = store_next_hidden_slot(store, database, slot)) < SLOTS;
+         slot++) {
+        keys -= store_table(store, database, (uint16_t)slot)->element_count;
+    }
+    return keys;
+}
+
+uint64_t store_visible_volatile_keys(const struct store *store, uint32_t database) {
+    const struct database *found = store->databases[database];
+    uint64_t keys = found == NULL ? 0 : found->volatile_keys;
+    for (uint32_t slot = 0;
+         keys > 0 && (slot = store_next_hidden_slot(store, database, slot)) < SLOTS; slot++) {
+        keys -= found->expiries[slot - store->slot_first].volatile_count;
+    }
+    return keys;
+}
+
+struct entry *store_random_visible(const struct store *store, uint32_t database,
+                                   struct random *random) {
+    if (LIKELY(store_next_hidden_slot(store, database, 0) == SLOTS)) {
+        uint16_t slot;
+        return store_random(store, database, random, &slot);
+    }
+    uint64_t keys = store_visible_keys(store, database);
+    uint64_t place = keys == 0 ? 0 : random_below(random, keys);
+    for (uint32_t slot = 0; (slot = store_next_visible_slot(store, database, slot)) < SLOTS;
+         slot++) {
+        const struct table *table = store_table(store, database, (uint16_t)slot);
+        if (place < table->element_count) {
+            return table_random(table, random);
+        }
+        place -= table->element_count;
+    }
+    return NULL;
+}

@@ -1,0 +1,33 @@
+/* Hidden slots: slots whose keys a node stores but does not own, because a move is bringing them or
+ * has taken them away. Commands that list or count keys leave them out, and they neither expire nor
+ * are evicted. The log, images and digests treat them like all others.
+ *
+ * Thread: the store's.
+ */
+#ifndef TARN_STORE_HIDDEN_SLOTS_H
+#define TARN_STORE_HIDDEN_SLOTS_H
+
+#include "core/store/slot_set.h"
+#include "core/store/store.h"
+
+/* Hides those of the slots that are in this store, and shows all others. */
+void store_hide_slots(struct store *store, const struct slot_set *slots);
+
+static inline bool store_hides(const struct store *store, uint32_t slot) {
+    uint32_t index = slot - store->slot_first;
+    return UNLIKELY(store->hidden != NULL) && (store->hidden[index / 64] >> index % 64 & 1) != 0;
+}
+
+/* Return the first slot at or behind `slot` that has keys and is hidden, or visible; or SLOTS. */
+uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, uint32_t slot);
+uint32_t store_next_visible_slot(const struct store *store, uint32_t database, uint32_t slot);
+
+/* Return how many keys, or keys with an expiry, are in slots that are not hidden. */
+uint64_t store_visible_keys(const struct store *store, uint32_t database);
+uint64_t store_visible_volatile_keys(const struct store *store, uint32_t database);
+
+/* Returns any visible entry with equal chance, or NULL. */
+struct entry *store_random_visible(const struct store *store, uint32_t database,
+                                   struct random *random);
+
+#endif

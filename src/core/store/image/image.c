@@ -1,0 +1,400 @@
+#include "core/store/image/image.h"
+
+#include "base/bytes.h"
+#include "base/memory.h"
+#include "base/varint.h"
+#include "core/store/features.h"
+#include "core/store/hash/shaped_hash.h"
+#include "core/store/payload/value_codec.h"
+#include "core/store/stream/stream_type.h"
+#include "core/store/value.h"
+
+#define KIND_MASK 0x0f
+/* As many bytes as a string may have: proto-max-bulk-len's maximum is far below. */
+#define STRING_BYTES_MAX ((uint64_t)1 << 40)
+
+/* ---- chunks ---- */
+
+struct image_chunk *image_chunk_new(void) {
+    struct image_chunk *chunk = memory_alloc_zeroed(sizeof(*chunk));
+    list_init(&chunk->link);
+    /* buffer_reserve() would take twice as much, for a buffer that grows on. */
+    chunk->bytes = (struct buffer){.bytes = memory_alloc(IMAGE_CHUNK_ROOM_BYTES),
+                                   .capacity = IMAGE_CHUNK_ROOM_BYTES};
+    return chunk;
+}
+
+void image_chunk_free(struct image_chunk *chunk) {
+    for (uint32_t i = 0; i < chunk->blocks_count; i++) {
+        block_release(chunk->blocks[i].block);
+    }
+    buffer_free(&chunk->bytes);
+    memory_free(chunk);
+}
+
+void image_chunk_join(const struct image_chunk *chunk, struct buffer *content) {
+    size_t at = 0;
+    for (uint32_t i = 0; i < chunk->blocks_count; i++) {
+        const struct image_block *part = &chunk->blocks[i];
+        buffer_append(content, chunk->bytes.bytes + at, part->at - at);
+        buffer_append(content, part->block->bytes + part->offset, part->length);
+        at = part->at;
+    }
+    buffer_append(content, chunk->bytes.bytes + at, chunk->bytes.length - at);
+}
+
+/* ---- writing ---- */
+
+static void write_span(struct buffer *bytes, struct span span) {
+    varint_append(bytes, span.length);
+    buffer_append_span(bytes, span);
+}
+
+void image_write_slot(struct image_chunk *chunk, uint16_t slot, uint32_t database) {
+    if (image_chunk_bytes(chunk) == 0) {
+        chunk->slot_first = slot;
+    }
+    chunk->slot_last = slot;
+    buffer_append_byte(&chunk->bytes, IMAGE_SLOT);
+    varint_append(&chunk->bytes, slot);
+    varint_append(&chunk->bytes, database);
+}
+
+static void write_key(struct buffer *bytes, unsigned kind, const struct image_key *key) {
+    bool has_expiry = key->expiry_ms != ENTRY_NO_EXPIRY;
+    kind |= (has_expiry ? IMAGE_FLAG_EXPIRY : 0U) | (key->has_access ? IMAGE_FLAG_ACCESS : 0U) |
+            (key->is_raw ? IMAGE_FLAG_RAW : 0U) |
+            (key->type == VALUE_EXPIRING_HASH ? IMAGE_FLAG_STAMPED : 0U);
+    buffer_append_byte(bytes, (char)kind);
+    write_span(bytes, key->key);
+    if (has_expiry) {
+        bytes_store_u64(buffer_reserve(bytes, sizeof(uint64_t)), (uint64_t)key->expiry_ms);
+        buffer_commit(bytes, sizeof(uint64_t));
+    }
+    if (key->has_access) {
+        const char access[ENTRY_ACCESS_BYTES] = {(char)key->access, (char)(key->access >> 8),
+                                                 (char)(key->access >> 16)};
+        buffer_append(bytes, access, sizeof(access));
+    }
+}
+
+struct image_key image_key_of(const struct entry *entry, bool has_access) {
+    return (struct image_key){
+        .key = entry_key(entry),
+        .type = value_type_of(entry),
+        .expiry_ms = entry_expiry(entry),
+        .access = entry_access(entry),
+        .has_access = has_access,
+        .is_raw = entry_has(entry, ENTRY_FLAG_RAW),
+    };
+}
+
+/* A value by reference. */
+static void hang_in(struct image_chunk *chunk, struct block *block, size_t offset, size_t length) {
+    ASSERT(chunk->blocks_count < IMAGE_CHUNK_BLOCKS_MAX);
+    chunk->blocks[chunk->blocks_count++] = (struct image_block){
+        .block = block_hold(block),
+        .at = chunk->bytes.length,
+        .offset = offset,
+        .length = length,
+    };
+    chunk->blocks_bytes += length;
+}
+
+static void write_block(struct image_chunk *chunk, struct block *block, size_t offset,
+                        size_t length) {
+    varint_append(&chunk->bytes, length);
+    if (length <= IMAGE_COPY_BYTES_MAX) {
+        buffer_append(&chunk->bytes, block->bytes + offset, length);
+    } else {
+        hang_in(chunk, block, offset, length);
+    }
+}
+
+/* A record of this type begins. */
+static void note_type(struct image_chunk *chunk, enum value_type type) {
+    chunk->is_in_stream = type == VALUE_STREAM;
+    if (type == VALUE_EXPIRING_HASH && chunk->rdb_version < RDB_VERSION_7_4) {
+        chunk->rdb_version = RDB_VERSION_7_4;
+    }
+}
+
+/* Writes a collection that is in its entry. A shaped hash is written as a list pack. */
+static void write_pack(struct buffer *bytes, const struct entry *entry) {
+    if (entry_is_shaped_hash(entry)) {
+        varint_append(bytes, shaped_hash_pack_bytes(entry));
+        shaped_hash_append_pack(entry, bytes);
+    } else {
+        write_span(bytes, entry_content(entry));
+    }
+}
+
+void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
+    struct image_key key = image_key_of(entry, has_access);
+    note_type(chunk, key.type);
+    switch (entry_kind(entry)) {
+    case ENTRY_BYTES:
+        write_key(&chunk->bytes, IMAGE_STRING, &key);
+        write_span(&chunk->bytes, entry_content(entry));
+        break;
+    case ENTRY_INTEGER:
+        write_key(&chunk->bytes, IMAGE_INTEGER, &key);
+        varint_append(&chunk->bytes, varint_zigzag(entry_integer(entry)));
+        break;
+    case ENTRY_BLOCK:
+        write_key(&chunk->bytes, IMAGE_STRING, &key);
+        write_block(chunk, entry_block(entry), 0, entry_block(entry)->length);
+        break;
+    default:
+        ASSERT(!entry_kind_is_large(entry_kind(entry)));
+        write_key(&chunk->bytes, value_types[key.type]->image_kind, &key);
+        write_pack(&chunk->bytes, entry);
+    }
+}
+
+void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
+                             struct block *block, size_t offset, size_t length) {
+    write_key(&chunk->bytes, IMAGE_STRING_PART, key);
+    varint_append(&chunk->bytes, block->length);
+    varint_append(&chunk->bytes, offset);
+    write_block(chunk, block, offset, length);
+}
+
+void image_write_elements(struct image_chunk *chunk, const struct image_key *key, bool is_more) {
+    note_type(chunk, key->type);
+    write_key(&chunk->bytes,
+              (value_types[key->type]->image_kind + 1U) | (is_more ? IMAGE_FLAG_MORE : 0U), key);
+}
+
+void image_write_element(struct image_chunk *chunk, struct span name, struct span value) {
+    if (chunk->is_in_stream && stream_type_is_of_8_8(name)) {
+        chunk->rdb_version = RDB_VERSION_8_8;
+    }
+    varint_append(&chunk->bytes, (uint64_t)name.length + 1);
+    buffer_append_span(&chunk->bytes, name);
+    write_span(&chunk->bytes, value);
+}
+
+void image_write_elements_end(struct image_chunk *chunk) {
+    buffer_append_byte(&chunk->bytes, 0);
+}
+
+void image_write_library(struct image_chunk *chunk, const struct library *library) {
+    buffer_append_byte(&chunk->bytes, IMAGE_LIBRARY);
+    write_span(&chunk->bytes, library->name);
+    write_span(&chunk->bytes, library->source);
+}
+
+/* ---- reading ---- */
+
+void image_reader_init(struct image_reader *reader, struct span bytes) {
+    *reader = (struct image_reader){.rest = bytes};
+}
+
+static void skip(struct span *rest, size_t count) {
+    *rest = span_of(rest->bytes + count, rest->length - count);
+}
+
+static bool read_slot(struct image_reader *reader, struct span *rest) {
+    uint64_t slot;
+    uint64_t database;
+    if (!varint_read(rest, &slot) || !varint_read(rest, &database) || slot >= SLOTS ||
+        database >= STORE_DATABASES_MAX) {
+        return false;
+    }
+    reader->slot = (uint16_t)slot;
+    reader->database = (uint32_t)database;
+    reader->has_slot = true;
+    return true;
+}
+
+/* Reads the kind in a record's first byte. False: there is no such type. */
+static bool read_kind(unsigned head, struct image_record *record) {
+    unsigned number = head & KIND_MASK;
+    record->kind = (enum image_kind)number;
+    record->key.type = VALUE_STRING;
+    for (unsigned i = 0; number >= IMAGE_PACK && i < VALUE_TYPES; i++) {
+        if (value_types[i] != NULL &&
+            (number == value_types[i]->image_kind || number == value_types[i]->image_kind + 1U)) {
+            record->kind = number == value_types[i]->image_kind ? IMAGE_PACK : IMAGE_ELEMENTS;
+            bool is_stamped = i == VALUE_HASH && (head & IMAGE_FLAG_STAMPED) != 0;
+            record->key.type = is_stamped ? VALUE_EXPIRING_HASH : (enum value_type)i;
+            return true;
+        }
+    }
+    return number > IMAGE_SLOT && number < IMAGE_PACK;
+}
+
+static bool read_key(struct span *rest, unsigned flags, struct image_key *key) {
+    *key = (struct image_key){
+        .type = key->type,
+        .expiry_ms = ENTRY_NO_EXPIRY,
+        .has_access = (flags & IMAGE_FLAG_ACCESS) != 0,
+        .is_raw = key->type == VALUE_STRING && (flags & IMAGE_FLAG_RAW) != 0,
+    };
+    if (!varint_read_span(rest, &key->key) || key->key.length > ENTRY_KEY_BYTES_MAX) {
+        return false;
+    }
+    if ((flags & IMAGE_FLAG_EXPIRY) != 0) {
+        if (rest->length < sizeof(uint64_t)) {
+            return false;
+        }
+        key->expiry_ms = (int64_t)bytes_load_u64(rest->bytes);
+        skip(rest, sizeof(uint64_t));
+    }
+    if (key->has_access) {
+        if (rest->length < ENTRY_ACCESS_BYTES) {
+            return false;
+        }
+        const unsigned char *access = (const unsigned char *)rest->bytes;
+        key->access = access[0] | (uint32_t)access[1] << 8 | (uint32_t)access[2] << 16;
+        skip(rest, ENTRY_ACCESS_BYTES);
+    }
+    return true;
+}
+
+/* True, and what stands there, if an element comes; false at the end or damage. */
+static bool read_element(struct span *rest, struct span *name, struct span *value, bool *is_end) {
+    uint64_t length;
+    *is_end = false;
+    if (!varint_read(rest, &length)) {
+        return false;
+    }
+    if (length == 0) {
+        *is_end = true;
+        return false;
+    }
+    if (length - 1 > rest->length) {
+        return false;
+    }
+    *name = span_of(rest->bytes, (size_t)length - 1);
+    skip(rest, (size_t)length - 1);
+    return varint_read_span(rest, value);
+}
+
+/* The run of elements up to its end, checked. An empty one is damaged: a key has elements. */
+static bool read_elements(struct span *rest, const struct type *type, struct span *elements) {
+    const char *start = rest->bytes;
+    struct span name;
+    struct span value;
+    bool is_end;
+    bool is_empty = true;
+    while (read_element(rest, &name, &value, &is_end)) {
+        is_empty = false;
+        if (type->is_element != NULL && !type->is_element(name, value)) {
+            return false;
+        }
+    }
+    *elements = span_of(start, (size_t)(rest->bytes - start));
+    return is_end && !is_empty;
+}
+
+bool image_next_element(struct span *elements, struct span *name, struct span *value) {
+    bool is_end;
+    return read_element(elements, name, value, &is_end);
+}
+
+static bool read_content(struct span *rest, struct image_record *record) {
+    uint64_t number;
+    switch (record->kind) {
+    case IMAGE_STRING:
+        return varint_read_span(rest, &record->value);
+    case IMAGE_INTEGER:
+        if (!varint_read(rest, &number)) {
+            return false;
+        }
+        record->integer = varint_unzigzag(number);
+        return true;
+    case IMAGE_STRING_PART:
+        return varint_read(rest, &record->total) && varint_read(rest, &record->offset) &&
+               varint_read_span(rest, &record->value) && record->total <= STRING_BYTES_MAX &&
+               record->offset <= record->total && record->value.length > 0 &&
+               record->value.length <= record->total - record->offset;
+    case IMAGE_PACK:
+        return varint_read_span(rest, &record->value) &&
+               value_types[record->key.type]->is_pack(record->value);
+    case IMAGE_ELEMENTS:
+        return read_elements(rest, value_types[record->key.type], &record->value);
+    case IMAGE_SLOT:
+        break;
+    }
+    return false;
+}
+
+static bool read_library(struct image_reader *reader, struct span *rest) {
+    struct span name;
+    struct span source;
+    if (!reader->has_slot || reader->slot != 0 || !varint_read_span(rest, &name) ||
+        !varint_read_span(rest, &source)) {
+        return false;
+    }
+    reader->has_libraries = true;
+    if (reader->libraries != NULL) {
+        libraries_put(reader->libraries, name, source);
+    }
+    return true;
+}
+
+/* Takes the records between those of keys. */
+static bool read_between(struct image_reader *reader, struct span *rest) {
+    while (rest->length > 0) {
+        unsigned kind = (unsigned char)rest->bytes[0];
+        if (kind != IMAGE_SLOT && kind != IMAGE_LIBRARY) {
+            break;
+        }
+        skip(rest, 1);
+        if (!(kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest))) {
+            return false;
+        }
+        reader->rest = *rest;
+    }
+    return true;
+}
+
+enum image_status image_read(struct image_reader *reader, struct image_record *record) {
+    struct span rest = reader->rest;
+    if (!read_between(reader, &rest)) {
+        return IMAGE_DAMAGED;
+    }
+    if (rest.length == 0) {
+        return IMAGE_END;
+    }
+    unsigned head = (unsigned char)rest.bytes[0];
+    skip(&rest, 1);
+    *record = (struct image_record){
+        .is_more = (head & IMAGE_FLAG_MORE) != 0,
+        .database = reader->database,
+        .slot = reader->slot,
+    };
+    if (!reader->has_slot || !read_kind(head, record) ||
+        (record->is_more && record->kind != IMAGE_ELEMENTS) ||
+        !read_key(&rest, head, &record->key) || !read_content(&rest, record)) {
+        return IMAGE_DAMAGED;
+    }
+    reader->rest = rest;
+    return IMAGE_DONE;
+}
+
+static unsigned record_features(struct image_record *record) {
+    struct span name;
+    struct span value;
+    while (record->key.type == VALUE_STREAM && record->kind == IMAGE_ELEMENTS &&
+           image_next_element(&record->value, &name, &value)) {
+        if (stream_type_is_of_8_8(name)) {
+            return FEATURES_STREAMS_8_8;
+        }
+    }
+    return value_type_features(record->key.type);
+}
+
+unsigned image_features(struct span bytes) {
+    struct image_reader reader;
+    struct image_record record;
+    unsigned level = 0;
+    image_reader_init(&reader, bytes);
+    while (image_read(&reader, &record) == IMAGE_DONE) {
+        unsigned own = record_features(&record);
+        level = own > level ? own : level;
+    }
+    return reader.has_libraries && level < FEATURES_COLLECTIONS ? FEATURES_COLLECTIONS : level;
+}

@@ -1,0 +1,47 @@
+/* Keyspace: the stores of all workers of a node, and which of them owns a slot. Each worker owns a
+ * run of neighbouring slots. Made at startup, then constant; what it points at has one owner each.
+ */
+#ifndef TARN_STORE_KEYSPACE_H
+#define TARN_STORE_KEYSPACE_H
+
+#include "core/store/slot_set.h"
+#include "core/store/store.h"
+
+#define KEYSPACE_STORES_MAX 64
+_Static_assert(KEYSPACE_STORES_MAX <= UINT8_MAX + 1, "owners are bytes");
+
+struct keyspace {
+    struct store *stores[KEYSPACE_STORES_MAX];
+    uint32_t store_count;
+    uint32_t database_count;
+    bool has_one_database; /* a cluster's: commands name no other than the first */
+    /* Slots of which this node has all keys; NULL: all slots. Others belong to other nodes of the
+     * cluster, or are on their way. It changes under a stop of all workers. */
+    const struct slot_set *whole_slots;
+    uint64_t secret;
+    atomic_uint_least64_t ready_keys; /* so far, of all stores: watch.h */
+    uint8_t owners[SLOTS];            /* index of the store that owns the slot */
+    /* With several stores, each change of a slot outside of a stop raises its version. Any thread
+     * may read it: node/worker/steps.h. */
+    atomic_uint versions[SLOTS];
+};
+
+struct keyspace *keyspace_new(const struct store_options *options, uint32_t store_count,
+                              uint32_t database_count, const uint64_t seeds[2]);
+void keyspace_free(struct keyspace *keyspace);
+
+/* Where one store has all slots, the owner of this one is not looked up: for keys at random that is
+ * a cache miss each. */
+static inline struct store *keyspace_store(const struct keyspace *keyspace, uint16_t slot) {
+    return keyspace->stores[keyspace->store_count == 1 ? 0 : keyspace->owners[slot]];
+}
+
+/* Over all stores: for a caller for whom all their owners stand still. */
+uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database);
+/* Without the keys of hidden slots (hidden_slots.h). */
+uint64_t keyspace_visible_keys(const struct keyspace *keyspace, uint32_t database);
+uint64_t keyspace_volatile_keys(const struct keyspace *keyspace, uint32_t database);
+/* Hashes with fields that may expire. */
+uint64_t keyspace_expiring_hashes(const struct keyspace *keyspace, uint32_t database);
+
+#endif

@@ -1,0 +1,521 @@
+#include "core/store/payload/value_codec.h"
+
+#include "base/memory.h"
+#include "core/store/features.h"
+#include "core/store/hash/expiring_codec.h"
+#include "core/store/hash/expiring_value.h"
+#include "core/store/hash/hash_codec.h"
+#include "core/store/hash/hash_decoding.h"
+#include "core/store/hash/shaped_hash.h"
+#include "core/store/image/cut.h"
+#include "core/store/list/list_codec.h"
+#include "core/store/payload/payload_translation.h"
+#include "core/store/set/set_codec.h"
+#include "core/store/sorted_set/sorted_codec.h"
+#include "core/store/stream/stream_codec.h"
+#include "core/store/value.h"
+
+typedef enum value_decode_status decode_body(struct store *store, struct span body,
+                                             struct value_content *content);
+
+/* Rewrites the body of a later type as a payload of a type that can be decoded, and appends
+ * that. */
+typedef enum rdb_status translate_body(struct span body, struct buffer *payload);
+
+static decode_body decode_string;
+
+/* Its body begins with the number of the module. */
+enum { TYPE_MODULE = 7 };
+
+/* One row per type byte, the only place to edit. items says what the body consists of:
+ *
+ *   s  a string
+ *   n  a number
+ *   d  8 bytes, such as a score
+ *   i  16 bytes: the id of a stream's entry
+ *   t  a score as text: a byte, and so many behind it; from 253 on none
+ *   (  a count, which says how often the items up to the bracket's end come
+ *
+ * Types without items exist in Redis but not here. */
+struct rdb_type {
+    const char *name;
+    enum value_type type;
+    const char *items;
+    decode_body *decode;                      /* all at once, or ... */
+    void (*begin)(struct decoding *decoding); /* ... in steps */
+    translate_body *translate;                /* of a form that a log has only where it must */
+};
+
+static const struct rdb_type rdb_types[RDB_TYPES] = {
+    [RDB_TYPE_STRING] = {"string", VALUE_STRING, "s", decode_string},
+    [RDB_TYPE_LIST] = {"list", VALUE_LIST, "(s)", .begin = list_codec_begin_strings},
+    [RDB_TYPE_SET] = {"set", VALUE_SET, "(s)", .begin = set_codec_begin_strings},
+    [3] = {"sorted set with scores as text", VALUE_SORTED_SET, "(st)",
+           .begin = sorted_codec_begin_texts},
+    [RDB_TYPE_HASH] = {"hash", VALUE_HASH, "(ss)", .begin = hash_decoding_begin},
+    [RDB_TYPE_SORTED_SET] = {"sorted set", VALUE_SORTED_SET, "(sd)",
+                             .begin = sorted_codec_begin_scores},
+    [6] = {"module value of an old form", VALUE_STRING, NULL, NULL},
+    [TYPE_MODULE] = {"module value", VALUE_STRING, NULL, NULL},
+    [9] = {"hash as a zipmap", VALUE_HASH, "s", hash_codec_decode_zipmap},
+    [10] = {"list as a ziplist", VALUE_LIST, "s", list_codec_decode_ziplist},
+    [RDB_TYPE_SET_INTEGERS] = {"set as an integer set", VALUE_SET, "s", set_codec_decode_integers},
+    [12] = {"sorted set as a ziplist", VALUE_SORTED_SET, "s", sorted_codec_decode_ziplist},
+    [13] = {"hash as a ziplist", VALUE_HASH, "s", hash_codec_decode_ziplist},
+    [14] = {"list of ziplists", VALUE_LIST, "(s)", .begin = list_codec_begin_ziplists},
+    [15] = {"stream", VALUE_STREAM, "(ss)nnn(snn(idn)(sd(i)))", .begin = stream_codec_begin_5_0},
+    [RDB_TYPE_HASH_PACK] = {"hash as a list pack", VALUE_HASH, "s", hash_codec_decode_pack},
+    [RDB_TYPE_SORTED_SET_PACK] = {"sorted set as a list pack", VALUE_SORTED_SET, "s",
+                                  sorted_codec_decode_pack},
+    [RDB_TYPE_LIST_NODES] = {"list of list packs", VALUE_LIST, "(ns)",
+                             .begin = list_codec_begin_nodes},
+    [RDB_TYPE_STREAM_7_0] = {"stream of Redis 7.0", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sd(i)))",
+                             .begin = stream_codec_begin_7_0},
+    [20] = {"set as a list pack", VALUE_SET, "s", set_codec_decode_pack},
+    [RDB_TYPE_STREAM_7_2] = {"stream of Redis 7.2", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sdd(i)))",
+                             .begin = stream_codec_begin_7_2},
+    [22] = {"hash with expiries of an old form", VALUE_EXPIRING_HASH, "(nss)",
+            .begin = expiring_codec_begin_absolute},
+    [23] = {"hash as a list pack with expiries of an old form", VALUE_EXPIRING_HASH, "s",
+            expiring_codec_decode_pack},
+    [RDB_TYPE_HASH_EXPIRING] = {"hash with expiries", VALUE_EXPIRING_HASH, "d(nss)",
+                                .begin = expiring_codec_begin_relative},
+    [25] = {"hash as a list pack with expiries", VALUE_EXPIRING_HASH, "ds",
+            expiring_codec_decode_late_pack},
+    [RDB_TYPE_STREAM_8_6] = {"stream of Redis 8.6", VALUE_STREAM,
+                             "(ss)nnnnnnnn(snnn(idn)(sdd(i)))nn(s(snn))nn",
+                             .begin = stream_codec_begin_8_6, .translate = translate_stream_8_6},
+    [RDB_TYPE_STREAM_8_8] = {"stream of Redis 8.8", VALUE_STREAM,
+                             "(ss)nnnnnnnn(snnn(idn)(sdd(i))(i))nn(s(snn))nn",
+                             .begin = stream_codec_begin_8_8, .translate = translate_stream_8_8},
+    [28] = {"sparse array", VALUE_STRING, NULL, NULL},
+};
+
+static const struct rdb_type valkey_hash = {"hash with expiries of Valkey", VALUE_EXPIRING_HASH,
+                                            "(ssd)", .translate = translate_valkey_hash};
+
+static const struct rdb_type *find_type(uint8_t type, unsigned version) {
+    static const struct rdb_type none = {.name = NULL};
+    if (version >= RDB_VERSION_VALKEY && type >= RDB_TYPE_VALKEY_HASH) {
+        return type == RDB_TYPE_VALKEY_HASH ? &valkey_hash : &none;
+    }
+    return type < RDB_TYPES ? &rdb_types[type] : &none;
+}
+
+/* Tells whether we can read this RDB version. The numbers between Redis' newest and Valkey's are
+ * reserved for later versions of Redis. */
+bool rdb_version_is_read(unsigned version) {
+    return version <= RDB_VERSION_8_8 || version == RDB_VERSION_VALKEY;
+}
+
+const char *rdb_type_name(uint8_t type, unsigned version) {
+    return find_type(type, version)->name;
+}
+
+bool rdb_type_is_read(uint8_t type, unsigned version) {
+    return find_type(type, version)->items != NULL;
+}
+
+/* Appends the name of a module's type. Its 64-bit id has nine characters of six bits each, then ten
+ * bits of version. */
+void rdb_module_name_append(struct span bytes, struct buffer *text) {
+    static const char letters[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    uint64_t number;
+    if (rdb_number_read(&bytes, &number) != RDB_DONE || number <= UINT32_MAX) {
+        return;
+    }
+    for (int shift = 58; shift >= 10; shift -= 6) {
+        buffer_append_byte(text, letters[number >> shift & 0x3f]);
+    }
+}
+
+void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct buffer *text) {
+    buffer_append_string(text, rdb_type_name(type, version));
+    struct buffer module = BUFFER_EMPTY;
+    if (type == TYPE_MODULE) {
+        rdb_module_name_append(body, &module);
+    }
+    if (module.length > 0) {
+        buffer_format(text, " of \"%.*s\"", (int)module.length, module.bytes);
+    }
+    buffer_free(&module);
+}
+
+unsigned value_payload_features(struct span payload) {
+    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
+    if (type == RDB_TYPE_STREAM_8_6 || type == RDB_TYPE_STREAM_8_8) {
+        return FEATURES_STREAMS_8_8;
+    }
+    return type < RDB_TYPES ? value_type_features(rdb_types[type].type) : 0;
+}
+
+uint16_t value_payload_version(struct span payload) {
+    uint8_t type = payload.length == 0 ? RDB_TYPE_STRING : (uint8_t)payload.bytes[0];
+    return type <= RDB_TYPE_STREAM_7_0   ? RDB_VERSION_7_0
+           : type <= RDB_TYPE_STREAM_7_2 ? RDB_VERSION_7_2
+           : type < RDB_TYPE_STREAM_8_6  ? RDB_VERSION_7_4
+                                         : RDB_VERSION_8_8;
+}
+
+/* ---- how far a body reaches ---- */
+
+void value_extent_begin(struct value_extent *extent, uint8_t type, unsigned version) {
+    ASSERT(rdb_type_is_read(type, version));
+    *extent = (struct value_extent){.item = find_type(type, version)->items};
+}
+
+/* Passes over so many bytes. */
+static enum rdb_status pass(struct span *left, size_t length, size_t *missing) {
+    if (left->length < length) {
+        *missing = length - left->length;
+        return RDB_INCOMPLETE;
+    }
+    *left = span_of(left->bytes + length, left->length - length);
+    return RDB_DONE;
+}
+
+static enum rdb_status pass_text(struct span *left, size_t *missing) {
+    const unsigned char longest = 252;
+    if (left->length == 0) {
+        return RDB_INCOMPLETE;
+    }
+    unsigned char length = (unsigned char)left->bytes[0];
+    return pass(left, 1 + (size_t)(length <= longest ? length : 0), missing);
+}
+
+static enum rdb_status pass_string(struct span *left, size_t *missing) {
+    struct rdb_string string;
+    enum rdb_status status = rdb_string_read(left, &string);
+    if (status == RDB_INCOMPLETE && string.stored_bytes > left->length) {
+        *missing = string.stored_bytes - left->length;
+    }
+    return status;
+}
+
+/* If INCOMPLETE: at least so many bytes are missing. */
+static enum rdb_status pass_item(char item, struct span *left, size_t *missing) {
+    uint64_t number;
+    *missing = 1;
+    switch (item) {
+    case 'n':
+        return rdb_number_read(left, &number);
+    case 'd':
+        return pass(left, sizeof(uint64_t), missing);
+    case 'i':
+        return pass(left, 2 * sizeof(uint64_t), missing);
+    case 't':
+        return pass_text(left, missing);
+    default:
+        return pass_string(left, missing);
+    }
+}
+
+/* Reads a count. Without rounds, what is counted is passed over. */
+static enum rdb_status begin_rounds(struct value_extent *extent, struct span *left) {
+    uint64_t rounds;
+    enum rdb_status status = rdb_length_read(left, &rounds);
+    if (status != RDB_DONE) {
+        return status;
+    }
+    extent->item++;
+    if (rounds != 0) {
+        ASSERT(extent->depth < VALUE_EXTENT_DEPTH);
+        extent->rounds[extent->depth++] =
+            (struct value_extent_round){.first = extent->item, .left = rounds};
+        return RDB_DONE;
+    }
+    for (unsigned open = 1; open > 0; extent->item++) {
+        open += *extent->item == '(';
+        open -= *extent->item == ')';
+    }
+    return RDB_DONE;
+}
+
+static void end_round(struct value_extent *extent) {
+    struct value_extent_round *round = &extent->rounds[extent->depth - 1];
+    if (--round->left != 0) {
+        extent->item = round->first;
+    } else {
+        extent->depth--;
+        extent->item++;
+    }
+}
+
+enum rdb_status value_extent_find(struct value_extent *extent, struct span bytes) {
+    ASSERT(bytes.length >= extent->length);
+    struct span left = span_of(bytes.bytes + extent->length, bytes.length - extent->length);
+    enum rdb_status status = RDB_DONE;
+    size_t missing = 1;
+    while (status == RDB_DONE && *extent->item != '\0') {
+        if (*extent->item == ')') {
+            end_round(extent);
+        } else if (*extent->item == '(') {
+            status = begin_rounds(extent, &left);
+        } else {
+            status = pass_item(*extent->item, &left, &missing);
+            extent->item += status == RDB_DONE;
+        }
+    }
+    extent->length = bytes.length - left.length;
+    extent->needed = bytes.length + (status == RDB_INCOMPLETE ? missing : 0);
+    return status;
+}
+
+/* ---- writing ---- */
+
+size_t value_encoded_bytes_max(const struct entry *entry) {
+    size_t size = 1 + 2 * RDB_STRING_MORE_BYTES_MAX;
+    if (value_type_of(entry) != VALUE_STRING && !entry_kind_is_large(entry_kind(entry))) {
+        size += entry_is_shaped_hash(entry) ? shaped_hash_pack_bytes(entry)
+                                            : entry_content(entry).length;
+        /* Numbers of a pack may be written as text, which is longer by so much at most. */
+        return size + value_elements(entry) * RDB_STRING_MORE_BYTES_MAX;
+    }
+    size_t content_bytes = value_content_bytes(entry, SIZE_MAX);
+    if (value_type_of(entry) != VALUE_STRING && type_of(entry)->has_packed_strings) {
+        content_bytes *= 2;
+    }
+    size += content_bytes;
+    return size + value_elements(entry) * 2 * RDB_STRING_MORE_BYTES_MAX;
+}
+
+static void encode_string(const struct entry *entry, bool compresses, struct buffer *payload) {
+    buffer_append_byte(payload, RDB_TYPE_STRING);
+    if (entry_kind(entry) == ENTRY_INTEGER) {
+        rdb_integer_append(payload, entry_integer(entry));
+    } else {
+        rdb_string_append(payload, value_string(entry, NULL), compresses);
+    }
+}
+
+struct encoder {
+    const struct type *type;
+    struct buffer *payload;
+    bool compresses;
+};
+
+static void encode_element(struct span name, struct span value, void *context) {
+    const struct encoder *encoder = context;
+    encoder->type->encode_element(name, value, encoder->compresses, encoder->payload);
+}
+
+uint64_t value_encode_elements(const struct entry *entry, uint64_t position, bool compresses,
+                               struct buffer *payload) {
+    struct encoder encoder = {.type = type_of(entry), .payload = payload, .compresses = compresses};
+    if (position == 0) {
+        buffer_append_byte(payload, (char)encoder.type->rdb_elements);
+        buffer_append_span(payload, encoder.type->rdb_front);
+        rdb_length_append(payload, encoder.type->count(entry));
+    }
+    return encoder.type->walk(entry, position, encode_element, &encoder);
+}
+
+uint64_t value_encode_piece(const struct entry *entry, uint64_t position, bool compresses,
+                            struct buffer *payload) {
+    if (value_type_of(entry) == VALUE_STRING) {
+        encode_string(entry, compresses, payload);
+        return 0;
+    }
+    return type_of(entry)->encode(entry, position, compresses, payload);
+}
+
+void value_encode(const struct entry *entry, bool compresses, struct buffer *payload) {
+    uint64_t position = 0;
+    do {
+        position = value_encode_piece(entry, position, compresses, payload);
+    } while (position != 0);
+}
+
+/* ---- reading ---- */
+
+static enum value_decode_status decode_block(const struct rdb_string *string,
+                                             struct value_content *content) {
+    struct block *block = block_try_new(string->length);
+    if (block == NULL) {
+        return VALUE_NO_MEMORY;
+    }
+    if (!rdb_string_copy(string, block->bytes)) {
+        block_release(block);
+        return VALUE_DAMAGED;
+    }
+    block->length = string->length;
+    content->kind = ENTRY_BLOCK;
+    content->fixed = (uint64_t)(uintptr_t)block;
+    return VALUE_DECODED;
+}
+
+static enum value_decode_status decode_string(struct store *store, struct span body,
+                                              struct value_content *content) {
+    (void)store;
+    struct rdb_string string;
+    if (rdb_string_read(&body, &string) != RDB_DONE || body.length != 0) {
+        return VALUE_DAMAGED;
+    }
+    if (string.form == RDB_STRING_NUMBER) {
+        content->kind = ENTRY_INTEGER;
+        content->fixed = (uint64_t)string.number;
+        return VALUE_DECODED;
+    }
+    if (string.length >= BLOCK_BYTES_MIN) {
+        return decode_block(&string, content);
+    }
+    struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
+    enum rdb_status status = rdb_string_text(&string, &scratch, &content->bytes);
+    if (status != RDB_DONE) {
+        rdb_scratch_free(&scratch);
+        return value_decode_failure(status);
+    }
+    content->kind = ENTRY_BYTES;
+    content->owned = scratch.bytes;
+    return VALUE_DECODED;
+}
+
+enum value_decode_status value_translate(struct span *payload, unsigned version,
+                                         struct buffer *room) {
+    const struct rdb_type *type =
+        payload->length == 0 ? NULL : find_type((uint8_t)payload->bytes[0], version);
+    if (type == NULL || type->name == NULL) {
+        return VALUE_DAMAGED;
+    }
+    if (type->translate == NULL) {
+        return type->items == NULL ? VALUE_UNSUPPORTED : VALUE_DECODED;
+    }
+    size_t start = room->length;
+    enum rdb_status status =
+        type->translate(span_of(payload->bytes + 1, payload->length - 1), room);
+    if (status != RDB_DONE) {
+        return value_decode_failure(status);
+    }
+    *payload = span_of(room->bytes + start, room->length - start);
+    return VALUE_DECODED;
+}
+
+/* Begins to decode a payload whose type has steps. */
+static void begin_steps(struct store *store, struct span payload, bool wants_large,
+                        struct decoding *decoding) {
+    const struct rdb_type *type = &rdb_types[(uint8_t)payload.bytes[0]];
+    *decoding = (struct decoding){.left = span_of(payload.bytes + 1, payload.length - 1),
+                                  .status = VALUE_DECODED,
+                                  .wants_large = wants_large};
+    builder_open(&decoding->builder, store, type->type);
+    type->begin(decoding);
+}
+
+bool value_decode_begin(struct store *store, struct span payload, struct decoding *decoding) {
+    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
+    bool has_steps = type < RDB_TYPES && rdb_types[type].begin != NULL;
+    if (has_steps) {
+        begin_steps(store, payload, false, decoding);
+    }
+    return has_steps;
+}
+
+/* Decodes the whole payload with the decoder of its type. */
+static enum value_decode_status decode(struct store *store, struct span payload,
+                                       struct value_content *content) {
+    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
+    if (type >= RDB_TYPES || rdb_types[type].name == NULL) {
+        return VALUE_DAMAGED;
+    }
+    if (rdb_types[type].begin != NULL) {
+        struct decoding decoding;
+        begin_steps(store, payload, content->wants_large, &decoding);
+        return decoding_finish(&decoding, content);
+    }
+    if (rdb_types[type].decode == NULL) {
+        return VALUE_UNSUPPORTED;
+    }
+    return rdb_types[type].decode(store, span_of(payload.bytes + 1, payload.length - 1), content);
+}
+
+enum value_decode_status value_decode(struct store *store, struct span payload,
+                                      struct value_content *content) {
+    *content = VALUE_CONTENT_EMPTY;
+    return decode(store, payload, content);
+}
+
+enum value_decode_status value_decode_large(struct store *store, struct span payload,
+                                            struct value_content *content) {
+    *content = VALUE_CONTENT_EMPTY;
+    content->wants_large = true;
+    return decode(store, payload, content);
+}
+
+void value_content_free(struct store *store, struct value_content *content) {
+    if (content->kind == ENTRY_BLOCK) {
+        block_release((struct block *)(uintptr_t)content->fixed); // NOLINT
+    } else if (content->kind != ENTRY_KINDS && entry_kind_is_large(content->kind)) {
+        store_bury_large(store, value_types[entry_kind_type(content->kind)],
+                         (void *)(uintptr_t)content->fixed); // NOLINT
+    }
+    memory_free(content->owned);
+    *content = VALUE_CONTENT_EMPTY;
+}
+
+struct value_content value_content_take(struct place *place) {
+    struct entry *entry = place_entry(place);
+    cut_before_change(place->store, place->database, place->slot, place->hash);
+    struct value_content content = {.kind = entry_kind(entry)};
+    ASSERT(content.kind > ENTRY_BLOCK);
+    if (entry_kind_is_large(content.kind)) {
+        content.fixed = entry_fixed(entry);
+        entry_empty(entry);
+    } else {
+        content.bytes = entry_content(entry);
+        if (entry_is_shaped_hash(entry)) { /* The entry that gets the bytes needs a reference. */
+            shapes_hold(&place->store->shapes, shaped_hash_shape(entry));
+        }
+    }
+    return content;
+}
+
+static void put_string(struct place *place, const struct value_content *content,
+                       int64_t expiry_ms) {
+    char text[NUMBER_TEXT_BYTES_MAX];
+    struct string_put string = {.bytes = content->bytes, .expiry_ms = expiry_ms};
+    if (content->kind == ENTRY_INTEGER) {
+        string.bytes = span_of(text, number_format(text, (int64_t)content->fixed));
+    } else if (content->kind == ENTRY_BLOCK) {
+        string.block = (struct block *)(uintptr_t)content->fixed; // NOLINT
+        string.bytes = block_span(string.block);
+    }
+    place->cell = value_string_put(place->store, place->database, place->slot, place->hash,
+                                   place->key, place->cell, &string);
+}
+
+/* What the key had goes first: a collection is never rewritten in its entry. */
+static void put_collection(struct place *place, const struct value_content *content,
+                           int64_t expiry_ms) {
+    if (place->cell != NULL) {
+        store_remove(place->store, place->database, place->slot, place->hash, place->cell);
+    }
+    struct entry_plan plan = {
+        .kind = content->kind,
+        .expiry_ms = expiry_ms,
+        .key = place->key,
+        .value = content->bytes,
+        .fixed = content->fixed,
+    };
+    place->cell = store_add(place->store, place->database, place->slot, place->hash,
+                            entry_new(&place->store->heap, &plan));
+    shaped_hash_enter(place->store, place->cell);
+}
+
+void value_content_put(struct place *place, const struct value_content_put *put) {
+    struct value_content *content = put->content;
+    ASSERT(content->kind < ENTRY_KINDS);
+    if (content->kind <= ENTRY_BLOCK) {
+        put_string(place, content, put->expiry_ms);
+    } else {
+        put_collection(place, content, put->expiry_ms);
+        expiring_value_end(place); /* A payload may have the form without such a field. */
+        /* The entry has the table now. */
+        content->kind = ENTRY_KINDS;
+    }
+    entry_set_access(table_cell_element(*place->cell), put->access == VALUE_ACCESS_NEW
+                                                           ? store_access_new(place->store)
+                                                           : (uint32_t)put->access);
+    place->change_count = place->store->change_count;
+    value_content_free(place->store, content);
+}

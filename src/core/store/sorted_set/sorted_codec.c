@@ -1,0 +1,129 @@
+#include "core/store/sorted_set/sorted_codec.h"
+
+#include "base/bytes.h"
+#include "base/numbers.h"
+#include "core/store/payload/decoding.h"
+#include "core/store/sorted_set/sorted_value.h"
+
+#include <math.h>
+
+/* In place of a score's text and its length. */
+enum { TEXT_NAN = 253, TEXT_INFINITY = 254, TEXT_MINUS_INFINITY = 255 };
+
+/* ---- writing ---- */
+
+void sorted_codec_encode_element(struct span member, struct span score, bool compresses,
+                                 struct buffer *payload) {
+    double number = score_read(score);
+    uint64_t bits;
+    memcpy(&bits, &number, sizeof(bits));
+    rdb_string_append(payload, member, compresses);
+    bytes_store_u64(buffer_reserve(payload, sizeof(bits)), bits);
+    buffer_commit(payload, sizeof(bits));
+}
+
+uint64_t sorted_codec_encode(const struct entry *entry, uint64_t position, bool compresses,
+                             struct buffer *payload) {
+    if (entry_kind(entry) == ENTRY_SORTED_PACK) {
+        buffer_append_byte(payload, RDB_TYPE_SORTED_SET_PACK);
+        rdb_string_append(payload, entry_content(entry), compresses);
+        return 0;
+    }
+    return value_encode_elements(entry, position, compresses, payload);
+}
+
+/* ---- reading ---- */
+
+static enum value_decode_status add(struct builder *builder, struct span member, double score) {
+    char place[SCORE_BYTES_MAX];
+    return isnan(score) ? VALUE_DAMAGED : builder_add(builder, member, score_write(place, score));
+}
+
+static enum value_decode_status take(struct builder *builder, struct span member,
+                                     struct span text) {
+    double score;
+    return number_parse_double(text, &score) ? add(builder, member, score) : VALUE_DAMAGED;
+}
+
+/* Takes a score from the front. False: there is no whole one. */
+typedef bool read_score(struct span *left, double *score);
+
+static bool read_bits(struct span *left, double *score) {
+    if (left->length < sizeof(uint64_t)) {
+        return false;
+    }
+    uint64_t bits = bytes_load_u64(left->bytes);
+    memcpy(score, &bits, sizeof(bits));
+    *left = span_of(left->bytes + sizeof(bits), left->length - sizeof(bits));
+    return true;
+}
+
+static bool read_text(struct span *left, double *score) {
+    if (left->length == 0) {
+        return false;
+    }
+    unsigned char length = (unsigned char)left->bytes[0];
+    struct span behind = span_of(left->bytes + 1, left->length - 1);
+    if (length >= TEXT_NAN) {
+        *score = length == TEXT_NAN ? NAN : length == TEXT_INFINITY ? INFINITY : -INFINITY;
+        *left = behind;
+        return true;
+    }
+    if (behind.length < length || !number_parse_double(span_of(behind.bytes, length), score)) {
+        return false;
+    }
+    *left = span_of(behind.bytes + length, behind.length - length);
+    return true;
+}
+
+/* Takes a member and its score from the front, and adds them. */
+static enum value_decode_status read_member(struct decoding *decoding, read_score *read) {
+    struct span member;
+    double score;
+    enum rdb_status text = rdb_text_read(&decoding->left, &decoding->scratches[0], &member);
+    if (text != RDB_DONE) {
+        return value_decode_failure(text);
+    }
+    return read(&decoding->left, &score) ? add(&decoding->builder, member, score) : VALUE_DAMAGED;
+}
+
+static enum value_decode_status read_with_text(struct decoding *decoding) {
+    return read_member(decoding, read_text);
+}
+
+static enum value_decode_status read_with_bits(struct decoding *decoding) {
+    return read_member(decoding, read_bits);
+}
+
+static void begin(struct decoding *decoding, decoding_read *read) {
+    if (decoding->wants_large) {
+        sorted_value_unpack(decoding->builder.store, &decoding->builder.cell);
+    }
+    decoding_count(decoding, read);
+}
+
+void sorted_codec_begin_texts(struct decoding *decoding) {
+    begin(decoding, read_with_text);
+}
+
+void sorted_codec_begin_scores(struct decoding *decoding) {
+    begin(decoding, read_with_bits);
+}
+
+static enum value_decode_status add_ziplist(struct builder *builder, struct span run) {
+    return builder_add_ziplist(builder, run, true, take);
+}
+
+static enum value_decode_status add_listpack(struct builder *builder, struct span run) {
+    return builder_add_listpack(builder, run, true, take);
+}
+
+enum value_decode_status sorted_codec_decode_ziplist(struct store *store, struct span body,
+                                                     struct value_content *content) {
+    return builder_decode_run(store, VALUE_SORTED_SET, body, add_ziplist, content);
+}
+
+enum value_decode_status sorted_codec_decode_pack(struct store *store, struct span body,
+                                                  struct value_content *content) {
+    return builder_decode_run(store, VALUE_SORTED_SET, body, add_listpack, content);
+}

@@ -1,0 +1,67 @@
+#include "core/store/type.h"
+
+#include "base/structures/listpack.h"
+#include "core/store/features.h"
+#include "core/store/image/debug_digest.h"
+#include "core/store/sorted_set/sorted_codec.h"
+#include "core/store/sorted_set/sorted_value.h"
+
+#include <stdio.h>
+
+static const char *encoding(const struct entry *entry) {
+    return entry_kind(entry) == ENTRY_SORTED_PACK ? "listpack" : "skiplist";
+}
+
+static void add_member(struct span member, struct span score, void *digest) {
+    unsigned char one[SHA1_BYTES] = {0};
+    char text[32]; /* 17 digits, sign, point, exponent */
+    int length = snprintf(text, sizeof(text), "%.17g", score_read(score));
+    debug_digest_mix(one, member);
+    debug_digest_mix(one, span_of(text, (size_t)length));
+    debug_digest_add(digest, span_of(one, sizeof(one)));
+}
+
+static void debug_digest(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
+    uint64_t position = 0;
+    do {
+        position = sorted_value_walk(entry, position, add_member, digest);
+    } while (position != 0);
+}
+
+static bool add(struct store *store, struct table_cell *cell, struct span name, struct span value) {
+    return sorted_value_put(store, cell, name, score_read(value));
+}
+
+static bool fits_pack(const struct store_options *options, const struct pack_size *size) {
+    return size->count <= (size_t)options->zset_max_listpack_entries &&
+           size->longest_bytes <= (size_t)options->zset_max_listpack_value;
+}
+
+static bool is_element(struct span name, struct span value) {
+    (void)name;
+    return score_is_valid(value);
+}
+
+const struct type sorted_type = {
+    .encoding = encoding,
+    .count = sorted_value_count,
+    .walk = sorted_value_walk,
+    .scan = sorted_value_scan,
+    .random = sorted_value_random,
+    .encode = sorted_codec_encode,
+    .rdb_elements = RDB_TYPE_SORTED_SET,
+    .encode_element = sorted_codec_encode_element,
+    .debug_digest = debug_digest,
+    .empty = LISTPACK_EMPTY_SPAN,
+    .add = add,
+    .unpack = sorted_value_unpack,
+    .fits_pack = fits_pack,
+    .is_pack = sorted_value_is_pack,
+    .is_element = is_element,
+    .has_names = true,
+    .features = FEATURES_COLLECTIONS,
+    .image_kind = 11,
+    .memory_bytes = sorted_value_memory_bytes,
+    .free = sorted_value_free,
+    .table = sorted_value_table,
+};

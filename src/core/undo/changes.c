@@ -1,0 +1,229 @@
+#include "core/undo/changes.h"
+
+#include "base/hash/hash.h"
+#include "base/memory.h"
+#include "core/commands/key_tally.h"
+#include "core/oplog/segments.h"
+#include "core/undo/log_time.h"
+
+#define MINUTE_MS 60000
+
+struct reading {
+    struct buffer notes;   /* of struct changes_note */
+    struct buffer minutes; /* of struct changes_minute, in the order of time */
+    uint64_t notes_dropped;
+    struct changes_minute sums; /* of the frame that is being read */
+
+    /* Of the group that is being read. */
+    uint64_t position;
+    struct key_tally keys;
+    bool has_flush;
+};
+
+/* ---- notes ---- */
+
+static struct changes_note *notes_of(const struct reading *reading, size_t *count) {
+    *count = reading->notes.length / sizeof(struct changes_note);
+    return (void *)reading->notes.bytes;
+}
+
+/* The texts are one allocation, which begins with the command. */
+static void own_texts(struct note_change *change) {
+    struct span *texts[] = {&change->command, &change->arguments, &change->client, &change->name,
+                            &change->user};
+    const size_t count = sizeof(texts) / sizeof(texts[0]);
+    size_t length = 1;
+    for (size_t i = 0; i < count; i++) {
+        length += texts[i]->length;
+    }
+    char *place = memory_alloc(length);
+    for (size_t i = 0; i < count; i++) {
+        texts[i]->bytes = memcpy(place, texts[i]->bytes, texts[i]->length);
+        place += texts[i]->length;
+    }
+}
+
+static void free_texts(const struct changes_note *notes, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        memory_free((void *)notes[i].change.command.bytes);
+    }
+}
+
+/* Drops the oldest notes and minutes of a list that has grown beyond so many times its maximum. */
+static void drop_oldest(struct reading *reading, size_t factor) {
+    size_t count = 0;
+    const struct changes_note *notes = notes_of(reading, &count);
+    if (count > factor * CHANGES_NOTES_MAX) {
+        free_texts(notes, count - CHANGES_NOTES_MAX);
+        buffer_consume(&reading->notes, (count - CHANGES_NOTES_MAX) * sizeof(*notes));
+        reading->notes_dropped += count - CHANGES_NOTES_MAX;
+    }
+    const size_t kept_bytes = CHANGES_MINUTES_MAX * sizeof(struct changes_minute);
+    if (reading->minutes.length > factor * kept_bytes) {
+        buffer_consume(&reading->minutes, reading->minutes.length - kept_bytes);
+    }
+}
+
+static void take_note(struct reading *reading, const struct effect *effect, int64_t time_ms) {
+    struct note note;
+    if (!note_read(effect, &note) || note.kind != NOTE_CHANGE) {
+        return;
+    }
+    reading->sums.removed += reading->has_flush ? note.change.keys : 0;
+    reading->has_flush = false;
+    struct changes_note kept = {
+        .time_ms = time_ms, .position = reading->position, .change = note.change};
+    own_texts(&kept.change);
+    buffer_append(&reading->notes, &kept, sizeof(kept));
+}
+
+/* ---- sums ---- */
+
+/* Finds the minute, or makes it. It is the last one, unless the clock went back. */
+static struct changes_minute *minute_at(struct reading *reading, int64_t time_ms) {
+    const int64_t begin_ms = time_ms - time_ms % MINUTE_MS;
+    const size_t count = reading->minutes.length / sizeof(struct changes_minute);
+    buffer_reserve(&reading->minutes, sizeof(struct changes_minute));
+    struct changes_minute *minutes = (void *)reading->minutes.bytes;
+    size_t i = count;
+    while (i > 0 && minutes[i - 1].begin_ms > begin_ms) {
+        i--;
+    }
+    if (i > 0 && minutes[i - 1].begin_ms == begin_ms) {
+        return &minutes[i - 1];
+    }
+    memmove(&minutes[i + 1], &minutes[i], (count - i) * sizeof(*minutes));
+    buffer_commit(&reading->minutes, sizeof(*minutes));
+    minutes[i] = (struct changes_minute){.begin_ms = begin_ms};
+    return &minutes[i];
+}
+
+static void add_sums(struct reading *reading, int64_t time_ms) {
+    const struct changes_minute *sums = &reading->sums;
+    if ((sums->written | sums->removed | sums->expired | sums->evicted) != 0) {
+        struct changes_minute *minute = minute_at(reading, time_ms);
+        minute->written += sums->written;
+        minute->removed += sums->removed;
+        minute->expired += sums->expired;
+        minute->evicted += sums->evicted;
+    }
+    reading->sums = (struct changes_minute){0};
+}
+
+/* The log does not say that an element was the last one of its key. So such a key counts as
+ * written. */
+static void count_key(struct reading *reading, const struct effect_record *record) {
+    const struct effect *effect = &record->effect;
+    const bool is_deleted = effect->kind == EFFECT_KEY_DELETE;
+    const bool is_moved = effect->kind == EFFECT_KEY_MOVE;
+    if (event_is_unasked(effect->event)) {
+        reading->sums.evicted += effect->event == EVENT_EVICTED_ID;
+        reading->sums.expired += effect->event != EVENT_EVICTED_ID && is_deleted;
+        return;
+    }
+    key_tally_add(&reading->keys, hash_bytes(record->key, reading->position) + record->database,
+                  is_deleted || is_moved);
+    if (is_moved) {
+        key_tally_add(&reading->keys,
+                      hash_bytes(effect->field, reading->position) + (uint64_t)effect->number,
+                      false);
+    }
+}
+
+static void end_group(struct reading *reading) {
+    const struct key_counts counts = key_tally_count(&reading->keys);
+    reading->sums.written += counts.written;
+    reading->sums.removed += counts.removed;
+    key_tally_clear(&reading->keys);
+    reading->has_flush = false;
+}
+
+/* ---- the pass ---- */
+
+static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
+                       struct buffer *report) {
+    struct span rest = frame->content;
+    struct effect_record record;
+    enum effect_read_status status;
+    reading->position = frame->position;
+    for (size_t offset = 0; (status = effect_read(&rest, &record)) == EFFECT_READ_DONE;
+         offset = frame->content.length - rest.length) {
+        if (!record.is_joined && offset != 0) {
+            end_group(reading);
+            reading->position = frame->position + OPLOG_FRAME_HEADER_BYTES + offset;
+        }
+        if (record.slot == EFFECT_NODE_SLOT) {
+            reading->has_flush |= record.effect.kind == EFFECT_DATABASE_FLUSH;
+            take_note(reading, &record.effect, frame->time_ms);
+        } else if (effect_changes_data(record.effect.kind)) {
+            count_key(reading, &record);
+        }
+    }
+    end_group(reading);
+    add_sums(reading, frame->time_ms);
+    drop_oldest(reading, 2);
+    if (status != EFFECT_READ_END) {
+        buffer_format(report, "the frame at position %llu holds bytes that are no effects",
+                      (unsigned long long)frame->position);
+    }
+    return status == EFFECT_READ_END;
+}
+
+/* Whether the server has removed the segment that had the position. */
+static bool was_trimmed(const struct disk *log, uint64_t position) {
+    struct segments segments = SEGMENTS_EMPTY;
+    const bool is_gone = segments_read(&segments, log) == 0 && segments.count > 0 &&
+                         segments.found[0].name.first > position;
+    segments_free(&segments);
+    return is_gone;
+}
+
+/* Where segments are trimmed ahead of the cursor, it goes on with the oldest one that is left. */
+static bool read_frames(struct reading *reading, const struct log_cursor_plan *plan) {
+    const size_t reported = plan->report->length;
+    for (;;) {
+        struct log_cursor cursor;
+        struct oplog_frame frame;
+        bool is_sound = true;
+        log_cursor_open(&cursor, plan);
+        while (is_sound && log_cursor_next(&cursor, &frame)) {
+            is_sound = frame.time_ms < plan->since_ms || read_frame(reading, &frame, plan->report);
+        }
+        if (log_cursor_close(&cursor)) {
+            return is_sound;
+        }
+        if (!was_trimmed(plan->log, cursor.position)) {
+            return false;
+        }
+        plan->report->length = reported;
+    }
+}
+
+bool changes_read(const struct past_files *files, int64_t since_ms, const struct past_pace *pace,
+                  struct changes *changes, struct buffer *report) {
+    struct reading reading = {.notes = BUFFER_EMPTY, .minutes = BUFFER_EMPTY};
+    const bool is_read = read_frames(&reading, &(struct log_cursor_plan){.log = files->log,
+                                                                         .to = files->log_end,
+                                                                         .since_ms = since_ms,
+                                                                         .pace = pace,
+                                                                         .report = report});
+    key_tally_free(&reading.keys);
+    drop_oldest(&reading, 1);
+    *changes = (struct changes){
+        .notes_dropped = reading.notes_dropped,
+        .minutes = (void *)reading.minutes.bytes,
+        .minutes_count = reading.minutes.length / sizeof(struct changes_minute),
+    };
+    changes->notes = notes_of(&reading, &changes->notes_count);
+    if (!is_read) {
+        changes_free(changes);
+    }
+    return is_read;
+}
+
+void changes_free(struct changes *changes) {
+    free_texts(changes->notes, changes->notes_count);
+    memory_free(changes->notes);
+    memory_free(changes->minutes);
+    *changes = (struct changes){.notes = NULL};
+}

@@ -1,0 +1,45 @@
+/* Changes: the notes of large changes in a stretch of the log, and sums for each minute.
+ *
+ * Lifecycle: changes_read(), changes_free(). Thread: any; blocks.
+ */
+#ifndef TARN_PAST_CHANGES_H
+#define TARN_PAST_CHANGES_H
+
+#include "core/commands/note.h"
+#include "core/undo/past_files.h"
+
+/* Of more notes or minutes, the newest ones are kept. */
+#define CHANGES_NOTES_MAX 10000
+#define CHANGES_MINUTES_MAX 10080
+
+struct changes_note {
+    int64_t time_ms;   /* of its frame */
+    uint64_t position; /* where its group begins: the moment before the change */
+    struct note_change change;
+};
+
+/* A key counts once for each command, script or transaction that changes it. A key that loses its
+ * last element counts as written. Keys that a move of slots brings or takes count, too. */
+struct changes_minute {
+    int64_t begin_ms;
+    uint64_t written;
+    uint64_t removed; /* by commands, also by flushes */
+    uint64_t expired;
+    uint64_t evicted;
+};
+
+struct changes {
+    struct changes_note *notes; /* oldest first; their text is owned */
+    size_t notes_count;
+    uint64_t notes_dropped;
+    struct changes_minute *minutes; /* oldest first, without those in which nothing changed */
+    size_t minutes_count;
+};
+
+/* Reads the frames of since_ms and later. False: a sentence is appended to the report, and nothing
+ * is to be freed. */
+bool changes_read(const struct past_files *files, int64_t since_ms, const struct past_pace *pace,
+                  struct changes *changes, struct buffer *report);
+void changes_free(struct changes *changes);
+
+#endif

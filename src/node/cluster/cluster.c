@@ -1,0 +1,771 @@
+#include "node/cluster/cluster.h"
+
+#include "base/io/clock.h"
+#include "base/io/signals.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/store/hidden_slots.h"
+#include "core/store/slot_memory.h"
+#include "node/cluster/cluster_answers.h"
+#include "node/cluster/cluster_member.h"
+#include "node/cluster/cluster_publications.h"
+#include "node/cluster/cluster_role.h"
+#include "node/config/parts.h"
+#include "node/moves/migrate/migrate.h"
+#include "node/moves/moves.h"
+#include "node/replication/following/replica.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/gate.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/notes.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/slot_load.h"
+#include "node/worker/tracking/tracking.h"
+#include "node/worker/worker.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sysexits.h>
+
+/* How often the part gets a step, whatever happens. */
+#define STEP_PERIOD_MS 1000
+#define GRACE_US INT64_C(2000000) /* struct cluster_grace */
+#define LINK_SILENCE_MS_MIN 1000
+/* An empty file in CLUSTER_FOLDER. Without it the log may be of a version that wrote no slots
+ * notes, and the shard may have got any slot in the middle of that log. */
+#define NOTES_MARK "slots-noted"
+
+/* ---- what the options say ---- */
+
+static uint16_t port_of(int64_t announced, int64_t own) {
+    return (uint16_t)(announced != 0 ? announced : own);
+}
+
+/* Reads the addresses, ports and other facts that this node announces to the cluster. */
+static void facts_read(const struct cluster_seat *seat, struct map_facts *facts) {
+    const struct cluster_options *options = &seat->server->options->cluster;
+    *facts = (struct map_facts){
+        .port = port_of(options->announce_port, seat->server->options->server.port),
+        .tls_port = port_of(options->announce_tls_port, seat->server->options->tls.port),
+        .bus_port = port_of(options->announce_bus_port, seat->bus_port),
+    };
+    if (strlen(options->announce_ip) < sizeof(facts->ip)) {
+        snprintf(facts->ip, sizeof(facts->ip), "%s", options->announce_ip);
+        snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_hostname);
+        snprintf(facts->human_name, sizeof(facts->human_name), "%s",
+                 options->announce_human_nodename);
+    } else {
+        snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_ip);
+        snprintf(facts->human_name, sizeof(facts->human_name), "%c%s", MAP_NAMED_MARK,
+                 options->announce_human_nodename);
+    }
+    snprintf(facts->zone, sizeof(facts->zone), "%s", options->availability_zone);
+}
+
+static uint16_t small(int64_t number) {
+    return (uint16_t)(number > UINT16_MAX ? UINT16_MAX : number);
+}
+
+/* The next link is to be tried before the last one counts as failed. */
+static void links_read(const struct options *options, struct cluster_links_settings *settings) {
+    int64_t timeout_ms = options->cluster.node_timeout_ms;
+    int64_t waiting_max = options->cluster.link_sendbuf_limit;
+    *settings = (struct cluster_links_settings){
+        .wants_tls = options->tls.cluster,
+        .has_tls_port = options->tls.port != 0,
+        .allows_anybody = options->cluster.allow_unauthenticated_nodes,
+        .silence_ms =
+            timeout_ms < LINK_SILENCE_MS_MIN / 2 ? LINK_SILENCE_MS_MIN : 2 * (uint64_t)timeout_ms,
+        .waiting_bytes_max = waiting_max == 0 ? LINKS_WAITING_BYTES_MAX : (size_t)waiting_max,
+    };
+    snprintf(settings->secret, sizeof(settings->secret), "%s", options->cluster.secret);
+    snprintf(settings->source_ip, sizeof(settings->source_ip), "%s",
+             options->server.bind_source_addr);
+}
+
+static struct balance_settings balance_read(const struct cluster_options *options) {
+    return (struct balance_settings){
+        .mode = (enum balance_mode)options->rebalance,
+        .weight = small(options->rebalance_weight),
+        .threshold_percent = small(options->rebalance_threshold),
+        .moves_max = small(options->rebalance_moves),
+        .period_ms = (uint32_t)options->rebalance_period_ms,
+        .rate_max = (uint64_t)options->rebalance_rate,
+    };
+}
+
+void cluster_settings_read(const struct cluster_seat *seat, struct cluster_settings *settings) {
+    const struct cluster_options *options = &seat->server->options->cluster;
+    int64_t quorum = seat->server->options->worker.write_quorum;
+    *settings = (struct cluster_settings){
+        .member = {.node_timeout_ms = (uint64_t)options->node_timeout_ms,
+                   .voters = small(options->voters),
+                   .quorum = small(quorum < 1 ? 1 : quorum),
+                   .no_failover = options->replica_no_failover,
+                   .migrates_replicas = options->allow_replica_migration,
+                   .migration_barrier = small(options->migration_barrier),
+                   .balance = balance_read(options)},
+    };
+    facts_read(seat, &settings->facts);
+    links_read(seat->server->options, &settings->links);
+    settings->links.tls =
+        tls_options_are_on(&seat->server->options->tls) ? seat->server->node.tls : NULL;
+}
+
+/* ---- what the workers see ---- */
+
+/* While nobody leads, the map cannot show that a primary has failed. */
+static bool is_covered(const struct cluster_seat *seat) {
+    bool is_required = seat->server->options->cluster.require_full_coverage;
+    return map_is_ok(seat->face.map, is_required) &&
+           !(is_required && atomic_load(&seat->lacks_owner));
+}
+
+static void propose_for_move(void *seat, const struct map_change *change) {
+    cluster_claims_propose(seat, change);
+}
+
+/* Gives the threads of moves the map that the workers see, and the options. */
+static void show_to_moves(struct cluster_seat *seat) {
+    const struct options *options = seat->server->options;
+    struct moves_cluster cluster = {
+        .map = seat->face.map,
+        .node_timeout_ms = (uint64_t)options->cluster.node_timeout_ms,
+        .wants_tls = options->tls.cluster,
+        .propose = propose_for_move,
+        .context = seat,
+    };
+    memcpy(cluster.node, seat->id, MAP_ID_BYTES);
+    moves_show(seat->server->replicator->moves, &cluster);
+}
+
+static void state_settle(struct cluster_seat *seat) {
+    const struct cluster_options *options = &seat->server->options->cluster;
+    struct cluster *face = &seat->face;
+    face->endpoint = (enum map_endpoint)options->preferred_endpoint_type;
+    face->allows_cross_slot = options->allow_cross_slot;
+    face->state = (struct redirect_state){
+        .is_ok = is_covered(seat),
+        .lacks_leader = atomic_load(&seat->lacks_leader),
+        .lacks_primary = atomic_load(&seat->lacks_primary),
+        .lacks_primaries = !map_has_majority(face->map),
+        .is_held_up = options->require_full_coverage && atomic_load(&seat->is_held_up),
+        .allows_reads_when_down = options->allow_reads_when_down,
+        .allows_pubsub_when_down = options->allow_pubsubshard_when_down,
+    };
+    read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE);
+    cluster_redirect_blocked(face, &seat->server->node);
+    show_to_moves(seat);
+    atomic_fetch_add(&seat->shown_version, 1);
+}
+
+/* What is known of the nodes goes over to the new map's order. */
+static void peers_follow(struct cluster_seat *seat, const struct map *before,
+                         const struct map *map) {
+    struct map_peer *peers = memory_alloc_zeroed(map->nodes_count * sizeof(*peers));
+    pthread_mutex_lock(&seat->mutex);
+    for (uint16_t i = 0; before != NULL && i < before->nodes_count && i < seat->peers_count; i++) {
+        uint16_t place = map_find(map, before->nodes[i].id);
+        if (place != MAP_NOBODY) {
+            peers[place] = seat->peers[i];
+        }
+    }
+    memory_free(seat->peers);
+    seat->peers = peers;
+    seat->peers_map = map;
+    seat->peers_count = map->nodes_count;
+    pthread_mutex_unlock(&seat->mutex);
+}
+
+/* Who is in the map no more, is remembered for a while. */
+static void note_forgotten(struct cluster_seat *seat, const struct map *before,
+                           const struct map *map) {
+    for (uint16_t i = 0; before != NULL && i < before->nodes_count; i++) {
+        if (map_find(map, before->nodes[i].id) == MAP_NOBODY) {
+            uint64_t place = seat->forgotten_count++ % CLUSTER_FORGOTTEN_KEPT;
+            memcpy(seat->forgotten[place], before->nodes[i].id, MAP_ID_BYTES);
+        }
+    }
+}
+
+bool cluster_was_forgotten(const struct cluster_seat *seat, struct span id) {
+    unsigned char bytes[MAP_ID_BYTES];
+    if (!map_id_parse(id, bytes)) {
+        return false;
+    }
+    for (uint64_t i = 0; i < seat->forgotten_count && i < CLUSTER_FORGOTTEN_KEPT; i++) {
+        if (memcmp(seat->forgotten[i], bytes, MAP_ID_BYTES) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_our_slot(const void *context, uint16_t slot) {
+    const struct cluster *face = context;
+    return face->map->slots[slot].owner == face->map->nodes[face->myself].shard;
+}
+
+/* Who listens to a shard channel whose slot went is told. */
+static void listeners_follow(const struct cluster_seat *seat) {
+    const struct node *node = &seat->server->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        pubsub_leave_slots(node->workers[i], is_our_slot, &seat->face);
+    }
+}
+
+/* Reads the slots of this node's shard, and those of `before` that it no longer has. */
+static void compare_slots(const struct cluster_seat *seat, const struct slot_set *before,
+                          struct slot_set *ours, struct slot_set *lost) {
+    const struct map *map = seat->face.map;
+    slot_set_clear(ours);
+    map_add_slots(map, map->nodes[seat->face.myself].shard, ours);
+    *lost = *before;
+    slot_set_remove_all(lost, ours);
+}
+
+/* Adds the slots of other shards that this node does not import. */
+static void add_foreign_slots(const struct cluster *face, struct slot_set *slots) {
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const struct map_slot *place = &face->map->slots[slot];
+        if (place->owner != MAP_NOBODY && !is_our_slot(face, slot) &&
+            place->importer != face->myself) {
+            slot_set_add(slots, slot);
+        }
+    }
+}
+
+/* Hides the keys that moves have left here. If such a slot is assigned or imported by hand before
+ * its keys are gone, they must not come back. They are deleted at once where this node is to serve
+ * the slot, and else go to a file as leftovers. A new primary may have missed such a change, so it
+ * looks at all slots of other shards. */
+static void follow_moves(struct cluster_seat *seat, bool may_write) {
+    struct node *node = &seat->server->node;
+    const struct cluster *face = &seat->face;
+    struct slot_set strays = {.bits = {0}};
+    moved_slots_follow(&seat->face, node, &strays);
+    if (may_write && !seat->has_sought_strays && face->map->moves_count > 0) {
+        add_foreign_slots(face, &strays);
+    }
+    seat->has_sought_strays = may_write;
+    for (uint32_t i = 0; may_write && (i = slot_set_next(&strays, i)) < SLOTS; i++) {
+        uint16_t slot = (uint16_t)i;
+        if (is_our_slot(face, slot) || face->map->slots[slot].importer == face->myself) {
+            moved_slots_empty(node, slot);
+        } else if (cluster_slot_keys(seat->server, slot) > 0) {
+            slot_set_remove(&seat->owned, slot);
+            migrate_keep_leftovers(seat->server->migrate, slot);
+        }
+    }
+}
+
+/* Whether the node has its data, and follows no other node. */
+static bool leads_itself(const struct cluster_seat *seat) {
+    return !node_is_led(&seat->server->node) && atomic_load(&seat->server->saving) != NULL;
+}
+
+void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
+    struct node *node = &seat->server->node;
+    notes_follow_map(node, &seat->face, before,
+                     leads_itself(seat) && seat->face.is_primary &&
+                         !atomic_load(&node->is_loading));
+}
+
+/* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
+ * become that in a moment: `redis-cli --cluster fix` then moves the keys with MIGRATE. */
+static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
+    const bool has_leftovers = seat->face.map->slots[slot].importer != seat->face.myself &&
+                               cluster_slot_keys(seat->server, slot) > 0;
+    if (has_leftovers && slot_set_has(&seat->grace.slots, slot)) {
+        atomic_store(&seat->grace.until_us, clock_monotonic_us() + GRACE_US);
+        return;
+    }
+    slot_set_remove(&seat->owned, slot);
+    slot_set_remove(&seat->grace.slots, slot);
+    if (has_leftovers) {
+        migrate_keep_leftovers(seat->server->migrate, slot);
+    }
+}
+
+/* A slot without an owner keeps its keys here, since this node may get the slot again. */
+void cluster_keep_leftovers(struct cluster_seat *seat) {
+    const struct map *map = seat->face.map;
+    uint16_t myself = seat->face.myself;
+    bool is_open = !leads_itself(seat);
+    follow_moves(seat, !is_open && seat->face.is_primary);
+    if (map_primary_of(map, myself) != myself) {
+        slot_set_clear(&seat->owned);
+        seat->has_copy = true;
+        cluster_claims_end(seat);
+        return;
+    }
+    if (!is_open) {
+        cluster_claims_look(seat);
+    }
+    seat->has_copy &= map->shards[map->nodes[myself].shard].slots == 0;
+    struct slot_set ours;
+    struct slot_set lost;
+    compare_slots(seat, &seat->owned, &ours, &lost);
+    slot_set_add_all(&seat->owned, &ours);
+    for (uint32_t i = 0; !is_open && (i = slot_set_next(&lost, i)) < SLOTS; i++) {
+        uint16_t slot = (uint16_t)i;
+        if (map->slots[slot].owner == MAP_NOBODY) {
+            slot_set_add(&seat->grace.slots, slot);
+        } else {
+            settle_lost_slot(seat, slot);
+        }
+    }
+}
+
+/* Under a stop. */
+static void grace_end(void *context) {
+    struct cluster_seat *seat = context;
+    slot_set_clear(&seat->grace.slots);
+    cluster_keep_leftovers(seat);
+    atomic_store(&seat->grace.is_ending, false);
+}
+
+/* Ends the grace period if it is over. On the cluster's thread. */
+static void grace_step(struct cluster_seat *seat) {
+    struct cluster_grace *grace = &seat->grace;
+    const int64_t until_us = atomic_load(&grace->until_us);
+    if (until_us != 0 && until_us <= clock_monotonic_us() &&
+        !atomic_exchange(&grace->is_ending, true)) {
+        atomic_store(&grace->until_us, 0);
+        grace->visit = (struct visit){.run = grace_end, .context = seat};
+        stop_post(&seat->server->node, &grace->visit);
+    }
+}
+
+/* The load figures of a slot begin anew when another shard gets the slot. */
+static void forget_loads(struct cluster_seat *seat) {
+    struct slot_set ours;
+    struct slot_set lost;
+    compare_slots(seat, &seat->counted, &ours, &lost);
+    for (uint32_t i = 0; (i = slot_set_next(&lost, i)) < SLOTS; i++) {
+        slot_load_forget(&seat->server->node, (uint16_t)i);
+    }
+    seat->counted = ours;
+}
+
+void cluster_drop_copy(struct cluster_seat *seat) {
+    struct node *node = &seat->server->node;
+    seat->drops_copy &= seat->has_copy;
+    if (!seat->drops_copy || node_is_led(node) || seat->face.map->nodes_count > 1) {
+        return;
+    }
+    struct worker *worker = node->workers[0];
+    notes_flush_all(worker, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
+    gate_append(worker);
+    seat->has_copy = false;
+    seat->drops_copy = false;
+}
+
+/* Tells clients to drop cached keys that another node may change from now on: those of slots that
+ * begin to move or are not served here. All keys are dropped if this node has left its place, as a
+ * primary or as a replica of another shard. `whole` is from the map before. */
+static void caches_follow(const struct cluster_seat *seat, const struct slot_set *whole,
+                          bool has_left_place) {
+    const struct node *node = &seat->server->node;
+    const struct cluster *face = &seat->face;
+    if (node->trackers == NULL) {
+        return;
+    }
+    if (has_left_place) {
+        tracking_role_lost(node);
+        return;
+    }
+    struct slot_set lost = *whole;
+    /* A move commits without this replica once its lease has told the primary of this map. */
+    slot_set_remove_all(&lost, cluster_reads_under_lease(face) ? &face->staying : &face->whole);
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (!is_our_slot(face, slot) && face->map->slots[slot].importer != face->myself) {
+            slot_set_add(&lost, slot);
+        }
+    }
+    tracking_slots_lost(node, &lost);
+}
+
+/* Whether the new map has the node in another shard. */
+static bool changes_shard(const struct cluster *face, const struct map *map, uint16_t myself) {
+    return face->map != NULL && memcmp(face->map->shards[face->map->nodes[face->myself].shard].id,
+                                       map->shards[map->nodes[myself].shard].id, MAP_ID_BYTES) != 0;
+}
+
+static void show(struct cluster_seat *seat, struct map *map, const unsigned char *id) {
+    uint16_t myself = map_find(map, id);
+    ASSERT(myself != MAP_NOBODY);
+    bool was_ok = cluster_is_ok(&seat->face);
+    bool is_first = seat->face.map == NULL;
+    peers_follow(seat, seat->face.map, map);
+    note_forgotten(seat, seat->face.map, map);
+    memcpy(seat->id, id, MAP_ID_BYTES);
+    replication_set_cluster_id(seat->server->replication, id);
+    const struct slot_set whole = seat->face.whole;
+    const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
+                                                      : changes_shard(&seat->face, map, myself);
+    cluster_set_map(&seat->face, map, myself);
+    if (!is_first) {
+        cluster_note_slots(seat, &whole);
+    } else if (seat->has_notes_mark) {
+        seat->face.noted = seat->face.whole;
+    }
+    caches_follow(seat, &whole, has_left_place);
+    forget_loads(seat);
+    cluster_keep_leftovers(seat);
+    cluster_drop_copy(seat);
+    state_settle(seat);
+    listeners_follow(seat);
+    slot_notices_follow(&seat->face, &seat->server->node);
+    bool is_ok = cluster_is_ok(&seat->face);
+    if (!is_first && was_ok != is_ok) {
+        log_notice("Cluster state changed: %s", is_ok ? "ok" : "fail");
+    }
+}
+
+/* Under a stop. */
+static void publication_run(void *context) {
+    struct cluster_seat *seat = context;
+    struct cluster_publication *publication = &seat->publication;
+    unsigned char id[MAP_ID_BYTES];
+    pthread_mutex_lock(&seat->mutex);
+    struct map *map = publication->map;
+    uint64_t number = publication->number;
+    publication->map = NULL;
+    memcpy(id, publication->id, MAP_ID_BYTES);
+    pthread_mutex_unlock(&seat->mutex);
+    show(seat, map, id);
+    map_return(map);
+    pthread_mutex_lock(&seat->mutex);
+    publication->shown = number;
+    publication->is_under_way = publication->map != NULL;
+    if (publication->is_under_way) {
+        stop_post(&seat->server->node, &publication->visit);
+    }
+    pthread_mutex_unlock(&seat->mutex);
+    cluster_published(seat);
+}
+
+void cluster_publish(struct cluster_seat *seat, struct map *map,
+                     const unsigned char id[MAP_ID_BYTES]) {
+    if (!seat->is_running) {
+        show(seat, map, id);
+        return;
+    }
+    struct cluster_publication *publication = &seat->publication;
+    pthread_mutex_lock(&seat->mutex);
+    map_return(publication->map);
+    publication->map = map_borrow(map);
+    publication->number++;
+    memcpy(publication->id, id, MAP_ID_BYTES);
+    if (!publication->is_under_way) {
+        publication->is_under_way = true;
+        stop_post(&seat->server->node, &publication->visit);
+    }
+    pthread_mutex_unlock(&seat->mutex);
+}
+
+void cluster_set_peers(struct cluster_seat *seat, const struct map *map,
+                       const struct map_peer *peers) {
+    pthread_mutex_lock(&seat->mutex);
+    bool is_shown = seat->peers_map == map;
+    if (is_shown) {
+        memcpy(seat->peers, peers, seat->peers_count * sizeof(*peers));
+    }
+    pthread_mutex_unlock(&seat->mutex);
+    if (is_shown) {
+        atomic_fetch_add(&seat->shown_version, 1);
+    }
+}
+
+/* ---- INFO ---- */
+
+void cluster_set_figures(struct cluster_seat *seat, const struct cluster_figures *figures) {
+    pthread_mutex_lock(&seat->mutex);
+    seat->figures = *figures;
+    pthread_mutex_unlock(&seat->mutex);
+}
+
+void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *figures) {
+    *figures = (struct cluster_figures){.voters = 0};
+    if (seat != NULL) {
+        pthread_mutex_lock(&seat->mutex);
+        *figures = seat->figures;
+        pthread_mutex_unlock(&seat->mutex);
+    }
+}
+
+uint64_t cluster_slot_keys(const struct server *server, uint16_t slot) {
+    const struct store *store = keyspace_store(server->node.keyspace, slot);
+    const struct table *table = store_table(store, 0, slot);
+    return table == NULL || store_hides(store, slot) ? 0 : table->element_count;
+}
+
+/* ---- the page ---- */
+
+struct page_frame {
+    struct raft_id target; /* none: all other nodes */
+    size_t length;
+    char body[];
+};
+
+static void send_page_run(void *owner, void *argument) {
+    const struct cluster_seat *seat = owner;
+    const struct page_frame *frame = argument;
+    cluster_member_send_page(seat->member, &frame->target, span_of(frame->body, frame->length));
+}
+
+void cluster_send_page(struct cluster_seat *seat, const struct raft_id *target, struct span body) {
+    const size_t size_bytes = sizeof(struct page_frame) + body.length;
+    struct page_frame *frame = memory_alloc(size_bytes);
+    *frame = (struct page_frame){.target = target == NULL ? RAFT_ID_NONE : *target,
+                                 .length = body.length};
+    memcpy(frame->body, body.bytes, body.length);
+    inbox_send(&seat->inbox, send_page_run, frame, size_bytes);
+    memory_free(frame);
+}
+
+/* ---- the thread ---- */
+
+/* The step comes behind each iteration. */
+static void timer_is_due(void *context) {
+    grace_step(context);
+}
+
+/* Whether NOTES_MARK is there, or could be made. Losing it is safe, so it is not synced. */
+static bool open_notes_mark(const struct cluster_seat *seat, bool makes) {
+    int error = 0;
+    struct disk_file *file = seat->disk.open(seat->disk.context, NOTES_MARK, makes, &error);
+    if (file != NULL) {
+        seat->disk.close(file);
+    }
+    return file != NULL;
+}
+
+static void *thread_main(void *context) {
+    struct cluster_seat *seat = context;
+    prctl(PR_SET_NAME, "cluster");
+    memory_allocate_apart();
+    signals_block_all();
+    loop_timer_start(seat->loop, &seat->timer, STEP_PERIOD_MS, STEP_PERIOD_MS, timer_is_due, seat);
+    while (!seat->is_stopping) {
+        loop_run(seat->loop, LOOP_WAIT_FOREVER);
+        seat->now_ms = clock_boot_ms();
+        inbox_run(&seat->inbox);
+        if (!seat->has_notes_mark && atomic_load(&seat->face.is_noted)) {
+            seat->has_notes_mark = open_notes_mark(seat, true);
+        }
+        cluster_member_step(seat->member);
+        cluster_published(seat);
+    }
+    cluster_member_end(seat->member);
+    loop_timer_stop(seat->loop, &seat->timer);
+    return NULL;
+}
+
+/* ---- lifecycle ---- */
+
+static struct cluster_seat *seat_new(struct server *server) {
+    struct cluster_seat *seat = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*seat));
+    memset(seat, 0, sizeof(*seat));
+    seat->server = server;
+    seat->now_ms = clock_boot_ms();
+    list_init(&seat->questions);
+    pthread_mutex_init(&seat->mutex, NULL);
+    seat->publications = cluster_publications_new(&server->node);
+    seat->publication.visit = (struct visit){.run = publication_run, .context = seat};
+    seat->face.read_leases = read_leases_new(&server->node, &seat->face.clock);
+    seat->role = cluster_role_new(seat);
+    return seat;
+}
+
+int64_t cluster_bus_port(const struct options *options) {
+    bool is_by_tls = options->tls.cluster && options->tls.port != 0; /* as in Redis */
+    int64_t base = is_by_tls ? options->tls.port : options_main_port(options);
+    return options->cluster.port != 0 ? options->cluster.port : base + CLUSTER_BUS_PORT_DISTANCE;
+}
+
+int cluster_open(struct server *server) {
+    if (!server->options->cluster.enabled) {
+        return 0;
+    }
+    int64_t bus_port = cluster_bus_port(server->options);
+    if (bus_port > UINT16_MAX) {
+        log_warning("The port %lld is too high: other nodes speak on the port %d above it, or on "
+                    "cluster-port.",
+                    (long long)bus_port - CLUSTER_BUS_PORT_DISTANCE, CLUSTER_BUS_PORT_DISTANCE);
+        return EX_CONFIG;
+    }
+    struct cluster_seat *seat = seat_new(server);
+    seat->bus_port = (uint16_t)bus_port;
+    int code = EX_OSERR;
+    int status = disk_open(&seat->disk, CLUSTER_FOLDER);
+    if (status != 0) {
+        log_warning("Cannot open the folder %s: %s", CLUSTER_FOLDER, strerror(-status));
+        goto fail_after_new;
+    }
+    seat->loop = loop_new();
+    inbox_init(&seat->inbox, seat->loop, seat);
+    if (seat->loop == NULL) {
+        log_warning("Cannot make the event loop of the cluster: %s", strerror(errno));
+        goto fail_after_disk;
+    }
+    seat->has_notes_mark = open_notes_mark(seat, false);
+    code = cluster_member_open(seat);
+    if (code != 0) {
+        goto fail_after_loop;
+    }
+    server->seat = seat;
+    server->node.cluster = &seat->face;
+    read_leases_follow_log(&server->node);
+    server->node.plan_queue = cluster_plan_queue;
+    server->node.publish = cluster_publish_message;
+    server->node.keyspace->has_one_database = true;
+    slot_load_begin(&server->node);
+    for (uint32_t i = 0; i < server->node.keyspace->store_count; i++) {
+        store_count_slots(server->node.keyspace->stores[i]);
+    }
+    server->node.keyspace->whole_slots = &seat->face.whole;
+    char text[MAP_ID_TEXT_BYTES];
+    log_notice("Node in a cluster, I'm %s", map_id_format(text, seat->id));
+    return 0;
+
+fail_after_loop:
+    loop_free(seat->loop);
+fail_after_disk:
+    disk_close(&seat->disk);
+fail_after_new:
+    cluster_publications_free(seat->publications);
+    cluster_role_free(seat->role);
+    read_leases_free(seat->face.read_leases);
+    pthread_mutex_destroy(&seat->mutex);
+    memory_free(seat);
+    return code;
+}
+
+int cluster_start(struct server *server) {
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL) {
+        return 0;
+    }
+    seat->is_running = true;
+    int error = pthread_create(&seat->thread, NULL, thread_main, seat);
+    if (error != 0) {
+        seat->is_running = false;
+        log_warning("Cannot start the cluster's thread: %s", strerror(error));
+        return EX_OSERR;
+    }
+    return 0;
+}
+
+/* Lets the node take a role and take part in the cluster, now that it has its data. */
+static void loaded_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    (void)argument;
+    cluster_role_loaded(seat);
+    cluster_member_start(seat->member);
+}
+
+void cluster_loaded(struct server *server) {
+    if (server->seat != NULL) {
+        inbox_send(&server->seat->inbox, loaded_run, NULL, 0);
+    }
+}
+
+/* Begins to hand this node's shard and leadership to others, before it shuts down. */
+static void leave_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    const uint64_t *timeout_ms = argument;
+    cluster_member_leave(seat->member, *timeout_ms, CLUSTER_LEAVE_TICKET);
+}
+
+void cluster_leave(struct server *server, uint64_t timeout_ms) {
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL || atomic_exchange(&seat->is_leaving, true)) {
+        return;
+    }
+    inbox_send(&seat->inbox, leave_run, &timeout_ms, sizeof(timeout_ms));
+}
+
+/* Calls the hand-over off, because the shutdown failed or was aborted. */
+static void stay_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    (void)argument;
+    cluster_member_stay(seat->member);
+}
+
+void cluster_stay(struct server *server) {
+    if (server->seat != NULL) {
+        inbox_send(&server->seat->inbox, stay_run, NULL, 0);
+    }
+}
+
+bool cluster_is_leaving(const struct server *server) {
+    return server->seat != NULL && atomic_load(&server->seat->is_leaving);
+}
+
+/* Makes the cluster's thread end after this iteration. */
+static void end_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    (void)argument;
+    seat->is_stopping = true;
+}
+
+void cluster_end(struct server *server) {
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL || !seat->is_running) {
+        return;
+    }
+    inbox_send(&seat->inbox, end_run, NULL, 0);
+    pthread_join(seat->thread, NULL);
+    seat->is_running = false;
+}
+
+void cluster_close(struct server *server) {
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL) {
+        return;
+    }
+    server->seat = NULL;
+    server->node.cluster = NULL;
+    server->node.keyspace->whole_slots = NULL;
+    server->node.publish = NULL;
+    inbox_drop(&seat->inbox);
+    map_return(seat->publication.map);
+    cluster_member_close(seat->member);
+    cluster_publications_free(seat->publications);
+    cluster_role_free(seat->role);
+    read_leases_free(seat->face.read_leases);
+    cluster_questions_free(seat);
+    cluster_answers_free(seat);
+    map_return(seat->face.map);
+    loop_free(seat->loop);
+    disk_close(&seat->disk);
+    memory_free(seat->peers);
+    slot_load_end(&server->node);
+    pthread_mutex_destroy(&seat->mutex);
+    memory_free(seat);
+}
+
+/* ---- options ---- */
+
+/* Gives the member and its links the options after CONFIG SET. */
+static void options_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    cluster_member_configure(seat->member, argument);
+}
+
+void cluster_options_changed(struct server *server) {
+    struct cluster_seat *seat = server->seat;
+    if (seat == NULL) {
+        return;
+    }
+    state_settle(seat);
+    replica_configure(server->replica);
+    struct cluster_settings settings;
+    cluster_settings_read(seat, &settings);
+    inbox_send(&seat->inbox, options_run, &settings, sizeof(settings));
+}

@@ -1,0 +1,124 @@
+#include "node/cluster/cluster_answers.h"
+
+#include "base/memory.h"
+#include "core/cluster/map/map_moves.h"
+#include "node/config/parts.h"
+
+/* RESP2 and RESP3 for plain clients, then the same for those with TLS, which get other ports. */
+#define FORMS 4
+
+struct cluster_answers {
+    struct {
+        uint64_t version; /* of what it shows; 0: it is empty */
+        struct reply reply;
+    } kept[CLUSTER_ANSWER_KINDS][FORMS];
+};
+
+static struct cluster_answers *answers_of(struct cluster_seat *seat, uint32_t worker) {
+    if (seat->answers[worker] == NULL) {
+        struct cluster_answers *answers = memory_alloc_zeroed(sizeof(*answers));
+        for (int kind = 0; kind < CLUSTER_ANSWER_KINDS; kind++) {
+            for (int i = 0; i < FORMS; i++) {
+                reply_init(&answers->kept[kind][i].reply, 2 + i % 2);
+            }
+        }
+        seat->answers[worker] = answers;
+    }
+    return seat->answers[worker];
+}
+
+void cluster_answers_free(struct cluster_seat *seat) {
+    for (uint32_t worker = 0; worker < KEYSPACE_STORES_MAX; worker++) {
+        struct cluster_answers *answers = seat->answers[worker];
+        if (answers == NULL) {
+            continue;
+        }
+        for (int kind = 0; kind < CLUSTER_ANSWER_KINDS; kind++) {
+            for (int i = 0; i < FORMS; i++) {
+                reply_free(&answers->kept[kind][i].reply);
+            }
+        }
+        memory_free(answers);
+        seat->answers[worker] = NULL;
+    }
+}
+
+void cluster_answers_look(const struct session *session, cluster_look look, void *context) {
+    struct cluster_seat *seat = session_server(session)->seat;
+    pthread_mutex_lock(&seat->mutex);
+    struct map_view view =
+        cluster_view(&seat->face, seat->peers, transport_is_tls(&session->connection->transport));
+    look(&view, context);
+    pthread_mutex_unlock(&seat->mutex);
+}
+
+/* Requests are refused by the lease even where the map is whole. */
+static bool is_served(const struct cluster *face) {
+    bool has_lease = !face->is_primary ||
+                     (uint64_t)machine_clock_ms(&face->clock) < atomic_load(&face->lease_until_ms);
+    return cluster_is_ok(face) && has_lease;
+}
+
+/* Returns the number of running moves that bring slots to this node's shard or take slots from
+ * it. */
+static unsigned count_own_moves(const struct map_view *view) {
+    const struct map *map = view->map;
+    const uint16_t shard = map->nodes[view->myself].shard;
+    unsigned count = 0;
+    for (uint16_t i = 0; i < map->moves_count; i++) {
+        const struct map_move *move = &map->moves[i];
+        count += move->state == MAP_MOVE_RUNNING &&
+                 (map_move_source(map, move) == shard || map_move_target(map, move) == shard);
+    }
+    return count;
+}
+
+void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text) {
+    pthread_mutex_lock(&seat->mutex);
+    const struct map_view view = cluster_view(&seat->face, seat->peers, false);
+    map_view_info(&view, is_served(&seat->face), text);
+    const unsigned moves = count_own_moves(&view);
+    pthread_mutex_unlock(&seat->mutex);
+    cluster_traffic_append(&seat->traffic, text);
+    buffer_format(text, "cluster_slot_migration_active_tasks:%u\r\n", moves);
+}
+
+struct writing {
+    enum cluster_answer_kind kind;
+    struct reply *reply;
+};
+
+static void write_answer(const struct map_view *view, void *context) {
+    const struct writing *writing = context;
+    struct buffer text = BUFFER_EMPTY;
+    switch (writing->kind) {
+    case CLUSTER_ANSWER_NODES:
+        map_view_nodes(view, &text);
+        reply_verbatim(writing->reply, "txt", buffer_span(&text));
+        buffer_free(&text);
+        return;
+    case CLUSTER_ANSWER_SLOTS:
+        map_view_slots(view, writing->reply);
+        return;
+    default:
+        map_view_shards(view, writing->reply);
+        return;
+    }
+}
+
+void cluster_answers_reply(struct session *session, enum cluster_answer_kind kind) {
+    struct cluster_seat *seat = session_node(session)->server->seat;
+    struct cluster_answers *answers = answers_of(seat, session->worker->index);
+    int form = (session->reply->protocol == 3 ? 1 : 0) +
+               (transport_is_tls(&session->connection->transport) ? 2 : 0);
+    struct reply *kept = &answers->kept[kind][form].reply;
+    /* The version is read first: what changes meanwhile makes the answer old at once. */
+    uint64_t version = atomic_load(&seat->shown_version);
+    if (answers->kept[kind][form].version != version) {
+        reply_clear(kept);
+        struct writing writing = {.kind = kind, .reply = kept};
+        cluster_answers_look(session, write_answer, &writing);
+        answers->kept[kind][form].version = version;
+    }
+    reply_append(session->reply, kept);
+}

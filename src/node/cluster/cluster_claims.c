@@ -1,0 +1,95 @@
+#include "node/cluster/cluster_claims.h"
+#include "node/cluster/cluster_member.h"
+
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/cluster/map/placement.h"
+#include "node/cluster/cluster.h"
+#include "node/config/parts.h"
+
+/* Nobody waits for the answer: tickets of questions begin with 1. */
+#define NO_TICKET 0
+
+/* Proposes the change to the cluster. The argument is its length, followed by its bytes. */
+static void claim_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    const size_t *length = argument;
+    cluster_member_propose(seat->member, span_of(length + 1, *length), NO_TICKET);
+}
+
+void cluster_claims_propose(struct cluster_seat *seat, const struct map_change *change) {
+    struct buffer claim = BUFFER_EMPTY;
+    size_t length = 0;
+    buffer_append(&claim, &length, sizeof(length));
+    map_change_write(change, &claim);
+    length = claim.length - sizeof(length);
+    memcpy(claim.bytes, &length, sizeof(length));
+    inbox_send(&seat->inbox, claim_run, claim.bytes, claim.length);
+    buffer_free(&claim);
+}
+
+/* Proposes a change of the map about this node. */
+static void propose(struct cluster_seat *seat, struct map_change *change) {
+    memcpy(change->node, seat->id, MAP_ID_BYTES);
+    cluster_claims_propose(seat, change);
+}
+
+/* ---- slots with keys that nobody owns ---- */
+
+static void claim_loaded_slots(struct cluster_seat *seat) {
+    const struct map *map = seat->face.map;
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    change->kind = MAP_SLOTS_ADD;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (map->slots[slot].owner == MAP_NOBODY && cluster_slot_keys(seat->server, slot) > 0) {
+            slot_set_add(&change->slots, slot);
+        }
+    }
+    uint32_t count = slot_set_count(&change->slots);
+    if (count > 0) {
+        log_notice("I have keys for %u unassigned slots. Taking responsibility for them.", count);
+        propose(seat, change);
+    }
+    memory_free(change);
+}
+
+/* ---- a primary that was emptied ---- */
+
+/* Makes this node a replica, unless it still has keys or a move is bringing it other slots. A node
+ * of the weight 0 is leaving: after a failover, the balancer would drain the shard that it
+ * joined. */
+static void follow_new_owner(struct cluster_seat *seat) {
+    const struct map *map = seat->face.map;
+    uint16_t owner = placement_new_primary(map, seat->face.myself, &seat->owned);
+    struct slot_set arriving = {.bits = {0}};
+    map_add_arriving_slots(map, map->nodes[seat->face.myself].shard, &arriving);
+    if (owner == MAP_NOBODY || !slot_set_is_empty(&arriving) ||
+        keyspace_visible_keys(seat->server->node.keyspace, 0) > 0 ||
+        seat->server->options->cluster.rebalance_weight == 0 ||
+        !seat->server->options->cluster.allow_replica_migration) {
+        return;
+    }
+    char text[MAP_ID_TEXT_BYTES];
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    change->kind = MAP_REPLICATE;
+    memcpy(change->peer, map->nodes[owner].id, MAP_ID_BYTES);
+    log_notice("My last slot was given away. Reconfiguring myself as a replica of %s",
+               map_id_format(text, change->peer));
+    propose(seat, change);
+    memory_free(change);
+}
+
+void cluster_claims_look(struct cluster_seat *seat) {
+    const struct map *map = seat->face.map;
+    bool has_slots = map->shards[map->nodes[seat->face.myself].shard].slots > 0;
+    if (!seat->claims.has_looked) {
+        claim_loaded_slots(seat);
+    } else if (seat->claims.had_slots && !has_slots) {
+        follow_new_owner(seat);
+    }
+    seat->claims = (struct cluster_claims){.has_looked = true, .had_slots = has_slots};
+}
+
+void cluster_claims_end(struct cluster_seat *seat) {
+    seat->claims = (struct cluster_claims){.has_looked = true};
+}

@@ -1,0 +1,507 @@
+/* CLUSTER, READONLY, READWRITE, ASKING. What changes the map waits for it: cluster.h. */
+#include "base/io/clock.h"
+#include "base/numbers.h"
+#include "core/store/hidden_slots.h"
+#include "node/cluster/cluster_answers.h"
+#include "node/cluster/cluster_member.h"
+#include "node/cluster/cluster_plans.h"
+#include "node/cluster/cluster_slot_stats.h"
+#include "node/cluster/move_commands.h"
+#include "node/config/parts.h"
+#include "node/worker/gate.h"
+
+#define IS_DISABLED "ERR This instance has cluster support disabled"
+
+/* NULL: the reply says why. */
+static struct cluster_seat *seat_of(struct session *session) {
+    struct cluster_seat *seat = session_server(session)->seat;
+    if (seat == NULL) {
+        reply_error(session->reply, IS_DISABLED);
+    }
+    return seat;
+}
+
+/* ---- what changes something ---- */
+
+static const struct {
+    const char *name;
+    cluster_planner planner;
+    uint32_t args_max; /* 0: the row's arity says enough */
+} planners[] = {
+    {"addslots", plan_add_slots, 0},
+    {"addslotsrange", plan_add_ranges, 0},
+    {"bumpepoch", plan_bump_epoch, 0},
+    {"cancelslotmigrations", plan_cancel_exports, 0},
+    {"delslots", plan_delete_slots, 0},
+    {"delslotsrange", plan_delete_ranges, 0},
+    {"failover", plan_failover, 3},
+    {"flushslots", plan_flush_slots, 0},
+    {"forget", plan_forget, 0},
+    {"meet", plan_meet, 6},
+    {"migrateslots", plan_migrate_slots, 0},
+    {"override", plan_override, 0},
+    {"replicate", plan_replicate, 0},
+    {"reset", plan_reset, 3},
+    {"set-config-epoch", plan_set_epoch, 0},
+    {"setslot", plan_set_slot, 0},
+};
+
+/* Of a row; its session function is change_command(). */
+static size_t planner_index(const struct command *command) {
+    size_t i = 0;
+    while (strcmp(planners[i].name, command->name) != 0) {
+        i++;
+        ASSERT(i < sizeof(planners) / sizeof(planners[0]));
+    }
+    return i;
+}
+
+static void change_command(struct session *session) {
+    size_t i = planner_index(session->command->command);
+    if (seat_of(session) == NULL) {
+        return;
+    }
+    if (planners[i].args_max != 0 && session->args_count > planners[i].args_max) {
+        session_reply_usage_error(session);
+        return;
+    }
+    cluster_run(session, planners[i].planner);
+}
+
+/* CLUSTER MIGRATION: STATUS is answered at once, IMPORT and CANCEL change the map. */
+static void migration_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL && span_is(session->args[2], "status")) {
+        moves_reply_as_redis(session, seat);
+    } else if (seat != NULL) {
+        cluster_run(session, plan_migration);
+    }
+}
+
+static void getslotmigrations_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        moves_reply_as_valkey(session, seat);
+    }
+}
+
+cluster_planner cluster_planner_of(const struct queued_command *queued) {
+    const struct command *command = queued->command->command;
+    const uint32_t args_count = queued->args_count;
+    if (command->session == migration_command) {
+        return span_is(queued->args[2], "status") ? NULL : plan_migration;
+    }
+    if (command->session != change_command) {
+        return NULL;
+    }
+    size_t i = planner_index(command);
+    return planners[i].args_max != 0 && args_count > planners[i].args_max ? NULL
+                                                                          : planners[i].planner;
+}
+
+/* ---- the map ---- */
+
+static void nodes_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        cluster_answers_reply(session, CLUSTER_ANSWER_NODES);
+    }
+}
+
+static void slots_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        cluster_answers_reply(session, CLUSTER_ANSWER_SLOTS);
+    }
+}
+
+static void shards_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        cluster_answers_reply(session, CLUSTER_ANSWER_SHARDS);
+    }
+}
+
+static void info_command(struct session *session) {
+    struct cluster_seat *seat = seat_of(session);
+    if (seat == NULL) {
+        return;
+    }
+    struct buffer text = BUFFER_EMPTY;
+    cluster_answers_append_info(seat, &text);
+    reply_verbatim(session->reply, "txt", buffer_span(&text));
+    buffer_free(&text);
+}
+
+static void reply_id(struct session *session, const unsigned char id[MAP_ID_BYTES]) {
+    char text[MAP_ID_TEXT_BYTES];
+    reply_bulk_string(session->reply, map_id_format(text, id));
+}
+
+static void myid_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        reply_id(session, seat->id);
+    }
+}
+
+static void myshardid_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        const struct map *map = seat->face.map;
+        reply_id(session, map->shards[map->nodes[seat->face.myself].shard].id);
+    }
+}
+
+/* MAP_NOBODY: the reply says so. */
+static uint16_t named_node(struct session *session, const struct cluster_seat *seat) {
+    struct span id = session->args[2];
+    uint16_t node = map_find_text(seat->face.map, id);
+    if (node == MAP_NOBODY) {
+        reply_error_format(session->reply, "ERR Unknown node %.*s", (int)id.length, id.bytes);
+    }
+    return node;
+}
+
+struct node_question {
+    struct session *session;
+    uint16_t node;
+};
+
+static void reply_replicas(const struct map_view *view, void *context) {
+    const struct node_question *question = context;
+    map_view_replicas(view, question->node, question->session->reply);
+}
+
+static void replicas_command(struct session *session) {
+    struct cluster_seat *seat = seat_of(session);
+    struct node_question question = {.session = session};
+    if (seat == NULL || (question.node = named_node(session, seat)) == MAP_NOBODY) {
+        return;
+    }
+    if (!map_is_primary(seat->face.map, question.node)) {
+        reply_error(session->reply, "ERR The specified node is not a master");
+        return;
+    }
+    cluster_answers_look(session, reply_replicas, &question);
+}
+
+static void reply_reports(const struct map_view *view, void *context) {
+    const struct node_question *question = context;
+    bool is_missed =
+        view->map->nodes[question->node].has_failed || view->peers[question->node].is_suspected;
+    reply_integer(question->session->reply, is_missed ? 1 : 0);
+}
+
+static void failure_reports_command(struct session *session) {
+    struct cluster_seat *seat = seat_of(session);
+    struct node_question question = {.session = session};
+    if (seat != NULL && (question.node = named_node(session, seat)) != MAP_NOBODY) {
+        cluster_answers_look(session, reply_reports, &question);
+    }
+}
+
+static void links_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat == NULL) {
+        return;
+    }
+    struct reply_mark mark = reply_mark_here(session->reply);
+    size_t count = cluster_member_reply_links(seat->member, session->reply);
+    reply_array_at(session->reply, mark, count);
+}
+
+static void rebalance_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        cluster_member_reply_balance(seat->member, session->reply);
+    }
+}
+
+/* What was acknowledged is on disk. */
+static void saveconfig_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        reply_ok(session->reply);
+    }
+}
+
+/* ---- keys ---- */
+
+static void keyslot_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        reply_integer(session->reply, slot_of_key(session->args[2]));
+    }
+}
+
+/* Tools end a move when the slot has no keys left. So the reply waits like a read, if this node
+ * serves or imports the slot. A new primary has no replicas yet, and is asked about other slots. */
+static void note_slot_shown(const struct session *session, uint16_t slot) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (map_slot_owner(cluster->map, slot) == cluster->myself ||
+        cluster->map->slots[slot].importer == cluster->myself) {
+        gate_note_data(session->connection);
+    }
+}
+
+static void countkeysinslot_command(struct session *session) {
+    int64_t slot;
+    if (seat_of(session) == NULL || !session_integer(session, 2, &slot, NULL)) {
+        return;
+    }
+    if (slot < 0 || slot >= SLOTS) {
+        reply_error(session->reply, "ERR Invalid slot");
+        return;
+    }
+    note_slot_shown(session, (uint16_t)slot);
+    reply_integer(session->reply,
+                  (int64_t)cluster_slot_keys(session_server(session), (uint16_t)slot));
+}
+
+struct key_listing {
+    struct reply *reply;
+    size_t count;
+    size_t wanted;
+};
+
+static void list_key(void *element, void *context) {
+    struct key_listing *listing = context;
+    if (listing->count < listing->wanted) {
+        reply_bulk(listing->reply, entry_key(element));
+        listing->count++;
+    }
+}
+
+static void getkeysinslot_command(struct session *session) {
+    int64_t slot;
+    int64_t count;
+    if (seat_of(session) == NULL || !session_integer(session, 2, &slot, NULL) ||
+        !session_integer(session, 3, &count, NULL)) {
+        return;
+    }
+    if (slot < 0 || slot >= SLOTS || count < 0) {
+        reply_error(session->reply, "ERR Invalid slot or number of keys");
+        return;
+    }
+    note_slot_shown(session, (uint16_t)slot);
+    struct store *store = keyspace_store(session_node(session)->keyspace, (uint16_t)slot);
+    const struct table *table =
+        store_hides(store, (uint32_t)slot) ? NULL : store_table(store, 0, (uint16_t)slot);
+    struct key_listing listing = {.reply = session->reply, .wanted = (size_t)count};
+    struct reply_mark mark = reply_mark_here(session->reply);
+    for (uint64_t position = 0; table != NULL && table->element_count > 0;) {
+        position = table_scan(table, position, list_key, &listing);
+        if (position == 0 || listing.count == listing.wanted) {
+            break;
+        }
+    }
+    reply_array_at(session->reply, mark, listing.count);
+}
+
+static void slot_stats_command(struct session *session) {
+    const struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        cluster_slot_stats_reply(session, seat);
+    }
+}
+
+/* ---- the connection ---- */
+
+/* Without a cluster only READONLY has a meaning, and only after CLIENT CAPA redirect. */
+static void set_flag(struct session *session, unsigned flag, bool is_on) {
+    struct connection *connection = session->connection;
+    bool needs_cluster = flag != CONNECTION_READONLY || !connection->follows_redirects;
+    if (needs_cluster && seat_of(session) == NULL) {
+        return;
+    }
+    connection->flags = is_on ? connection->flags | flag : connection->flags & ~flag;
+    reply_ok(session->reply);
+}
+
+static void readonly_command(struct session *session) {
+    set_flag(session, CONNECTION_READONLY, true);
+}
+
+static void readwrite_command(struct session *session) {
+    set_flag(session, CONNECTION_READONLY, false);
+}
+
+static void asking_command(struct session *session) {
+    set_flag(session, CONNECTION_ASKING, true);
+}
+
+/* ---- HELP ---- */
+
+static void help_command(struct session *session) {
+    if (seat_of(session) != NULL) {
+        session_help(session);
+    }
+}
+
+/* ---- rows ---- */
+
+#define CHANGE_FLAGS (COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING | COMMAND_WAITS)
+#define CHANGE(row_name, row_arity, row_syntax, row_since, row_summary)                            \
+    .name = (row_name), .arity = (row_arity), .rules = RULE_CHANGES_MAP | RULE_WHILE_INCOMPLETE,   \
+    .group = "cluster", .syntax = (row_syntax), .since = (row_since), .summary = (row_summary)
+#define QUESTION(row_name, row_arity, function, row_syntax, row_since, row_summary)                \
+    .name = (row_name), .arity = (row_arity), .session = (function), .group = "cluster",           \
+    .syntax = (row_syntax), .since = (row_since), .summary = (row_summary)
+#define MAP_QUESTION(row_name, row_arity, function, row_syntax, row_since, row_summary)            \
+    QUESTION(row_name, row_arity, function, row_syntax, row_since, row_summary),                   \
+        .rules = RULE_WHILE_INCOMPLETE
+static const char *const slot_stats_tips[] = {"nondeterministic_output",
+                                              "request_policy:all_shards", NULL};
+#define BY_SLOTS "O(N) with N the slots"
+#define BY_NODES "O(N) with N the nodes"
+
+static const char *const changing_tips[] = {"nondeterministic_output", NULL};
+
+static const struct command cluster_subcommands[] = {
+    {CHANGE("addslots", -3, "slot [slot ...]", "3.0.0", "Gives free slots to this node."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
+    {CHANGE("addslotsrange", -4, "start-slot end-slot [start-slot end-slot ...]", "7.0.0",
+            "Gives free ranges of slots to this node."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
+    {CHANGE("bumpepoch", 2, "", "3.0.0", "Raises the node's epoch above all others."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)", .tips = changing_tips},
+    {CHANGE("cancelslotmigrations", 2, "", "9.0.0", "Ends the moves of slots from this shard."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(N) with N the moves"},
+    {MAP_QUESTION("count-failure-reports", 3, failure_reports_command, "node-id", "3.0.0",
+                  "Answers whether a node is missed."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = "O(1)", .tips = changing_tips},
+    {QUESTION("countkeysinslot", 3, countkeysinslot_command, "slot", "3.0.0",
+              "Counts the keys that this node has in a slot."),
+     .flags = COMMAND_STALE | COMMAND_ALL_WORKERS, .complexity = "O(1)"},
+    {CHANGE("delslots", -3, "slot [slot ...]", "3.0.0", "Takes slots from this node."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
+    {CHANGE("delslotsrange", -4, "start-slot end-slot [start-slot end-slot ...]", "7.0.0",
+            "Takes ranges of slots from this node."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
+    {CHANGE("failover", -2, "[FORCE|TAKEOVER]", "3.0.0",
+            "Makes this replica the primary of its shard."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {CHANGE("flushslots", 2, "", "3.0.0", "Takes all slots from this node."), .flags = CHANGE_FLAGS,
+     .session = change_command, .complexity = BY_SLOTS},
+    {CHANGE("forget", 3, "node-id", "3.0.0", "Removes a node from the cluster."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
+    {QUESTION("getkeysinslot", 4, getkeysinslot_command, "slot count", "3.0.0",
+              "Lists some of the keys that this node has in a slot."),
+     .flags = COMMAND_STALE | COMMAND_ALL_WORKERS, .complexity = "O(N) with N the keys asked for",
+     .tips = changing_tips},
+    {MAP_QUESTION("getslotmigrations", 2, getslotmigrations_command, "", "9.0.0",
+                  "Lists the moves of slots from and to this shard."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING, .complexity = BY_SLOTS},
+    {COMMAND_HELP, .session = help_command, .group = "cluster", .since = "5.0.0"},
+    {MAP_QUESTION("info", 2, info_command, "", "3.0.0", "Tells the state of the cluster."),
+     .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
+    {MAP_QUESTION("keyslot", 3, keyslot_command, "key(string)", "3.0.0",
+                  "Answers the slot of a key."),
+     .flags = COMMAND_STALE, .complexity = "O(N) with N the bytes of the key"},
+    {MAP_QUESTION("links", 2, links_command, "", "7.0.0", "Lists the links to other nodes."),
+     .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
+    {CHANGE("meet", -4, "ip port [cluster_bus_port]@4.0.0 [OLD-DATA-WINS]", "3.0.0",
+            "Joins this node's cluster and another's."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {CHANGE("migrateslots", -4,
+            "SLOTSRANGE start-slot end-slot [start-slot end-slot ...] NODE node-id", "9.0.0",
+            "Begins to move slots of this node to another one."),
+     .flags = CHANGE_FLAGS, .features = FEATURES_MOVES, .session = change_command,
+     .complexity = BY_SLOTS},
+    {CHANGE("migration", -4,
+            "<IMPORT start-slot end-slot [start-slot end-slot ...]|CANCEL <ID task-id|ALL>|STATUS "
+            "<ID task-id|ALL>>",
+            "8.4.0", "Begins to move slots to this node, or cancels or lists moves."),
+     .flags = CHANGE_FLAGS, .find_features = migration_find_features, .session = migration_command,
+     .complexity = BY_SLOTS},
+    {MAP_QUESTION("myid", 2, myid_command, "", "3.0.0", "Answers the node's name."),
+     .flags = COMMAND_STALE, .complexity = "O(1)"},
+    {MAP_QUESTION("myshardid", 2, myshardid_command, "", "7.2.0", "Answers the name of its shard."),
+     .flags = COMMAND_STALE, .complexity = "O(1)", .tips = changing_tips},
+    {MAP_QUESTION("nodes", 2, nodes_command, "", "3.0.0", "Tells the map, a line for each node."),
+     .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
+    {MAP_QUESTION("replicas", 3, replicas_command, "node-id", "5.0.0",
+                  "Lists a primary's replicas."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
+    {CHANGE("override", 2, "", "7.2.4",
+            "Founds the cluster anew with the nodes that are left, when most of those that decide "
+            "are lost for good."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_NODES},
+    {MAP_QUESTION("rebalance", 2, rebalance_command, "", "7.2.4",
+                  "Tells the state of the balancer, and the moves that it plans."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_SLOTS, .tips = changing_tips},
+    {CHANGE("replicate", 3, "node-id", "3.0.0", "Makes this node a replica of a primary."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {CHANGE("reset", -2, "[HARD|SOFT]", "3.0.0", "Takes this node out of its cluster."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_SCRIPT | COMMAND_WAITS,
+     .session = change_command, .complexity = BY_NODES},
+    {MAP_QUESTION("saveconfig", 2, saveconfig_command, "", "3.0.0",
+                  "Answers OK: what was acknowledged is on disk."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING, .complexity = "O(1)"},
+    {CHANGE("set-config-epoch", 3, "config-epoch", "3.0.0", "Sets a new node's epoch."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {CHANGE("setslot", -4, "slot <IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE>",
+            "3.0.0", "Marks a slot as moving, or gives it to a node."),
+     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {MAP_QUESTION("shards", 2, shards_command, "", "7.0.0", "Tells the map by shards."),
+     .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips},
+    {MAP_QUESTION("slaves", 3, replicas_command, "node-id", "3.0.0", "Lists a primary's replicas."),
+     .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips,
+     .deprecated_since = "5.0.0", .replaced_by = "`CLUSTER REPLICAS`"},
+    {QUESTION("slot-stats", -4, slot_stats_command,
+              "<SLOTSRANGE start-slot end-slot|ORDERBY metric [LIMIT limit] [ASC|DESC]>", "8.2.0",
+              "Tells keys, memory, processor time and network bytes of this shard's slots."),
+     .flags = COMMAND_STALE | COMMAND_LOADING | COMMAND_ALL_WORKERS,
+     .complexity = "O(N log N) with N the slots", .tips = slot_stats_tips},
+    {MAP_QUESTION("slots", 2, slots_command, "", "3.0.0", "Tells the map by ranges of slots."),
+     .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips,
+     .deprecated_since = "7.0.0", .replaced_by = "`CLUSTER SHARDS`"},
+    {0},
+};
+
+const struct command cluster_commands[] = {
+    {
+        .name = "asking",
+        .arity = 1,
+        .flags = COMMAND_FAST,
+        .rules = RULE_ASKS,
+        .categories = CATEGORY_CONNECTION,
+        .session = asking_command,
+        .group = "cluster",
+        .since = "3.0.0",
+        .complexity = "O(1)",
+        .summary = "Says that the next command was sent here by ASK.",
+        .syntax = "",
+    },
+    {
+        .name = "cluster",
+        .arity = -2,
+        .subcommands = cluster_subcommands,
+        .group = "cluster",
+        .since = "3.0.0",
+        .complexity = "That of the subcommand.",
+        .summary = "Tells of the cluster, and changes it.",
+        .syntax = "",
+    },
+    {
+        .name = "readonly",
+        .arity = 1,
+        .flags = COMMAND_FAST | COMMAND_LOADING | COMMAND_STALE,
+        .categories = CATEGORY_CONNECTION,
+        .session = readonly_command,
+        .group = "cluster",
+        .since = "3.0.0",
+        .complexity = "O(1)",
+        .summary = "Lets this connection read from a replica.",
+        .syntax = "",
+    },
+    {
+        .name = "readwrite",
+        .arity = 1,
+        .flags = COMMAND_FAST | COMMAND_LOADING | COMMAND_STALE,
+        .categories = CATEGORY_CONNECTION,
+        .session = readwrite_command,
+        .group = "cluster",
+        .since = "3.0.0",
+        .complexity = "O(1)",
+        .summary = "Takes READONLY back.",
+        .syntax = "",
+    },
+    {0},
+};

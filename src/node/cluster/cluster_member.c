@@ -1,0 +1,616 @@
+#include "node/cluster/cluster_member.h"
+
+#include "base/io/clock.h"
+#include "base/io/network.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "base/random.h"
+#include "core/cluster/member/weakness.h"
+#include "node/cluster/cluster_balance.h"
+#include "node/cluster/cluster_publications.h"
+#include "node/cluster/cluster_role.h"
+#include "node/config/parts.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+
+/* A role that is told while another is reported is reported too; what is left then waits for the
+ * next heartbeat. */
+#define REPORTS_MAX 8
+/* Questions that a MEET does not hold up, and the MEETs. */
+#define ANSWERS_MAX (MEMBER_PROPOSALS_MAX + MEMBER_MEETS_MAX)
+
+/* An answer waits for the map that it follows from. */
+struct answered {
+    uint64_t ticket;
+    bool has_error;
+    char error[MEMBER_ERROR_BYTES];
+};
+
+struct cluster_member {
+    struct cluster_seat *seat;
+    struct member *member;
+    struct loop_timer timer;
+    uint64_t timer_ms; /* when it fires; 0: it does not run */
+    uint64_t heartbeat_ms;
+    uint64_t reported_ms;
+    bool has_news; /* for the member: the local replication has another role */
+    bool has_map;  /* for the workers */
+    struct answered answered[ANSWERS_MAX];
+    size_t answered_count;
+    uint64_t peers_ms; /* when the workers were told of the peers */
+    struct raft_id self;
+    struct cluster_links *links;
+    struct cluster_balance *balance;
+    struct member_target *targets; /* room for all that there can be */
+    bool has_targets;              /* others than the links know */
+    bool announces_address;
+    char own_ip[MAP_IP_BYTES]; /* the map's, if the machine had it at the last look; or "" */
+    uint64_t unknown_messages;
+    struct member_features features; /* that the workers were told of ... */
+    bool has_features;               /* ... and that may be others now */
+};
+
+/* Each event has its own: a promise counts from when it was heard of, not from when the loop
+ * woke. */
+static uint64_t now_ms(const struct cluster_member *part) {
+    return (uint64_t)machine_clock_ms(&part->seat->face.clock);
+}
+
+/* ---- what the member tells ---- */
+
+static void outlet_send(void *context, const struct raft_id *target, struct span bytes) {
+    const struct cluster_member *part = context;
+    cluster_links_send(part->links, target, BUS_MEMBER, bytes);
+}
+
+static void outlet_flush(void *context) {
+    const struct cluster_member *part = context;
+    cluster_links_hurry(part->links);
+}
+
+/* Passes a relayed frame to the code for its kind. Only nodes of the map publish, or ask for the
+ * page's figures. */
+static void outlet_relayed(void *context, const struct raft_id *source, unsigned kind,
+                           struct span body) {
+    const struct cluster_member *part = context;
+    const struct cluster_seat *seat = part->seat;
+    if (map_find(member_map(part->member), source->bytes) == MAP_NOBODY) {
+        return;
+    }
+    if (kind == BUS_PUBLICATION) {
+        cluster_publications_receive_relayed(seat->publications, source, body);
+    } else if (kind == BUS_PAGE && seat->receive_page != NULL) {
+        seat->receive_page(seat->server, source, body);
+    }
+}
+
+static void outlet_map(void *context, struct map *map) {
+    struct cluster_member *part = context;
+    (void)map;
+    part->has_map = true;
+}
+
+static void outlet_answer(void *context, uint64_t ticket, const char *error) {
+    struct cluster_member *part = context;
+    ASSERT(part->answered_count < ANSWERS_MAX);
+    struct answered *answered = &part->answered[part->answered_count++];
+    *answered = (struct answered){.ticket = ticket, .has_error = error != NULL};
+    if (error != NULL) {
+        memcpy(answered->error, error, strnlen(error, MEMBER_ERROR_BYTES - 1));
+    }
+}
+
+static void outlet_role(void *context, const struct member_role *role) {
+    struct cluster_member *part = context;
+    cluster_role_take(part->seat, role);
+    part->has_news = true;
+}
+
+static void outlet_lease(void *context, uint64_t until_ms) {
+    const struct cluster_member *part = context;
+    cluster_role_lease(part->seat, until_ms);
+}
+
+static void outlet_targets(void *context) {
+    struct cluster_member *part = context;
+    part->has_targets = true;
+}
+
+static void outlet_say(void *context, enum member_weight weight, const char *text) {
+    (void)context;
+    log_write(weight == MEMBER_WARNING ? LOG_WARNING : LOG_NOTICE, "%s", text);
+}
+
+static void outlet_draw(void *context, void *bytes, size_t length) {
+    (void)context;
+    random_seed_bytes(bytes, length);
+}
+
+static void outlet_measure(void *context) {
+    const struct cluster_member *part = context;
+    cluster_balance_measure(part->balance);
+}
+
+static uint64_t outlet_wall_ms(void *context) {
+    (void)context;
+    return (uint64_t)clock_wall_ms();
+}
+
+static struct member_plan plan_of(struct cluster_member *part,
+                                  const struct cluster_settings *settings) {
+    return (struct member_plan){
+        .disk = &part->seat->disk,
+        .seed = random_seed_draw(),
+        .facts = settings->facts,
+        .settings = settings->member,
+        .features = FEATURES_KNOWN,
+        .outlet =
+            {
+                .context = part,
+                .send = outlet_send,
+                .flush = outlet_flush,
+                .relayed = outlet_relayed,
+                .map = outlet_map,
+                .answer = outlet_answer,
+                .role = outlet_role,
+                .lease = outlet_lease,
+                .targets = outlet_targets,
+                .say = outlet_say,
+                .draw = outlet_draw,
+                .measure = outlet_measure,
+                .wall_ms = outlet_wall_ms,
+            },
+    };
+}
+
+/* ---- what the links bring ---- */
+
+static void link_up(void *context, const struct raft_id *id, const char *ip, uint16_t bus_port) {
+    struct cluster_member *part = context;
+    part->peers_ms = 0;
+    member_link_up(part->member, id, ip, bus_port, now_ms(part));
+}
+
+static void link_down(void *context, const struct raft_id *id, bool is_dead) {
+    struct cluster_member *part = context;
+    part->peers_ms = 0;
+    cluster_publications_forget(part->seat->publications, id);
+    member_link_down(part->member, id, is_dead, now_ms(part));
+}
+
+/* Who is not in the map may want to be, but publishes nothing here. */
+static bool publication_receive(const struct cluster_member *part, const struct raft_id *id,
+                                struct span body) {
+    return map_find(member_map(part->member), id->bytes) == MAP_NOBODY ||
+           cluster_publications_receive(part->seat->publications, id, body);
+}
+
+/* Only nodes of the map may ask for the page's figures, or send theirs. */
+static void page_receive(const struct cluster_member *part, const struct raft_id *id,
+                         struct span body) {
+    const struct cluster_seat *seat = part->seat;
+    if (seat->receive_page != NULL && map_find(member_map(part->member), id->bytes) != MAP_NOBODY) {
+        seat->receive_page(seat->server, id, body);
+    }
+}
+
+/* Sends a message of the page over the node's link, or through relays. */
+static void page_send(const struct cluster_member *part, const struct raft_id *target,
+                      struct span body) {
+    if (member_is_relayed(part->member, target) && body.length <= MEMBER_RELAYED_BYTES_MAX) {
+        member_relay(part->member, target, BUS_PAGE, body);
+    } else {
+        cluster_links_send(part->links, target, BUS_PAGE, body);
+    }
+}
+
+void cluster_member_send_page(struct cluster_member *part, const struct raft_id *target,
+                              struct span body) {
+    if (!raft_id_is_none(target)) {
+        page_send(part, target, body);
+        return;
+    }
+    const struct map *map = member_map(part->member);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct raft_id id;
+        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+        page_send(part, &id, body); /* It has no link to itself. */
+    }
+}
+
+/* Passes a frame to the code for its kind. Frames of later versions are counted and skipped. */
+static bool link_receive(void *context, const struct raft_id *id, unsigned kind, struct span body) {
+    struct cluster_member *part = context;
+    switch (kind) {
+    case BUS_MEMBER:
+        return member_receive(part->member, id, body, now_ms(part));
+    case BUS_PUBLICATION:
+        return publication_receive(part, id, body);
+    case BUS_PAGE:
+        page_receive(part, id, body);
+        return true;
+    default:
+        part->unknown_messages++;
+        return true;
+    }
+}
+
+static void publications_step(const struct cluster_member *part) {
+    cluster_publications_send(part->seat->publications, part->links, part->member, &part->self);
+    cluster_publications_deliver(part->seat->publications);
+}
+
+size_t cluster_member_reply_links(struct cluster_member *part, struct reply *reply) {
+    return cluster_links_reply(part->links, reply);
+}
+
+void cluster_member_reply_balance(struct cluster_member *part, struct reply *reply) {
+    cluster_balance_reply(part->balance, reply);
+}
+
+/* ---- this node's address ---- */
+
+/* A machine may get another address while the node runs. Unless it announces one, the node then
+ * learns the new one from new links. Behind NAT the map's address never was the machine's. */
+static void address_check(struct cluster_member *part) {
+    const struct map *map = member_map(part->member);
+    uint16_t myself = map_find(map, part->self.bytes);
+    if (part->announces_address || myself == MAP_NOBODY) {
+        return;
+    }
+    const char *ip = map->nodes[myself].facts.ip;
+    if (ip[0] != '\0' && !network_lacks_address(ip)) {
+        memcpy(part->own_ip, ip, sizeof(part->own_ip));
+    } else if (ip[0] != '\0' && strcmp(ip, part->own_ip) == 0) {
+        log_notice("This machine no longer has the address %s: all links begin anew.", ip);
+        part->own_ip[0] = '\0';
+        member_forget_address(part->member);
+        cluster_links_rename(part->links, &part->self);
+    }
+}
+
+/* ---- after an event ---- */
+
+static void publish(struct cluster_member *part) {
+    struct member_status status;
+    member_status_read(part->member, &status);
+    part->has_map = false;
+    atomic_store(&part->seat->is_held_up, status.is_held_up); /* the new map may end it */
+    if (!raft_id_equal(&status.id, &part->self)) {
+        part->self = status.id;
+        cluster_links_rename(part->links, &part->self);
+    }
+    if (part->own_ip[0] == '\0') {
+        address_check(part);
+    }
+    cluster_publish(part->seat, member_map(part->member), status.id.bytes);
+}
+
+static void report(struct cluster_member *part) {
+    struct member_replication state;
+    part->has_news = false;
+    part->reported_ms = now_ms(part);
+    cluster_role_read(part->seat, &state);
+    member_replication_set(part->member, &state, part->reported_ms);
+}
+
+static void timer_is_due(void *context) {
+    ((struct cluster_member *)context)->timer_ms = 0;
+}
+
+static void targets_set(struct cluster_member *part) {
+    part->has_targets = false;
+    size_t count = member_targets(part->member, part->targets, MEMBER_TARGETS_MAX);
+    cluster_links_set_targets(part->links, part->targets, count);
+}
+
+static void timer_arm(struct cluster_member *part) {
+    uint64_t due_ms = member_tick_ms(part->member);
+    uint64_t links_ms = cluster_links_due_ms(part->links);
+    due_ms = links_ms < due_ms ? links_ms : due_ms;
+    uint64_t now = now_ms(part);
+    if (due_ms != part->timer_ms) {
+        part->timer_ms = due_ms;
+        loop_timer_start(part->seat->loop, &part->timer, due_ms > now ? due_ms - now : 0, 0,
+                         timer_is_due, part);
+    }
+}
+
+/* Takes what an event has led to where it belongs. The map goes first: whoever is answered sees
+ * it. */
+static void settle(struct cluster_member *part) {
+    for (int i = 0; part->has_news && i < REPORTS_MAX; i++) {
+        report(part);
+    }
+    if (part->has_map) {
+        publish(part);
+    }
+    if (part->has_targets) {
+        targets_set(part);
+    }
+    for (size_t i = 0; i < part->answered_count; i++) {
+        const struct answered *answered = &part->answered[i];
+        cluster_answer(part->seat, answered->ticket, answered->has_error ? answered->error : NULL);
+    }
+    part->answered_count = 0;
+}
+
+/* ---- what the workers know of the other nodes ---- */
+
+static struct map_peer peer_of(const struct cluster_member *part, const struct map_node *node,
+                               uint64_t now, int64_t wall_ms) {
+    struct raft_id id;
+    struct member_peer peer;
+    memcpy(id.bytes, node->id, MAP_ID_BYTES);
+    if (!member_peer_read(part->member, &id, &peer)) {
+        return (struct map_peer){.is_connected = false};
+    }
+    bool has_pong = peer.heard_ms != 0 && !raft_id_equal(&id, &part->self);
+    return (struct map_peer){
+        .pong_received_ms = has_pong ? wall_ms - (int64_t)(now - peer.heard_ms) : 0,
+        .replication_offset = peer.position,
+        .is_connected = peer.is_linked || peer.is_relayed,
+        .is_suspected = peer.is_suspected,
+        .is_loading = peer.is_loading,
+    };
+}
+
+static void peers_show(struct cluster_member *part) {
+    const struct map *map = member_map(part->member);
+    uint64_t now = now_ms(part);
+    int64_t wall_ms = clock_wall_ms();
+    struct map_peer *peers = memory_alloc_zeroed(map->nodes_count * sizeof(*peers));
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        peers[i] = peer_of(part, &map->nodes[i], now, wall_ms);
+    }
+    cluster_set_peers(part->seat, map, peers);
+    memory_free(peers);
+    part->peers_ms = now;
+}
+
+/* ---- what is told of the group ---- */
+
+/* The workers see it with the map, which is published again if it has changed. */
+static void loss_tell(struct cluster_member *part, atomic_bool *seen, bool is_lacking) {
+    part->has_map |= atomic_exchange(seen, is_lacking) != is_lacking;
+}
+
+static void figures_show(struct cluster_member *part) {
+    struct member_status status;
+    member_status_read(part->member, &status);
+    loss_tell(part, &part->seat->lacks_leader, status.lacks_leader);
+    loss_tell(part, &part->seat->lacks_primary, status.lacks_primary);
+    loss_tell(part, &part->seat->lacks_owner, status.lacks_owner);
+    loss_tell(part, &part->seat->is_held_up, status.is_held_up);
+    const char *problem = status.problem == NULL ? "" : status.problem;
+    const char *weakness = status.weakness == NULL ? "" : status.weakness;
+    struct cluster_figures figures = {
+        .is_leader = status.is_leader,
+        .is_voter = status.is_voter,
+        .voters = status.voters,
+        .quorum = status.quorum,
+        .links = cluster_links_count(part->links),
+        .links_bytes = cluster_links_bytes(part->links),
+        .unknown_messages = part->unknown_messages + status.unknown_messages,
+        .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
+    };
+    if (!raft_id_is_none(&status.leader)) {
+        map_id_format(figures.leader, status.leader.bytes);
+    }
+    snprintf(figures.weakness, sizeof(figures.weakness), "%s%s%s", problem,
+             problem[0] != '\0' && weakness[0] != '\0' ? WEAKNESS_SEPARATOR : "", weakness);
+    snprintf(figures.weaknesses, sizeof(figures.weaknesses), "%s", status.weakness_counts);
+    cluster_set_figures(part->seat, &figures);
+}
+
+/* ---- what nodes of earlier versions cannot read ---- */
+
+/* A command may wait for it. */
+static void features_step(struct cluster_member *part) {
+    struct features *shared = &part->seat->server->node.features;
+    struct member_features features = member_features(part->member);
+    unsigned wanted = atomic_load(&shared->wanted);
+    if (wanted > features.used && wanted <= features.known_by_group) {
+        member_want_features(part->member, (uint16_t)wanted, now_ms(part));
+        features = member_features(part->member);
+    }
+    if (!part->has_features && memcmp(&features, &part->features, sizeof(features)) == 0) {
+        return;
+    }
+    part->has_features = false;
+    part->features = features;
+    struct buffer behind = BUFFER_EMPTY;
+    struct features_limit limit = {.used = features.used, .known = features.known_by_group};
+    member_features_behind(part->member, FEATURES_MOVES, &behind); /* No command needs more. */
+    snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
+             behind.length == 0 ? "" : behind.bytes);
+    features_limit(shared, FEATURES_OF_CLUSTER, &limit);
+    buffer_free(&behind);
+}
+
+/* ---- events ---- */
+
+void cluster_member_step(struct cluster_member *part) {
+    int64_t stood_ms = machine_clock_step(&part->seat->face.clock);
+    if (stood_ms > 0) {
+        log_warning("The machine was paused for %lld ms, which its clocks did not count.",
+                    (long long)stood_ms);
+    }
+    cluster_links_step(part->links, now_ms(part));
+    uint64_t now = now_ms(part);
+    if (now >= part->reported_ms + part->heartbeat_ms) {
+        report(part);
+    }
+    if (now >= member_tick_ms(part->member)) {
+        member_tick(part->member, now);
+    }
+    settle(part);
+    if (now >= part->peers_ms + CLUSTER_PEERS_PERIOD_MS) {
+        address_check(part);
+        peers_show(part);
+        figures_show(part);
+        part->has_features = true;
+    }
+    features_step(part);
+    cluster_balance_step(part->balance, part->member, now_ms(part));
+    publications_step(part);
+    cluster_links_flush(part->links, now_ms(part));
+    settle(part); /* a link may have ended */
+    timer_arm(part);
+}
+
+void cluster_member_start(struct cluster_member *part) {
+    report(part);
+    settle(part);
+}
+
+void cluster_member_replication_changed(struct cluster_seat *seat) {
+    struct cluster_member *part = seat->member;
+    report(part);
+    settle(part);
+}
+
+void cluster_member_configure(struct cluster_member *part,
+                              const struct cluster_settings *settings) {
+    part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
+    part->announces_address = settings->facts.ip[0] != '\0';
+    member_set_settings(part->member, &settings->member, now_ms(part));
+    member_set_facts(part->member, &settings->facts, now_ms(part));
+    cluster_links_configure(part->links, &settings->links);
+    settle(part);
+}
+
+/* ---- wishes ---- */
+
+void cluster_member_propose(struct cluster_member *part, struct span entry, uint64_t ticket) {
+    member_propose(part->member, ticket, entry, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_meet(struct cluster_member *part, const struct cluster_wish *wish,
+                         uint64_t ticket) {
+    const char *refusal = cluster_links_refusal(part->links, wish->ip);
+    if (refusal != NULL) {
+        cluster_answer(part->seat, ticket, refusal);
+        return;
+    }
+    member_meet(part->member, ticket,
+                &(struct member_meeting){.ip = wish->ip,
+                                         .bus_port = wish->bus_port,
+                                         .old_data_wins = wish->old_data_wins},
+                now_ms(part));
+    settle(part);
+}
+
+void cluster_member_fail_over(struct cluster_member *part, enum member_failover how,
+                              uint64_t ticket) {
+    member_fail_over(part->member, ticket, how, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_reset(struct cluster_member *part, bool is_hard, uint64_t ticket) {
+    member_reset(part->member, ticket, is_hard, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_leave(struct cluster_member *part, uint64_t timeout_ms, uint64_t ticket) {
+    member_leave(part->member, ticket, timeout_ms, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_stay(struct cluster_member *part) {
+    member_stay(part->member, now_ms(part));
+    settle(part);
+}
+
+void cluster_member_override(struct cluster_member *part, uint64_t ticket) {
+    member_override(part->member, ticket, now_ms(part));
+    settle(part);
+}
+
+/* ---- lifecycle ---- */
+
+void cluster_member_end(struct cluster_member *part) {
+    loop_timer_stop(part->seat->loop, &part->timer);
+    cluster_links_end(part->links);
+}
+
+void cluster_member_close(struct cluster_member *part) {
+    cluster_links_free(part->links);
+    if (part->member != NULL) {
+        member_close(part->member);
+    }
+    cluster_balance_free(part->balance);
+    memory_free(part->targets);
+    memory_free(part);
+}
+
+static struct cluster_member *part_new(struct cluster_seat *seat,
+                                       const struct cluster_settings *settings) {
+    struct cluster_member *part = memory_alloc_zeroed(sizeof(*part));
+    part->seat = seat;
+    part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
+    part->announces_address = settings->facts.ip[0] != '\0';
+    /* Until the group's log says more. */
+    features_limit(&seat->server->node.features, FEATURES_OF_CLUSTER,
+                   &(struct features_limit){.known = FEATURES_KNOWN});
+    part->balance = cluster_balance_new(seat);
+    part->targets = memory_alloc(MEMBER_TARGETS_MAX * sizeof(*part->targets));
+    part->links = cluster_links_new(&(struct cluster_links_plan){
+        .loop = seat->loop,
+        .traffic = &seat->traffic,
+        .outlet = {.context = part, .up = link_up, .down = link_down, .receive = link_receive},
+        .settings = &settings->links,
+    });
+    return part;
+}
+
+/* 0 or an exit code. */
+static int listen_all(struct cluster_member *part) {
+    const struct cluster_seat *seat = part->seat;
+    struct buffer bind = BUFFER_EMPTY;
+    options_bind_addresses(&seat->server->options->server, &bind);
+    bool is_done = cluster_links_listen(part->links, bind.bytes, seat->bus_port);
+    buffer_free(&bind);
+    if (!is_done) {
+        log_warning("Failed listening on port %u (cluster bus)", seat->bus_port);
+    }
+    return is_done ? 0 : EX_UNAVAILABLE;
+}
+
+static int open_member(struct cluster_member *part, const struct cluster_settings *settings) {
+    struct member_plan *plan = memory_alloc(sizeof(*plan));
+    struct buffer report = BUFFER_EMPTY;
+    *plan = plan_of(part, settings);
+    enum raft_store_status status = member_open(plan, now_ms(part), &part->member, &report);
+    memory_free(plan);
+    if (report.length > 0) {
+        log_warning("%.*s", (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+    if (status == RAFT_STORE_DONE) {
+        return 0;
+    }
+    log_warning("The cluster's log in %s cannot be used", CLUSTER_FOLDER);
+    return status == RAFT_STORE_FAILED ? EX_IOERR : EX_DATAERR;
+}
+
+int cluster_member_open(struct cluster_seat *seat) {
+    struct cluster_settings *settings = memory_alloc(sizeof(*settings));
+    cluster_settings_read(seat, settings);
+    struct cluster_member *part = part_new(seat, settings);
+    int code = open_member(part, settings);
+    memory_free(settings);
+    if (code == 0) {
+        code = listen_all(part);
+    }
+    if (code != 0) {
+        cluster_member_close(part);
+        return code;
+    }
+    seat->member = part;
+    publish(part);
+    return 0;
+}

@@ -1,0 +1,352 @@
+#include "node/cluster/cluster.h"
+#include "node/cluster/cluster_member.h"
+
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/config/parts.h"
+#include "node/worker/blocking.h"
+#include "node/worker/gate.h"
+#include "node/worker/session/transactions.h"
+
+/* One command of a question. */
+struct step {
+    cluster_planner planner;
+    struct span *args; /* one allocation with the bytes behind */
+    uint32_t args_count;
+    struct buffer error;  /* empty: it was done */
+    struct buffer status; /* with its zero; empty: OK */
+    enum cluster_reply_form form;
+    int64_t count;
+    bool is_refused_for_keys;
+};
+
+/* A CLUSTER command, or those of one EXEC, waiting for the cluster. The seat has a reference until
+ * the answer is there. The connection has one until it has its reply or is closed. */
+struct cluster_question {
+    struct blocked blocked; /* the command that waits for it; EXEC has it as its plan */
+    atomic_uint holders;
+    struct list link; /* in seat.questions, until it is answered */
+    uint64_t ticket;
+    struct worker *worker; /* to be woken by the answer */
+    struct visit visit;    /* under which it is planned */
+    bool is_begun;
+    bool has_outcome;   /* the steps have it ... */
+    uint64_t published; /* ... and it is told once the workers see this map */
+    struct cluster_wish wish;
+    struct buffer entry;
+    uint32_t told; /* steps whose outcome EXEC has told */
+    uint32_t count;
+    struct step steps[];
+};
+
+/* ---- one question after the other ---- */
+
+/* Passes the planned CLUSTER command to the member, on the cluster's thread. */
+static void planned(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    pthread_mutex_lock(&seat->mutex);
+    const struct cluster_question *question = seat->current;
+    if (question->wish.kind == CLUSTER_WISH_MEET) {
+        seat->current = NULL; /* The other node may be long in answering, or never do. */
+    }
+    pthread_mutex_unlock(&seat->mutex);
+    uint64_t ticket = question->ticket;
+    (void)argument;
+    switch (question->wish.kind) {
+    case CLUSTER_WISH_MEET:
+        cluster_member_meet(seat->member, &question->wish, ticket);
+        return;
+    case CLUSTER_WISH_FAILOVER:
+        cluster_member_fail_over(seat->member, question->wish.failover, ticket);
+        return;
+    case CLUSTER_WISH_RESET:
+        cluster_member_reset(seat->member, question->wish.is_hard, ticket);
+        return;
+    case CLUSTER_WISH_OVERRIDE:
+        cluster_member_override(seat->member, ticket);
+        return;
+    case CLUSTER_WISH_NOTHING:
+        cluster_member_propose(seat->member, buffer_span(&question->entry), ticket);
+        return;
+    }
+}
+
+/* The step's changes, on the map that the steps before it left. */
+static void step_apply(struct step *step, struct map **map, struct buffer *entry, size_t from) {
+    struct span changes = span_of(entry->bytes + from, entry->length - from);
+    struct map *next = map_change_apply(*map, (*map)->index, changes, &step->error);
+    if (next == NULL) {
+        entry->length = from;
+        return;
+    }
+    map_return(*map);
+    *map = next;
+}
+
+/* Under a stop. A question that needs no change of the map is answered at once. */
+static void planning_run(void *context) {
+    struct cluster_seat *seat = context;
+    struct cluster_question *question = seat->current;
+    const struct cluster *face = &seat->face;
+    struct map *map = map_borrow(face->map);
+    struct slot_set disowned = {.bits = {0}};
+    for (uint32_t i = 0; i < question->count; i++) {
+        struct step *step = &question->steps[i];
+        struct cluster_plan plan = {
+            .server = seat->server,
+            .map = map,
+            .myself = face->myself,
+            .wish = &question->wish,
+            .disowned = &disowned,
+            .entry = &question->entry,
+            .error = &step->error,
+            .status = &step->status,
+        };
+        size_t from = question->entry.length;
+        step->planner(&plan, step->args, step->args_count);
+        step->form = plan.form;
+        step->count = plan.count;
+        step->is_refused_for_keys = plan.is_refused_for_keys;
+        if (question->count > 1 && question->wish.kind != CLUSTER_WISH_NOTHING) {
+            question->wish.kind = CLUSTER_WISH_NOTHING;
+            buffer_append_string(&step->error, "ERR Not in a transaction with other changes of the "
+                                               "cluster");
+        }
+        if (step->error.length > 0) {
+            question->entry.length = from;
+        } else if (question->entry.length > from && question->count > 1) {
+            step_apply(step, &map, &question->entry, from);
+        }
+    }
+    map_return(map);
+    if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
+        cluster_answer(seat, question->ticket, NULL);
+        return;
+    }
+    inbox_send(&seat->inbox, planned, NULL, 0);
+}
+
+/* The next question, if none is being carried out, else NULL. With the mutex. */
+static struct cluster_question *take_next(struct cluster_seat *seat) {
+    if (seat->current != NULL) {
+        return NULL;
+    }
+    LIST_FOR_EACH(link, &seat->questions) {
+        struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
+        if (!question->is_begun) {
+            question->is_begun = true;
+            seat->current = question;
+            return question;
+        }
+    }
+    return NULL;
+}
+
+/* It is planned in the next stop. Any thread; NULL is allowed. */
+static void begin(struct cluster_seat *seat, struct cluster_question *question) {
+    if (question != NULL) {
+        question->visit = (struct visit){.run = planning_run, .context = seat};
+        stop_post(&seat->server->node, &question->visit);
+    }
+}
+
+/* ---- asking, on a worker ---- */
+
+static struct span *args_copy(const struct span *args, uint32_t count) {
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += args[i].length;
+    }
+    struct span *copy = memory_alloc(count * sizeof(*copy) + bytes);
+    char *place = (char *)(copy + count);
+    for (uint32_t i = 0; i < count; i++) {
+        memcpy(place, args[i].bytes, args[i].length);
+        copy[i] = span_of(place, args[i].length);
+        place += args[i].length;
+    }
+    return copy;
+}
+
+static struct cluster_question *question_of(const struct blocked *blocked) {
+    return LIST_ENTRY(blocked, struct cluster_question, blocked);
+}
+
+static void question_add(struct cluster_question *question, cluster_planner planner,
+                         const struct span *args, uint32_t args_count) {
+    struct step *step = &question->steps[question->count++];
+    step->planner = planner;
+    step->args = args_copy(args, args_count);
+    step->args_count = args_count;
+}
+
+/* Drops one reference to the question, and frees it with the last one. */
+static void question_return(struct cluster_question *question) {
+    if (atomic_fetch_sub(&question->holders, 1) > 1) {
+        return;
+    }
+    for (uint32_t i = 0; i < question->count; i++) {
+        memory_free(question->steps[i].args);
+        buffer_free(&question->steps[i].error);
+        buffer_free(&question->steps[i].status);
+    }
+    buffer_free(&question->entry);
+    memory_free(question);
+}
+
+static void question_ask(struct cluster_seat *seat, struct cluster_question *question) {
+    pthread_mutex_lock(&seat->mutex);
+    question->ticket = ++seat->tickets;
+    list_push_back(&seat->questions, &question->link);
+    struct cluster_question *next = take_next(seat);
+    pthread_mutex_unlock(&seat->mutex);
+    begin(seat, next);
+}
+
+/* ---- being answered, on a worker ---- */
+
+/* Writes the reply of the next CLUSTER command in the question. EXEC can have several. */
+static void reply_next(struct cluster_question *question, struct reply *reply) {
+    const struct step *step = &question->steps[question->told++];
+    if (step->error.length > 0) {
+        reply_error_format(reply, "%.*s", (int)step->error.length, step->error.bytes);
+    } else if (step->form == CLUSTER_REPLY_COUNT) {
+        reply_integer(reply, step->count);
+    } else if (step->form == CLUSTER_REPLY_BULK) {
+        reply_bulk_string(reply, step->status.bytes);
+    } else if (step->status.length > 0) {
+        reply_status(reply, step->status.bytes);
+    } else {
+        reply_ok(reply);
+    }
+}
+
+static bool is_answered(const struct connection *connection, const struct blocked *blocked) {
+    (void)connection;
+    return atomic_load(&question_of(blocked)->holders) == 1; /* The seat has let go of it. */
+}
+
+/* Answers a command outside of EXEC. A refusal for keys waits at the gates, as EXEC always does. */
+static void answer(struct connection *connection, const struct blocked *blocked) {
+    if (question_of(blocked)->steps[0].is_refused_for_keys) {
+        gate_follow(connection->home);
+        gate_note_data(connection);
+    }
+    reply_next(question_of(blocked), &connection->reply);
+}
+
+static void release(struct blocked *blocked) {
+    queued_command_free(&blocked->command);
+    question_return(question_of(blocked));
+}
+
+static const struct blocking_kind question_kind = {
+    .is_there = is_answered,
+    .answer = answer,
+    .release = release,
+};
+
+/* Makes a question with room for steps_max commands. Its answer wakes this worker. */
+static struct cluster_question *question_new(struct worker *worker, uint32_t steps_max) {
+    size_t size = sizeof(struct cluster_question) + steps_max * sizeof(struct step);
+    struct cluster_question *question = memory_alloc_zeroed(size);
+    question->blocked.kind = &question_kind;
+    question->worker = worker;
+    atomic_init(&question->holders, 2);
+    list_init(&question->link);
+    return question;
+}
+
+void cluster_run(struct session *session, cluster_planner planner) {
+    struct connection *connection = session->connection;
+    if ((connection->flags & CONNECTION_IN_SCRIPT) != 0) {
+        /* The others' answer comes while this worker goes on, which it does not inside a script. */
+        reply_error(session->reply, "ERR This Redis command is not allowed from script");
+        return;
+    }
+    if (connection->plan != NULL) {
+        reply_next(question_of(connection->plan), session->reply);
+        return;
+    }
+    struct cluster_question *question = question_new(connection->home, 1);
+    question_add(question, planner, session->args, session->args_count);
+    session->blocked = &question->blocked;
+    question_ask(session_node(session)->server->seat, question);
+}
+
+/* EXEC asks for all that its commands want at once, before it runs them. */
+struct blocked *cluster_plan_queue(struct worker *worker, struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    struct cluster_question *question = question_new(worker, transaction->commands_count);
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct queued_command *queued = &transaction->commands[i];
+        cluster_planner planner = cluster_planner_of(queued);
+        if (planner != NULL) {
+            question_add(question, planner, queued->args, queued->args_count);
+        }
+    }
+    question_ask(worker->node->server->seat, question);
+    return &question->blocked;
+}
+
+/* ---- the thread ---- */
+
+/* Removes an answered question from the queue, and wakes its client's worker. The caller holds the
+ * mutex. */
+static void question_end(struct cluster_seat *seat, struct cluster_question *question) {
+    const struct worker *worker = question->worker;
+    if (question == seat->current) {
+        seat->current = NULL;
+    }
+    list_remove(&question->link);
+    question_return(question);
+    loop_wake(worker->loop);
+}
+
+void cluster_published(struct cluster_seat *seat) {
+    pthread_mutex_lock(&seat->mutex);
+    for (struct list *link = seat->questions.next; link != &seat->questions;) {
+        struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
+        link = link->next;
+        if (question->has_outcome && question->published <= seat->publication.shown) {
+            question_end(seat, question);
+        }
+    }
+    struct cluster_question *next = take_next(seat);
+    pthread_mutex_unlock(&seat->mutex);
+    begin(seat, next);
+}
+
+static void outcome_set(struct cluster_question *question, const char *error) {
+    question->has_outcome = true;
+    for (uint32_t i = 0; error != NULL && i < question->count; i++) {
+        struct step *step = &question->steps[i];
+        if (step->error.length == 0) {
+            buffer_append_string(&step->error, error);
+        }
+    }
+}
+
+void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *error) {
+    if (ticket == CLUSTER_LEAVE_TICKET) {
+        log_notice("Left to others what this node does in the cluster: %s",
+                   error == NULL ? "done" : error);
+        atomic_store(&seat->is_leaving, false);
+        return;
+    }
+    pthread_mutex_lock(&seat->mutex);
+    LIST_FOR_EACH(link, &seat->questions) {
+        struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
+        if (question->ticket == ticket && !question->has_outcome) {
+            question->published = seat->publication.number;
+            outcome_set(question, error);
+        }
+    }
+    pthread_mutex_unlock(&seat->mutex);
+    cluster_published(seat);
+}
+
+void cluster_questions_free(struct cluster_seat *seat) {
+    for (struct list *link; (link = list_pop_front(&seat->questions)) != NULL;) {
+        question_return(LIST_ENTRY(link, struct cluster_question, link));
+    }
+}

@@ -1,0 +1,337 @@
+#include "node/cluster/cluster_role.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/cluster/member/weakness.h"
+#include "node/cluster/cluster_member.h"
+#include "node/cluster/role_step.h"
+#include "node/config/parts.h"
+#include "node/replication/following/replica.h"
+#include "node/replication/replicator.h"
+#include "node/snapshot/replication.h"
+#include "node/snapshot/write_pause.h"
+#include "node/worker/gate.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/worker.h"
+
+#include <errno.h>
+
+/* A worker that was not seen for so long is woken: it may be idle. */
+#define SEEN_MS 5
+#define DISK_LOOK_MS 1000
+
+struct cluster_role {
+    struct cluster_seat *seat;
+    struct server *server;
+    struct replication_link links[REPLICATION_LINKS_MAX];
+    struct member_follower followers[REPLICATION_LINKS_MAX];
+    uint64_t disk_look_ms; /* when the free disk is measured next */
+    bool is_disk_low;
+
+    pthread_mutex_t mutex; /* of what follows */
+    struct role_step step;
+    struct visit visit; /* the stop's while step.is_visiting */
+    bool is_telling;    /* news is on its way to the thread */
+};
+
+static uint64_t now_ms(const struct cluster_role *role) {
+    return (uint64_t)machine_clock_ms(&role->seat->face.clock);
+}
+
+static void wake_workers(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (node->workers[i] != NULL) {
+            loop_wake(node->workers[i]->loop);
+        }
+    }
+}
+
+/* ---- telling the part ---- */
+
+/* Makes the member read the state of the replication again. */
+static void news_run(void *owner, void *argument) {
+    struct cluster_seat *seat = owner;
+    struct cluster_role *role = seat->role;
+    (void)argument;
+    pthread_mutex_lock(&role->mutex);
+    role->is_telling = false;
+    pthread_mutex_unlock(&role->mutex);
+    cluster_member_replication_changed(seat);
+}
+
+/* Tells the cluster's thread that the replication has changed, unless such a message is on its way.
+ * The caller holds the mutex. */
+static void tell(struct cluster_role *role) {
+    if (!role->is_telling) {
+        role->is_telling = true;
+        inbox_send(&role->seat->inbox, news_run, NULL, 0);
+    }
+}
+
+/* ---- carrying out ---- */
+
+/* Shows the lease to the workers. The number is written last: see cluster_check_lease(). */
+static void show_lease(const struct cluster_role *role) {
+    struct cluster *face = &role->seat->face;
+    const struct lease *lease = &role->step.lease;
+    read_leases_lead(face->read_leases, lease);
+    atomic_store(&face->refuses_from_ms, lease->refuses_from_ms);
+    atomic_store(&face->lease_until_ms, lease->until_ms);
+    atomic_store(&face->lease_number, lease->number);
+}
+
+/* With the mutex, and under a stop where the actions come from one. */
+static void act(struct cluster_role *role, unsigned actions) {
+    struct node *node = &role->server->node;
+    if ((actions & ROLE_SHOWS_LEASE) != 0) {
+        show_lease(role);
+    }
+    if ((actions & ROLE_WAKES) != 0) {
+        wake_workers(node);
+    }
+    if ((actions & ROLE_HOLDS) != 0) {
+        log_notice("Writes wait: a replica is to take over.");
+        write_pause_begin(role->server->write_pause);
+        gate_await_begin(node);
+        slot_notices_hand_over(&role->seat->face, node, true);
+    }
+    if ((actions & ROLE_RELEASES) != 0) {
+        log_notice("Writes wait no longer.");
+        write_pause_end(role->server->write_pause);
+        gate_await_end(node);
+        slot_notices_hand_over(&role->seat->face, node, false);
+    }
+    if ((actions & ROLE_TELLS) != 0) {
+        tell(role);
+    }
+    if ((actions & ROLE_VISITS) != 0) {
+        stop_post(node, &role->visit);
+    }
+}
+
+static void pass(void *context) {
+    (void)context;
+}
+
+void cluster_role_lease(struct cluster_seat *seat, uint64_t until_ms) {
+    struct cluster_role *role = seat->role;
+    pthread_mutex_lock(&role->mutex);
+    unsigned actions = role_step_lease(&role->step, until_ms, now_ms(role));
+    act(role, actions);
+    pthread_mutex_unlock(&role->mutex);
+    if ((actions & ROLE_MAKES_WAY) != 0) {
+        stop_visit(&role->server->node, pass, NULL);
+    }
+}
+
+/* ---- under a stop ---- */
+
+static void set_quorum(const struct cluster_role *role, uint32_t quorum) {
+    const struct node *node = &role->server->node;
+    struct cluster *face = &role->seat->face;
+    if (face->quorum == quorum) {
+        return;
+    }
+    face->quorum = quorum;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        worker_configure(node->workers[i]);
+    }
+}
+
+/* False: it takes longer. */
+static bool carry_out(const struct cluster_role *role, const struct role_visit *visit) {
+    struct replica *replica = role->server->replica;
+    const struct role *wanted = &visit->role;
+    switch (visit->work) {
+    case ROLE_KEEPS:
+        return true;
+    case ROLE_WAITS:
+        replica_wait(replica);
+        return true;
+    case ROLE_PROMOTES:
+        replica_promote(replica, visit->has_others);
+        return !replica_is_on(replica);
+    case ROLE_FOLLOWS:
+        replica_follow_node(replica, wanted->host,
+                            (struct replica_ports){.plain = wanted->port, .tls = wanted->tls_port},
+                            &wanted->primary);
+        return true;
+    }
+    return true;
+}
+
+static bool has_replies(const struct node *node) {
+    bool has = false;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        has = has || !list_is_empty(&node->workers[i]->gated) ||
+              !list_is_empty(&node->workers[i]->quorum_gates);
+    }
+    return has;
+}
+
+static void visit_run(void *context) {
+    struct cluster_role *role = context;
+    bool is_replica = replica_is_on(role->server->replica);
+    pthread_mutex_lock(&role->mutex);
+    struct role_visit visit = role_step_visit(&role->step, is_replica);
+    pthread_mutex_unlock(&role->mutex);
+    /* Without the mutex: this may take long, and the cluster's thread has heartbeats to send. */
+    struct role_outcome outcome = {.is_done = carry_out(role, &visit)};
+    set_quorum(role, visit.quorum);
+    if (outcome.is_done) {
+        cluster_note_slots(role->seat, &role->seat->face.whole);
+        cluster_keep_leftovers(role->seat);
+        cluster_drop_copy(role->seat);
+    }
+    outcome.has_replies = has_replies(&role->server->node);
+    pthread_mutex_lock(&role->mutex);
+    outcome.now_ms = now_ms(role);
+    act(role, role_step_visited(&role->step, &visit, &outcome));
+    pthread_mutex_unlock(&role->mutex);
+}
+
+/* ---- taking a role ---- */
+
+static void peers_set(struct cluster_role *role, const struct member_role *told) {
+    unsigned char peers[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
+    uint32_t count = 0;
+    for (size_t i = 0; i < told->peer_count && count < QUORUM_MEMBERS_MAX; i++) {
+        memcpy(peers[count++], told->peers[i].bytes, QUORUM_NODE_ID_BYTES);
+    }
+    quorum_set_peers(&role->server->node.quorum, peers, count);
+}
+
+/* Tells moves of slots which replicas they must wait for. */
+static void heirs_set(struct cluster_role *role, const struct member_role *told) {
+    unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
+    uint32_t count = 0;
+    for (size_t i = 0; i < told->heir_count && count < QUORUM_MEMBERS_MAX; i++) {
+        memcpy(heirs[count++], told->heirs[i].bytes, QUORUM_NODE_ID_BYTES);
+    }
+    quorum_set_heirs(&role->server->node.quorum, heirs, count, told->is_known);
+}
+
+void cluster_role_take(struct cluster_seat *seat, const struct member_role *told) {
+    struct cluster_role *role = seat->role;
+    peers_set(role, told);
+    heirs_set(role, told);
+    pthread_mutex_lock(&role->mutex);
+    if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
+        log_notice("In sync with this primary: %zu replicas.", told->peer_count);
+    }
+    act(role, role_step_take(&role->step, told, now_ms(role)));
+    pthread_mutex_unlock(&role->mutex);
+}
+
+void cluster_role_loaded(struct cluster_seat *seat) {
+    struct cluster_role *role = seat->role;
+    pthread_mutex_lock(&role->mutex);
+    act(role, role_step_loaded(&role->step));
+    pthread_mutex_unlock(&role->mutex);
+    replicator_watch(role->server->replicator, cluster_role_step, seat);
+}
+
+/* ---- reading ---- */
+
+static enum member_disk disk_of(const struct node *node) {
+    int error = atomic_load_explicit(&node->disk_error, memory_order_relaxed);
+    return error == 0 ? MEMBER_DISK_WRITES : error == ENOSPC ? MEMBER_DISK_FULL : MEMBER_DISK_FAILS;
+}
+
+/* Measures the free room in `dir`, at most once a second. */
+static void disk_measure(struct cluster_role *role) {
+    if (now_ms(role) >= role->disk_look_ms) {
+        role->disk_look_ms = now_ms(role) + DISK_LOOK_MS;
+        role->is_disk_low = weakness_disk_is_low(file_system_free("."), file_system_size("."),
+                                                 node_heap_bytes(&role->server->node));
+    }
+}
+
+static uint64_t workers_seen_ms(const struct cluster_role *role) {
+    const struct node *node = &role->server->node;
+    uint64_t now = now_ms(role);
+    uint64_t seen_ms = now;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        uint64_t its_ms = atomic_load_explicit(&node->workers[i]->seen_ms, memory_order_relaxed);
+        seen_ms = its_ms < seen_ms ? its_ms : seen_ms;
+        if (its_ms + SEEN_MS < now) {
+            loop_wake(node->workers[i]->loop);
+        }
+    }
+    return seen_ms;
+}
+
+/* Fills role->followers with the replicas that follow the log, and returns their number. Sets
+ * *is_copying if another replica gets its copy, or waits for one. */
+static size_t read_followers(struct cluster_role *role, bool *is_copying) {
+    uint32_t count = replication_links_read(role->server->replication, role->links);
+    int64_t ago_ms = (int64_t)now_ms(role) - clock_monotonic_us() / 1000;
+    size_t found = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct feed_figures *figures = &role->links[i].figures;
+        if (role->links[i].is_redis || role->links[i].waits || !figures->follows) {
+            *is_copying |= !role->links[i].is_redis;
+            continue;
+        }
+        struct member_follower *follower = &role->followers[found++];
+        _Static_assert(sizeof(figures->node_id) == RAFT_ID_BYTES, "names of nodes are alike");
+        memcpy(follower->id.bytes, figures->node_id, RAFT_ID_BYTES);
+        follower->position = figures->written;
+        follower->heard_ms = (uint64_t)(figures->heard_ms + ago_ms);
+    }
+    return found;
+}
+
+void cluster_role_read(struct cluster_seat *seat, struct member_replication *state) {
+    struct cluster_role *role = seat->role;
+    struct server *server = role->server;
+    memset(state, 0, sizeof(*state));
+    bool waits = false;
+    pthread_mutex_lock(&role->mutex);
+    act(role, role_step_read(&role->step, state, &waits));
+    pthread_mutex_unlock(&role->mutex);
+    state->workers_ms = now_ms(role);
+    if (!state->is_loaded) {
+        return;
+    }
+    unsigned signs = replica_signs(server->replica);
+    state->is_stopped = waits && (signs & REPLICA_STILL) != 0;
+    state->is_whole = (signs & REPLICA_WHOLE) != 0;
+    state->history = replication_history(server->replication);
+    state->position = replication_log_end(server->replication);
+    state->workers_ms = workers_seen_ms(role);
+    state->disk = disk_of(&server->node);
+    disk_measure(role);
+    state->is_disk_low = role->is_disk_low;
+    state->followers = role->followers;
+    state->follower_count = read_followers(role, &state->is_copying);
+}
+
+/* What the part waits for is looked at whenever something may have moved, else with its
+ * heartbeats. */
+void cluster_role_step(void *context) {
+    struct cluster_seat *seat = context;
+    struct cluster_role *role = seat->role;
+    pthread_mutex_lock(&role->mutex);
+    act(role, role_step_look(&role->step));
+    pthread_mutex_unlock(&role->mutex);
+}
+
+/* ---- lifecycle ---- */
+
+struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
+    struct cluster_role *role = memory_alloc_zeroed(sizeof(*role));
+    role->seat = seat;
+    role->server = seat->server;
+    role->visit = (struct visit){.run = visit_run, .context = role};
+    int failed = pthread_mutex_init(&role->mutex, NULL);
+    ASSERT(failed == 0);
+    return role;
+}
+
+void cluster_role_free(struct cluster_role *role) {
+    pthread_mutex_destroy(&role->mutex);
+    memory_free(role);
+}

@@ -1,0 +1,119 @@
+/* The lines about modules: `loadmodule`, and the options of modules.
+ *
+ * This server loads no module. The official images of Redis and Valkey load some by default, so
+ * CONFIG REWRITE puts their lines into files whose owners never used a module. Those modules only
+ * add commands and types, and a client that needs one gets an error. So their lines are accepted.
+ * Any other module might check logins or filter commands, and its line is refused.
+ */
+#include "node/config/config_loading.h"
+
+#include "base/glob.h"
+
+#define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
+#define LDAP_MODULE "valkey_ldap"
+#define LDAP_REFUSAL "this server cannot check logins by LDAP. Give the users passwords instead"
+
+/* File names, without "lib" in front and without what follows the first dot. */
+static const char *const official_modules[] = {
+    "redisbloom",  "redisearch", "redistimeseries", "rejson",    /* Redis 8 */
+    "rediscompat", "redisgears", "redisgraph",      "vset",      /* Redis Stack, vector sets */
+    "json",        "search",     "valkey_bloom",    "valkeylua", /* Valkey and its bundle */
+    LDAP_MODULE,
+};
+
+/* Short prefixes are spelled out, so that "ts-port" for "tls-port" stays an error. */
+static const char *const option_patterns[] = {
+    "search-?*",
+    "search.?*",
+    "json.?*",
+    "rejson.?*",
+    "bf.?*",
+    "lua.?*",
+    "ldap.?*",
+    "redisgears_2.?*",
+    "bf-error-rate",
+    "bf-expansion-factor",
+    "bf-initial-size",
+    "cf-bucket-size",
+    "cf-expansion-factor",
+    "cf-initial-size",
+    "cf-max-expansions",
+    "cf-max-iterations",
+    "ts-chunk-size-bytes",
+    "ts-compaction-policy",
+    "ts-duplicate-policy",
+    "ts-encoding",
+    "ts-global-password",
+    "ts-global-user",
+    "ts-ignore-max-time-diff",
+    "ts-ignore-max-val-diff",
+    "ts-libmr-protocol",
+    "ts-num-threads",
+    "ts-retention-policy",
+    "ts-topology-events",
+};
+
+/* The official module whose file is at PATH, or NULL. */
+static const char *official_module_at(struct span path) {
+    size_t begin = path.length;
+    while (begin > 0 && path.bytes[begin - 1] != '/') {
+        begin--;
+    }
+    if (path.length - begin > 3 && memcmp(path.bytes + begin, "lib", 3) == 0) {
+        begin += 3;
+    }
+    size_t end = begin;
+    while (end < path.length && path.bytes[end] != '.') {
+        end++;
+    }
+    for (size_t i = 0; i < COUNT_OF(official_modules); i++) {
+        if (span_is(span_of(path.bytes + begin, end - begin), official_modules[i])) {
+            return official_modules[i];
+        }
+    }
+    return NULL;
+}
+
+bool loading_module(struct loading *loading, const struct span *arguments, size_t count,
+                    struct buffer *reason) {
+    if (count == 0) {
+        buffer_append_string(reason, "wrong number of arguments");
+        return false;
+    }
+    const char *module = official_module_at(arguments[0]);
+    if (module == NULL) {
+        buffer_append_string(reason, "this server loads no modules, and an unknown module might "
+                                     "guard the data. Remove the line if the module is not needed");
+        return false;
+    }
+    if (strcmp(module, LDAP_MODULE) == 0 && count > 1) {
+        buffer_append_string(reason, LDAP_REFUSAL);
+        return false;
+    }
+    loading_note(loading, "The module", span_of_string(module),
+                 "is not loaded: this server has no modules");
+    return true;
+}
+
+bool config_is_module_option(struct span name) {
+    for (size_t i = 0; i < COUNT_OF(option_patterns); i++) {
+        if (glob_match_nocase(span_of_string(option_patterns[i]), name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool loading_module_option(struct loading *loading, const struct span *words, size_t count,
+                           struct buffer *reason) {
+    if (count < 2) {
+        buffer_append_string(reason, "wrong number of arguments");
+        return false;
+    }
+    if (span_is(words[0], "ldap.servers") && words[1].length != 0) {
+        buffer_append_string(reason, LDAP_REFUSAL);
+        return false;
+    }
+    loading_note(loading, "The option", words[0], "of a module is accepted, without effect");
+    return true;
+}

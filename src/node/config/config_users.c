@@ -1,0 +1,234 @@
+#include "node/config/config_users.h"
+
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/access/absent_names.h"
+#include "node/config/config_loading.h"
+
+#include <sys/stat.h>
+
+#define NEW_FILE_MODE 0600
+#define SHOWN_BYTES_MAX 128
+
+struct rule_setting config_rule_setting(const struct config *config) {
+    return (struct rule_setting){
+        .commands = config->commands,
+        .has_all_channels = config->options->server.acl_pubsub_default != 0,
+    };
+}
+
+/* ---- errors ---- */
+
+/* Appends the beginning of a word in quotes. Control characters must not reach the log. */
+static void append_shown(struct buffer *text, struct span word) {
+    buffer_append_byte(text, '\'');
+    for (size_t i = 0; i < word.length && i < SHOWN_BYTES_MAX; i++) {
+        unsigned char byte = (unsigned char)word.bytes[i];
+        buffer_append_byte(text, byte < ' ' || byte == '\x7f' ? '?' : word.bytes[i]);
+    }
+    buffer_append_byte(text, '\'');
+}
+
+/* Only rules about commands are shown: any other might be a password. */
+void config_describe_rule_error(const struct rule_error *error, const struct span *rules,
+                                struct buffer *text) {
+    struct span rule = rules[error->first];
+    if (error->reason == NULL) {
+        buffer_append_string(text, "Unmatched parenthesis in selector definition");
+    } else if (rule_begins_with(rule, '+') || rule_begins_with(rule, '-')) {
+        buffer_append_string(text, "Error in applying operation ");
+        append_shown(text, rule);
+        buffer_format(text, ": %s", error->reason);
+    } else {
+        buffer_format(text, "%s (rule %zu)", error->reason, error->first + 1);
+    }
+}
+
+/* ---- reading ---- */
+
+struct users_file {
+    struct users *users;
+    const struct rule_setting *setting;
+    bool has_default; /* a line has named the default user */
+};
+
+/* Makes a user of the rules in TEXT. NULL: REASON says why not. */
+static struct user *read_user(const struct rule_setting *setting, struct span name,
+                              struct span text, struct buffer *reason) {
+    struct span *rules = memory_alloc((text.length / 2 + 1) * sizeof(*rules));
+    size_t count = 0;
+    while (text.length != 0) {
+        rules[count] = rule_take_word(&text);
+        count += rules[count].length != 0;
+    }
+    struct user *user = user_new(name, setting->has_all_channels);
+    struct rule_error error;
+    if (!user_apply(user, setting, rules, count, &error)) {
+        config_describe_rule_error(&error, rules, reason);
+        user_free(user);
+        user = NULL;
+    }
+    memory_free(rules);
+    return user;
+}
+
+/* LINE is neither empty nor a comment. If it is faulty, REASON says why. */
+static void read_line(struct users_file *file, struct span line, struct buffer *reason) {
+    if (!span_is(rule_take_word(&line), "user") || line.length == 0) {
+        buffer_append_string(reason, "The line should start with user keyword followed by the "
+                                     "username");
+        return;
+    }
+    line = config_line_trimmed(line);
+    struct span name = rule_take_word(&line);
+    if (!rule_is_word(name)) {
+        buffer_append_string(reason, USER_NAME_ERROR);
+        return;
+    }
+    const struct user *old = users_find(file->users, name);
+    if (old != NULL && (old != file->users->default_user || file->has_default)) {
+        buffer_append_string(reason, "Duplicate user ");
+        append_shown(reason, name);
+        buffer_append_string(reason, " found");
+        return;
+    }
+    file->has_default |= old != NULL;
+    struct user *user = read_user(file->setting, name, line, reason);
+    if (user != NULL) {
+        users_put(file->users, user);
+    }
+}
+
+bool config_users_parse(struct users *users, const struct rule_setting *setting, const char *name,
+                        struct span text, struct buffer *error) {
+    struct users_file file = {.users = users, .setting = setting};
+    struct config_lines lines = config_lines_of(text);
+    struct span line;
+    size_t errors = 0;
+    for (size_t number = 1; errors < USERS_FILE_ERRORS_MAX && config_lines_next(&lines, &line);
+         number++) {
+        line = config_line_trimmed(line);
+        struct buffer reason = BUFFER_EMPTY;
+        if (line.length != 0 && !rule_begins_with(line, '#')) {
+            read_line(&file, line, &reason);
+        }
+        if (reason.length != 0) {
+            buffer_format(error, "%s:%zu: %.*s. ", name, number, (int)reason.length, reason.bytes);
+            errors++;
+        }
+        buffer_free(&reason);
+    }
+    if (errors != 0) {
+        buffer_append_string(error, "WARNING: ACL errors detected, no change to the previously "
+                                    "active ACL rules was performed");
+    }
+    return errors == 0;
+}
+
+/* Logs one line if rules of USERS name commands or categories that this server lacks. */
+static void log_absent_names(const struct users *users, const struct command_table *commands) {
+    struct buffer text = BUFFER_EMPTY;
+    struct buffer first = BUFFER_EMPTY;
+    size_t count = 0;
+    users_describe(users, &text);
+    struct config_lines lines = config_lines_of(buffer_span(&text));
+    for (struct span line; config_lines_next(&lines, &line);) {
+        while (line.length != 0) {
+            struct span rule = rule_take_word(&line);
+            rule.length -= rule_ends_with(rule, ')');
+            if (absent_names_have_rule(rule) &&
+                command_table_named(commands, rule_behind(rule, 1)) == NULL && count++ == 0) {
+                append_shown(&first, rule);
+            }
+        }
+    }
+    if (count != 0) {
+        log_notice("ACL rules for commands or categories that this server lacks are kept, without "
+                   "effect. The users have %zu, such as %.*s",
+                   count, (int)first.length, first.bytes);
+    }
+    buffer_free(&first);
+    buffer_free(&text);
+}
+
+bool config_users_load(const struct config *config, struct users *users, struct buffer *error) {
+    const struct server_options *options = &config->options->server;
+    struct buffer text = BUFFER_EMPTY;
+    enum file_status status = FILE_DONE;
+    if (options->aclfile[0] == '\0') {
+        buffer_append_string(&text, options->user);
+    } else {
+        status = file_read_whole(options->aclfile, USERS_FILE_BYTES_MAX, &text);
+    }
+    if (status != FILE_DONE) {
+        buffer_format(error, "Error loading ACLs, opening file '%s': %s", options->aclfile,
+                      strerror(status == FILE_TOO_LARGE ? EFBIG : errno));
+    }
+    struct rule_setting setting = config_rule_setting(config);
+    bool is_done = status == FILE_DONE &&
+                   config_users_parse(users, &setting, options->aclfile, buffer_span(&text), error);
+    buffer_free(&text);
+    if (is_done) {
+        log_absent_names(users, config->commands);
+    }
+    if (users->default_user->has_no_password) {
+        user_set_password(users->default_user, span_of_string(options->requirepass));
+    } else if (is_done && options->aclfile[0] != '\0' && options->requirepass[0] != '\0' &&
+               !user_password_fits(users->default_user, span_of_string(options->requirepass))) {
+        log_warning("The ACL file gives the default user another password than requirepass. The "
+                    "file counts, as with redis-server.");
+    }
+    return is_done;
+}
+
+/* ---- writing ---- */
+
+int config_users_save(const struct config *config, const struct users *users) {
+    const char *path = config->options->server.aclfile;
+    struct buffer text = BUFFER_EMPTY;
+    users_describe(users, &text);
+    struct stat status;
+    mode_t mode = stat(path, &status) == 0 ? status.st_mode & ALLPERMS : NEW_FILE_MODE;
+    int error =
+        text.length > USERS_FILE_BYTES_MAX ? EFBIG : file_replace(path, buffer_span(&text), mode);
+    buffer_free(&text);
+    return error;
+}
+
+void config_users_set_option(struct server_options *options, const struct users *users) {
+    struct buffer text = BUFFER_EMPTY;
+    if (users != NULL) {
+        users_describe(users, &text);
+    }
+    buffer_append_byte(&text, '\0');
+    memory_free(options->user);
+    options->user = text.bytes;
+}
+
+/* Whether USERS are what requirepass alone makes. */
+static bool are_implied(const struct server_options *options, const struct users *users) {
+    struct users implied;
+    users_init(&implied);
+    user_set_password(implied.default_user, span_of_string(options->requirepass));
+    struct buffer wanted = BUFFER_EMPTY;
+    struct buffer given = BUFFER_EMPTY;
+    users_describe(users, &wanted);
+    users_describe(&implied, &given);
+    bool are_equal = span_equal(buffer_span(&wanted), buffer_span(&given));
+    buffer_free(&wanted);
+    buffer_free(&given);
+    users_free(&implied);
+    return are_equal;
+}
+
+void config_users_adopt(struct config *config, const struct users *users) {
+    struct server_options *options = &config->options->server;
+    if (options->aclfile[0] != '\0') {
+        return;
+    }
+    if (users->default_user->has_no_password) {
+        options->requirepass[0] = '\0';
+    }
+    config_users_set_option(options, are_implied(options, users) ? NULL : users);
+}

@@ -1,0 +1,37 @@
+/* The users that a configuration names: in the file of `aclfile`, or in the lines `user` of the
+ * config file. requirepass gives the default user a password if these give it none.
+ *
+ * An ACL file has a line for each user, as ACL LIST shows it. Its words are not quoted. The option
+ * `user` holds the config file's lines in this form, too (config_user_lines.c).
+ *
+ * Thread: as for node/config/config.h.
+ */
+#ifndef TARN_CONFIG_CONFIG_USERS_H
+#define TARN_CONFIG_CONFIG_USERS_H
+
+#include "core/access/users.h"
+#include "node/config/config.h"
+
+#define USERS_FILE_BYTES_MAX ((size_t)1024 * 1024 * 1024)
+/* Reading an ACL file ends after so many faulty lines. */
+#define USERS_FILE_ERRORS_MAX 10
+
+struct rule_setting config_rule_setting(const struct config *config);
+
+/* Adds the users in TEXT, which is the content of the ACL file NAME. False: ERROR says why, in one
+ * line without passwords. */
+bool config_users_parse(struct users *users, const struct rule_setting *setting, const char *name,
+                        struct span text, struct buffer *error);
+
+/* Fills USERS, which comes from users_init(). A relative `aclfile` begins at the working
+ * directory. False: as above. */
+bool config_users_load(const struct config *config, struct users *users, struct buffer *error);
+
+/* ACL SAVE: replaces the file of `aclfile` in one step. 0 or an errno. */
+int config_users_save(const struct config *config, const struct users *users);
+
+/* Before CONFIG REWRITE: sets the options so that they make USERS at the next start. Changes
+ * nothing if there is an ACL file. */
+void config_users_adopt(struct config *config, const struct users *users);
+
+#endif

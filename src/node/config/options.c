@@ -1,0 +1,970 @@
+#include "node/config/options.h"
+
+#include "base/io/address_range.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "base/numbers.h"
+#include "node/config/data_folder.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#define SAVE_WORDS 2                             /* seconds, changes */
+#define GROUP_RECORD_BYTES ((size_t)1024 * 1024) /* with the names of all members */
+
+_Static_assert(sizeof(struct save_points) <= OPTION_CUSTOM_BYTES_MAX, "fits a place");
+
+/* In redis-server's order, which its errors show. */
+
+static const struct option_word channels_words[] = {
+    {"allchannels", 1},
+    {"resetchannels", 0},
+    {NULL, 0},
+};
+
+static const struct option_word supervisors[] = {
+    {"upstart", SUPERVISED_UPSTART},
+    {"systemd", SUPERVISED_SYSTEMD},
+    {"auto", SUPERVISED_AUTO},
+    {"no", SUPERVISED_NO},
+    {NULL, 0},
+};
+
+static const struct option_word scopes[] = {
+    {"no", ACCESS_NOBODY},
+    {"yes", ACCESS_ANYBODY},
+    {"local", ACCESS_LOCAL},
+    {NULL, 0},
+};
+
+static const struct option_word shutdown_words[] = {
+    {"default", 0},
+    {"save", SHUTDOWN_FLAG_SAVE},
+    {"nosave", SHUTDOWN_FLAG_NOSAVE},
+    {"now", SHUTDOWN_FLAG_NOW},
+    {"force", SHUTDOWN_FLAG_FORCE},
+    {"safe", SHUTDOWN_FLAG_SAFE},
+    {"failover", SHUTDOWN_FLAG_FAILOVER},
+    {NULL, 0},
+};
+
+static const struct option_word log_levels[] = {
+    {"debug", LOG_DEBUG},     {"verbose", LOG_VERBOSE}, {"notice", LOG_NOTICE},
+    {"warning", LOG_WARNING}, {"nothing", LOG_NOTHING}, {NULL, 0},
+};
+
+/* The numbers of <syslog.h>, whose names clash with the logger's. */
+#define FACILITY(number) ((number) << 3)
+static const struct option_word facilities[] = {
+    {"user", FACILITY(1)},    {"local0", FACILITY(16)},
+    {"local1", FACILITY(17)}, {"local2", FACILITY(18)},
+    {"local3", FACILITY(19)}, {"local4", FACILITY(20)},
+    {"local5", FACILITY(21)}, {"local6", FACILITY(22)},
+    {"local7", FACILITY(23)}, {NULL, 0},
+};
+
+static const struct option_word fsync_policies[] = {
+    {"everysec", APPEND_FSYNC_EVERYSEC},
+    {"always", APPEND_FSYNC_ALWAYS},
+    {"no", APPEND_FSYNC_NO},
+    {NULL, 0},
+};
+
+static bool settle_bind(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const struct option_list *addresses = place;
+    if (addresses->count > OPTIONS_BIND_ADDRESSES_MAX) {
+        buffer_append_string(error, "Too many bind addresses specified.");
+        return false;
+    }
+    return true;
+}
+
+static bool settle_ranges(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const struct option_list *ranges = place;
+    for (size_t i = 0; i < ranges->count; i++) {
+        struct address_range range;
+        if (!address_range_parse(ranges->items[i], &range)) {
+            buffer_format(error, "'%s' is neither an IP address nor a network such as 10.0.0.0/8",
+                          ranges->items[i]);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Takes host names, with or without "*." before them, and IP addresses. */
+static bool settle_hosts(const struct option *row, void *place, struct buffer *error) {
+    static const char allowed[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
+    (void)row;
+    const struct option_list *hosts = place;
+    for (size_t i = 0; i < hosts->count; i++) {
+        const char *host = hosts->items[i];
+        const char *name = strncmp(host, "*.", 2) == 0 ? host + 2 : host;
+        const size_t length = strspn(name, allowed);
+        const bool is_name = length > 0 && name[0] != '.' && name[length] == '\0';
+        struct address_range address;
+        const bool is_address = strchr(host, '/') == NULL && address_range_parse(host, &address);
+        if (!is_name && !is_address) {
+            option_quote(span_of_string(host), error);
+            buffer_append_string(error, " is no host name such as tarn.example.com or "
+                                        "*.example.com. Leave out the scheme and the port");
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Absolute, so that it still means the same after the server has gone there. */
+static bool settle_dir(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    char **dir = place;
+    char *absolute = realpath(*dir, NULL);
+    if (absolute == NULL) {
+        int reason = errno;
+        /* Where the server was started may be gone or closed to it: that is no reason to fail
+         * before anybody has named a directory. */
+        bool is_default = strcmp(*dir, ".") == 0;
+        buffer_append_string(error, is_default ? "" : strerror(reason));
+        return is_default;
+    }
+    memory_free(*dir);
+    *dir = memory_copy_string(absolute);
+    free(absolute);
+    return true;
+}
+
+bool options_find_group(const char *name, gid_t *group) {
+    char *bytes = memory_alloc(GROUP_RECORD_BYTES);
+    struct group record;
+    struct group *found = NULL;
+    getgrnam_r(name, &record, bytes, GROUP_RECORD_BYTES, &found);
+    if (found != NULL) {
+        *group = found->gr_gid;
+    }
+    memory_free(bytes);
+    return found != NULL;
+}
+
+/* Redis takes any number of databases. SELECT and an import refuse those beyond our maximum. */
+static bool settle_databases(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    (void)error;
+    int64_t *count = place;
+    *count = *count < OPTIONS_DATABASES_MAX ? *count : OPTIONS_DATABASES_MAX;
+    return true;
+}
+
+/* Cuts a time to 68 years, so that it can be counted in microseconds. */
+static bool settle_seconds(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    (void)error;
+    int64_t *seconds = place;
+    *seconds = *seconds < INT32_MAX ? *seconds : INT32_MAX;
+    return true;
+}
+
+/* Each {word} of a title must be one that the server fills in. {{ stands for a brace. */
+static bool settle_title(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    static const char *const words[] = {
+        "{title}",    "{listen-addr}", "{server-mode}", "{port}",
+        "{tls-port}", "{unixsocket}",  "{config-file}",
+    };
+    char *const *title = place;
+    const char *open = strchr(*title, '{');
+    while (open != NULL) {
+        if (open[1] == '{') {
+            open = strchr(open + 2, '{');
+            continue;
+        }
+        size_t i = 0;
+        size_t count = sizeof(words) / sizeof(words[0]);
+        while (i < count && strncmp(open, words[i], strlen(words[i])) != 0) {
+            i++;
+        }
+        if (i == count) {
+            buffer_append_string(error, "template format is invalid or contains unknown variables");
+            return false;
+        }
+        open = strchr(open + 1, '{');
+    }
+    return true;
+}
+
+static bool settle_shutdown(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    const int both = SHUTDOWN_FLAG_SAVE | SHUTDOWN_FLAG_NOSAVE;
+    int flags;
+    memcpy(&flags, place, sizeof(flags));
+    if ((flags & both) == both) {
+        buffer_append_string(error,
+                             "shutdown options SAVE and NOSAVE can't be used simultaneously");
+        return false;
+    }
+    return true;
+}
+
+static bool settle_file_name(const struct option *row, void *place, struct buffer *error) {
+    char *const *name = place;
+    if (strchr(*name, '/') != NULL) {
+        buffer_format(error, "%s can't be a path, just a filename", row->name);
+        return false;
+    }
+    return true;
+}
+
+static bool save_parse(const struct option *row, void *place, const struct span *arguments,
+                       size_t count, struct buffer *error) {
+    (void)row;
+    struct save_points parsed = {.count = 0};
+    bool is_empty = count == 1 && arguments[0].length == 0;
+    bool valid = is_empty || count % SAVE_WORDS == 0;
+    for (size_t i = 0; valid && !is_empty && i < count; i += SAVE_WORDS) {
+        if (parsed.count == OPTIONS_SAVE_POINTS_MAX) {
+            valid = false;
+            break;
+        }
+        struct save_point *point = &parsed.points[parsed.count];
+        parsed.count++;
+        valid = number_parse(arguments[i], &point->seconds) &&
+                number_parse(arguments[i + 1], &point->changes) && point->seconds >= 1 &&
+                point->changes >= 0;
+    }
+    if (!valid) {
+        buffer_append_string(error, "Invalid save parameters");
+        return false;
+    }
+    memcpy(place, &parsed, sizeof(parsed));
+    return true;
+}
+
+static void save_format(const struct option *row, const void *place, struct buffer *text) {
+    (void)row;
+    const struct save_points *points = place;
+    for (size_t i = 0; i < points->count; i++) {
+        buffer_format(text, "%s%" PRId64 " %" PRId64, i == 0 ? "" : " ", points->points[i].seconds,
+                      points->points[i].changes);
+    }
+}
+
+/* Seconds of a duration's unit; 0: the letter is none. */
+static int64_t unit_seconds(char letter) {
+    static const char letters[] = "sSmMhHdD";
+    static const int64_t seconds[] = {1, 60, 3600, 86400};
+    const char *found = memchr(letters, letter, sizeof(letters) - 1);
+    return found == NULL ? 0 : seconds[(found - letters) / 2];
+}
+
+/* "90", "90s", "30m", "1h" or "2d", into seconds. */
+static bool duration_parse(const struct option *row, void *place, const struct span *arguments,
+                           size_t count, struct buffer *error) {
+    struct span text = count == 1 ? arguments[0] : span_of(NULL, 0);
+    int64_t unit = text.length == 0 ? 0 : unit_seconds(text.bytes[text.length - 1]);
+    text.length -= unit != 0;
+    unit = unit != 0 ? unit : 1;
+    int64_t number = 0;
+    if (!number_parse(text, &number) || number < 0 || number > row->max / unit) {
+        buffer_format(error,
+                      "argument must be a duration such as 0, 90s, 30m, 1h or 2d, of at most "
+                      "%" PRId64 " seconds",
+                      row->max);
+        return false;
+    }
+    number *= unit;
+    memcpy(place, &number, sizeof(number));
+    return true;
+}
+
+static void duration_format(const struct option *row, const void *place, struct buffer *text) {
+    (void)row;
+    buffer_format(text, "%" PRId64, *(const int64_t *)place);
+}
+
+static const struct option_custom duration = {
+    .size_bytes = sizeof(int64_t),
+    .shape = "seconds, or a number with the unit s, m, h or d",
+    .parse = duration_parse,
+    .format = duration_format,
+};
+
+static const struct option_custom save_points = {
+    .size_bytes = sizeof(struct save_points),
+    .shape = "pairs of seconds and changes",
+    .parse = save_parse,
+    .format = save_format,
+};
+
+/* workers */
+
+/* Takes a number, or "auto", which is kept as 0. */
+static bool workers_parse(const struct option *row, void *place, const struct span *arguments,
+                          size_t count, struct buffer *error) {
+    if (count == 1 && span_is(arguments[0], "auto")) {
+        *(int64_t *)place = 0;
+        return true;
+    }
+    struct option number = *row;
+    number.type = OPTION_INTEGER;
+    if (!option_parse(&number, place, arguments, count, error)) {
+        buffer_append_string(error, ", or auto");
+        return false;
+    }
+    return true;
+}
+
+static void workers_format(const struct option *row, const void *place, struct buffer *text) {
+    (void)row;
+    int64_t count = *(const int64_t *)place;
+    if (count == 0) {
+        buffer_append_string(text, "auto");
+    } else {
+        buffer_format(text, "%" PRId64, count);
+    }
+}
+
+static const struct option_custom workers = {
+    .size_bytes = sizeof(int64_t),
+    .shape = "1 to 64, or auto",
+    .parse = workers_parse,
+    .format = workers_format,
+};
+
+static const struct option rows[] = {
+    {.name = NULL, .help = "Network"},
+    {
+        .name = "port",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, port),
+        .min = 0,
+        .max = 65535,
+        .default_text = "6379",
+        .help = "TCP port to listen on; 0 listens on none.",
+    },
+    {
+        .name = "bind",
+        .type = OPTION_LIST,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, bind),
+        .settle = settle_bind,
+        .default_text = "* -::*",
+        .help = "Addresses to listen on. With a - in front, an address that this machine does "
+                "not have is skipped. * is every IPv4 and ::* every IPv6 address.",
+    },
+    {
+        .name = "unixsocket",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, unixsocket),
+        .default_text = "",
+        .help = "Path of a Unix socket to listen on; empty for none.",
+    },
+    {
+        .name = "unixsocketperm",
+        .type = OPTION_OCTAL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, unixsocketperm),
+        .min = 0,
+        .max = 0777,
+        .default_text = "0",
+        .help = "Permissions of the Unix socket; 0 leaves them to the umask.",
+    },
+    {
+        .name = "unixsocketgroup",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, unixsocketgroup),
+        .default_text = "",
+        .help = "Group that owns the Unix socket; empty for the group of the process.",
+    },
+    {
+        .name = "tcp-backlog",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, tcp_backlog),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "511",
+        .help = "Connections that the system keeps waiting until they are accepted.",
+    },
+    {
+        .name = "socket-mark-id",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, socket_mark_id),
+        .min = 0,
+        .max = UINT32_MAX,
+        .default_text = "0",
+        .help = "Mark that the packets of listening sockets carry, for firewalls and routing; 0 "
+                "for none.",
+    },
+    {
+        .name = "metrics-port",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, metrics_port),
+        .min = 0,
+        .max = UINT16_MAX,
+        .default_text = "0",
+        .help = "TCP port for HTTP, with metrics for Prometheus at /metrics; 0 listens on none. "
+                "Addresses, protected mode, users and TLS are those of the clients.",
+    },
+    {
+        .name = "metrics-allow",
+        .type = OPTION_LIST,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, metrics_allow),
+        .settle = settle_ranges,
+        .default_text = "",
+        .help = "Addresses and networks, such as 10.0.0.0/8, that may also get /metrics by HTTP "
+                "at the clients' ports.",
+    },
+    {
+        .name = "metrics-hosts",
+        .type = OPTION_LIST,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, metrics_hosts),
+        .settle = settle_hosts,
+        .default_text = "",
+        .help = "Host names, such as tarn.example.com or *.example.com, under which the page and "
+                "/metrics answer; empty is any. IP addresses, localhost and this machine's name "
+                "always work. It keeps web sites from reading an open page by DNS rebinding.",
+    },
+    {
+        .name = "protected-mode",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, protected_mode),
+        .default_text = "yes",
+        .help = "While the default user needs no password, only clients on this machine are "
+                "served.",
+    },
+    {
+        .name = "requirepass",
+        .type = OPTION_STRING,
+        .flags = OPTION_SENSITIVE,
+        .offset = offsetof(struct server_options, requirepass),
+        .default_text = "",
+        .help = "Password of the default user, for AUTH or HELLO; empty for none.",
+    },
+    {
+        .name = "user",
+        .type = OPTION_STRING,
+        .flags = OPTION_ADDITIVE | OPTION_SENSITIVE | OPTION_HIDDEN | OPTION_FILE_ONLY,
+        .offset = offsetof(struct server_options, user),
+        .default_text = "",
+        .help = "Defines a user: a name and rules, as for ACL SETUSER. Each user has a line.",
+    },
+    {
+        .name = "aclfile",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, aclfile),
+        .default_text = "",
+        .help = "File with the users and their rules, for the start, ACL LOAD and ACL SAVE. A "
+                "relative path begins at dir. With it the config file must not define users.",
+    },
+    {
+        .name = "acl-pubsub-default",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, acl_pubsub_default),
+        .words = channels_words,
+        .default_text = "resetchannels",
+        .help = "Whether a new user may use all Pub/Sub channels, or none.",
+    },
+    {.name = NULL, .help = "Process"},
+    {
+        .name = "workers",
+        .type = OPTION_CUSTOM,
+        .custom = &workers,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, workers),
+        .min = 1,
+        .max = OPTIONS_WORKERS_MAX,
+        .default_text = "1",
+        .help = "Threads that serve clients. auto: one for each core that the process may use.",
+    },
+    {
+        .name = "databases",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, databases),
+        .min = 1,
+        .max = INT32_MAX,
+        .settle = settle_databases,
+        .default_text = "16",
+        .help = "Databases to choose from with SELECT. A number above 65536 counts as 65536.",
+    },
+    {
+        .name = "dir",
+        .type = OPTION_STRING,
+        .flags = OPTION_PROTECTED | OPTION_REWRITE_ALWAYS | OPTION_PATH,
+        .offset = offsetof(struct server_options, dir),
+        .settle = settle_dir,
+        .default_text = ".",
+        .help = "Working directory: files of the server are created there.",
+    },
+    {
+        .name = "pidfile",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, pidfile),
+        .default_text = "",
+        .help = "File that holds the process id while the server runs; empty for none, unless "
+                "daemonize asks for one.",
+    },
+    {
+        .name = "daemonize",
+        .type = OPTION_BOOL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, daemonize),
+        .default_text = "no",
+        .help = "Leaves the terminal and goes on in the background.",
+    },
+    {
+        .name = "supervised",
+        .type = OPTION_ENUM,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, supervised),
+        .words = supervisors,
+        .default_text = "no",
+        .help = "Who started the server and waits to hear that it is ready: systemd, or auto to "
+                "find out.",
+    },
+    {
+        .name = "set-proc-title",
+        .type = OPTION_BOOL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, set_proc_title),
+        .default_text = "yes",
+        .help = "Shows in the process list what the server is and where it listens.",
+    },
+    {
+        .name = "proc-title-template",
+        .type = OPTION_STRING,
+        .offset = offsetof(struct server_options, proc_title_template),
+        .settle = settle_title,
+        .default_text = "{title} {listen-addr} {server-mode}",
+        .help = "What the process list shows. Known: {title} {listen-addr} {server-mode} {port} "
+                "{tls-port} {unixsocket} {config-file}.",
+    },
+    {
+        .name = "disable-thp",
+        .type = OPTION_BOOL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, disable_thp),
+        .default_text = "yes",
+        .help = "Goes without the system's huge pages. With them a command may take a little less "
+                "of the processor, and now and then one waits for milliseconds while such a page "
+                "is made.",
+    },
+    {
+        .name = "key-load-delay",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_HIDDEN,
+        .offset = offsetof(struct server_options, key_load_delay),
+        .min = INT32_MIN,
+        .max = INT32_MAX,
+        .default_text = "0",
+        .help = "Microseconds that an import of Redis' files waits at each piece that it reads.",
+    },
+    {
+        .name = "rdb-key-save-delay",
+        .type = OPTION_INTEGER,
+        .flags = OPTION_HIDDEN,
+        .offset = offsetof(struct server_options, rdb_key_save_delay),
+        .min = INT32_MIN,
+        .max = INT32_MAX,
+        .default_text = "0",
+        .help = "Microseconds that SAVE and its like wait at each key of the RDB file.",
+    },
+    {
+        .name = "shutdown-timeout",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, shutdown_timeout),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "10",
+        .help = "Seconds that a shutdown waits for replicas that are behind.",
+    },
+    {
+        .name = "shutdown-on-sigint",
+        .type = OPTION_FLAGS,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, shutdown_on_sigint),
+        .words = shutdown_words,
+        .settle = settle_shutdown,
+        .default_text = "default",
+        .help = "How the server stops on SIGINT. See shutdown-on-sigterm.",
+    },
+    {
+        .name = "shutdown-on-sigterm",
+        .type = OPTION_FLAGS,
+        .flags = OPTION_MULTI,
+        .offset = offsetof(struct server_options, shutdown_on_sigterm),
+        .words = shutdown_words,
+        .settle = settle_shutdown,
+        .default_text = "default",
+        .help =
+            "How the server stops on SIGTERM, as by the words of SHUTDOWN. With safe, a primary "
+            "of a cluster goes on if no replica has taken its slots. failover changes nothing: "
+            "a primary always tries to hand over, except with now.",
+    },
+    {.name = NULL, .help = "Log"},
+    {
+        .name = "loglevel",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, loglevel),
+        .words = log_levels,
+        .default_text = "notice",
+        .help = "The least important lines that are still logged.",
+    },
+    {
+        .name = "logfile",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, logfile),
+        .default_text = "",
+        .help = "File to log to, in dir unless its path is absolute; empty for standard output.",
+    },
+    {
+        .name = "syslog-enabled",
+        .type = OPTION_BOOL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, syslog_enabled),
+        .default_text = "no",
+        .help = "Logs to the system log too.",
+    },
+    {
+        .name = "syslog-ident",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, syslog_ident),
+        .default_text = "redis",
+        .help = "Name of the server in the system log.",
+    },
+    {
+        .name = "syslog-facility",
+        .type = OPTION_ENUM,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, syslog_facility),
+        .words = facilities,
+        .default_text = "local0",
+        .help = "Facility of the lines in the system log.",
+    },
+    {.name = NULL, .help = "What clients may do to the server"},
+    {
+        .name = "enable-protected-configs",
+        .type = OPTION_ENUM,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, enable_protected_configs),
+        .words = scopes,
+        .default_text = "no",
+        .help = "Who may change dir and dbfilename with CONFIG SET: nobody, everybody, or "
+                "clients on this machine.",
+    },
+    {
+        .name = "enable-debug-command",
+        .type = OPTION_ENUM,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, enable_debug_command),
+        .words = scopes,
+        .default_text = "no",
+        .help = "Who may use DEBUG: nobody, everybody, or clients on this machine.",
+    },
+    {
+        .name = "enable-module-command",
+        .type = OPTION_ENUM,
+        .flags = OPTION_IMMUTABLE | OPTION_NO_MEANING,
+        .offset = OPTION_NO_FIELD,
+        .words = scopes,
+        .default_text = "no",
+        .help = "Who may load modules; there are none.",
+    },
+    {.name = NULL, .help = "Persistence"},
+    {
+        .name = "appendonly",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, appendonly),
+        .default_text = "yes",
+        .help = "Keeps a log of all changes on disk. CONFIG SET switches it behind the snapshot "
+                "under way, with another one; aof_rewrite_in_progress tells until when.",
+    },
+    {
+        .name = "appendfsync",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, appendfsync),
+        .words = fsync_policies,
+        .default_text = "everysec",
+        .help = "When that log is forced to disk: with each write, every second, or when the "
+                "system likes.",
+    },
+    {
+        .name = "save",
+        .type = OPTION_CUSTOM,
+        .flags = OPTION_MULTI | OPTION_ADDITIVE,
+        .offset = offsetof(struct server_options, save),
+        .custom = &save_points,
+        .words_per_line = SAVE_WORDS,
+        .default_text = "3600 1 300 100 60 10000",
+        .help = "Saves after so many seconds if there were at least so many changes: a snapshot, "
+                "and of it an RDB file. Several pairs may be given; empty saves only when asked.",
+    },
+    {
+        .name = "dbfilename",
+        .type = OPTION_STRING,
+        .flags = OPTION_PROTECTED,
+        .offset = offsetof(struct server_options, dbfilename),
+        .settle = settle_file_name,
+        .default_text = "dump.rdb",
+        .help = "Name of the RDB file in dir, for backups and redis-server, that SAVE, BGSAVE and "
+                "save write. The snapshot beside it has .snapshot in place of .rdb. Only snapshots "
+                "under the name and in the folder of the server's start let the log be trimmed: "
+                "others are copies, and a start would not find them.",
+    },
+    {
+        .name = "appendfilename",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, appendfilename),
+        .settle = settle_file_name,
+        .default_text = "appendonly.aof",
+        .help = "Name of redis-server's append only file, which is imported at the first start.",
+    },
+    {
+        .name = "appenddirname",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, appenddirname),
+        .settle = settle_file_name,
+        .default_text = "appendonlydir",
+        .help = "Folder of redis-server's append only files.",
+    },
+    {
+        .name = "stop-writes-on-bgsave-error",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, stop_writes_on_bgsave_error),
+        .default_text = "yes",
+        .help = "Refuses writes after a snapshot has failed; not if only its RDB file has.",
+    },
+    {
+        .name = "rdbcompression",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, rdbcompression),
+        .default_text = "yes",
+        .help = "Compresses snapshots and RDB files.",
+    },
+    {
+        .name = "rdbchecksum",
+        .type = OPTION_BOOL,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, rdbchecksum),
+        .default_text = "yes",
+        .help = "Ends RDB files with a checksum. Snapshots always have theirs.",
+    },
+    {
+        .name = "aof-load-truncated",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, aof_load_truncated),
+        .default_text = "yes",
+        .help = "Cuts off a log's torn tail at the start; no refuses to start with one.",
+    },
+    {
+        .name = "auto-aof-rewrite-percentage",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, auto_aof_rewrite_percentage),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "100",
+        .help = "Takes a snapshot, behind which old segments go, when the log has grown by so "
+                "much of the last snapshot's data, not compressed; 0 never does.",
+    },
+    {
+        .name = "auto-aof-rewrite-min-size",
+        .type = OPTION_MEMORY,
+        .offset = offsetof(struct server_options, auto_aof_rewrite_min_size),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "64mb",
+        .help = "But not before the log has grown by so much since then.",
+    },
+    {
+        .name = "log-segment-size",
+        .type = OPTION_MEMORY,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, log_segment_size),
+        .min = 4096,
+        .max = INT64_C(1) << 40,
+        .default_text = "64mb",
+        .help = "Size from which on the log goes on in a new file; old files go one by one.",
+    },
+    {
+        .name = "log-size-max",
+        .type = OPTION_MEMORY_OR_PERCENT,
+        .offset = offsetof(struct server_options, log_size_max),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "50%",
+        .help = "What the log, undo, log.old and the divergence files may take on disk, in bytes "
+                "or as a part of the file system that dir is on. At half of it the undo window "
+                "gives way, and then a snapshot is taken, so that the log can go; at three "
+                "quarters what is kept for replicas that are away, log.old and the oldest "
+                "divergence files go; at seven eighths writes are refused until there is room, but "
+                "for commands that delete. 0 is no maximum; no maximum is less than 1mb.",
+    },
+    {
+        .name = "undo-window",
+        .type = OPTION_CUSTOM,
+        .custom = &duration,
+        .offset = offsetof(struct server_options, undo_window_s),
+        .max = INT32_MAX,
+        .default_text = "1h",
+        .help =
+            "How far back an undo can reach: the server keeps the snapshots and the log that "
+            "rebuild any moment of this time. It needs appendonly yes. 0 keeps nothing for that.",
+    },
+    {
+        .name = "undo-window-size",
+        .type = OPTION_MEMORY_OR_PERCENT,
+        .offset = offsetof(struct server_options, undo_window_size),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "10%",
+        .help = "What the snapshots and the log that only undo-window needs may take on disk, in "
+                "bytes or as a part of the file system that dir is on. Beyond it the window gets "
+                "shorter. With 0, only log-size-max and the free room limit them.",
+    },
+    {.name = NULL, .help = "What a primary does for its replicas"},
+    {
+        .name = "repl-backlog-size",
+        .type = OPTION_MEMORY,
+        .offset = offsetof(struct server_options, repl_backlog_size),
+        .min = 1,
+        .max = INT64_MAX,
+        .default_text = "1mb",
+        .help = "Bytes of the log that are kept for replicas that come, once there has been one. "
+                "CONFIG SET makes 16kb of what is less.",
+    },
+    {
+        .name = "repl-backlog-ttl",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, repl_backlog_ttl),
+        .min = 0,
+        .max = INT64_MAX,
+        .settle = settle_seconds,
+        .default_text = "3600",
+        .help = "Seconds for which they are kept, and without appendonly a log at all, when no "
+                "replica is connected; 0 is for ever.",
+    },
+    {
+        .name = "repl-absent-log-size",
+        .type = OPTION_MEMORY,
+        .offset = offsetof(struct server_options, repl_absent_log_size),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "1gb",
+        .help = "Bytes of the log on disk that are kept for replicas that were here and are away, "
+                "so that they can go on where they were.",
+    },
+    {
+        .name = "repl-absent-log-seconds",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, repl_absent_log_seconds),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "86400",
+        .help = "How old what is kept for them may be.",
+    },
+    {
+        .name = "digest-check-period",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, digest_check_period),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "86400",
+        .help = "Seconds in which all slots of replicas are compared with the primary's, by "
+                "digests; what differs is told in the log and healed. 0 compares nothing.",
+    },
+    {
+        .name = "repl-timeout",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, repl_timeout),
+        .min = 1,
+        .max = INT32_MAX,
+        .default_text = "60",
+        .help = "Seconds of silence that end a replication link.",
+    },
+    {
+        .name = "repl-ping-replica-period",
+        .alias = "repl-ping-slave-period",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct server_options, repl_ping_period),
+        .min = 1,
+        .max = INT32_MAX,
+        .default_text = "10",
+        .help = "Seconds between pings to replicas that are redis-servers.",
+    },
+    {
+        .name = "repl-disable-tcp-nodelay",
+        .type = OPTION_BOOL,
+        .offset = offsetof(struct server_options, repl_disable_tcp_nodelay),
+        .default_text = "no",
+        .help = "Fewer and larger packets to replicas, which come later.",
+    },
+};
+
+const struct option_table server_option_table = {
+    .rows = rows,
+    .count = sizeof(rows) / sizeof(rows[0]),
+};
+
+/* The path of a file without links and dots, NULL if its folder is not there. The caller frees
+ * it. */
+static char *resolve(const char *dir, const char *file) {
+    struct buffer path = BUFFER_EMPTY;
+    buffer_format(&path, "%s/%s", file[0] == '/' ? "" : dir, file);
+    buffer_append_byte(&path, '\0');
+    char *name = strrchr(path.bytes, '/');
+    *name = '\0';
+    char *folder = realpath(path.bytes[0] == '\0' ? "/" : path.bytes, NULL);
+    struct buffer resolved = BUFFER_EMPTY;
+    if (folder != NULL) {
+        buffer_format(&resolved, "%s/%s", strcmp(folder, "/") == 0 ? "" : folder, name + 1);
+        buffer_append_byte(&resolved, '\0');
+    }
+    free(folder);
+    buffer_free(&path);
+    return resolved.bytes;
+}
+
+bool server_options_check_log_file(const struct server_options *options, struct buffer *error) {
+    char snapshot[DISK_NAME_BYTES_MAX];
+    saving_file_name(options->dbfilename, snapshot);
+    const char *const names[] = {SAVING_LOG,         SAVING_LOG_TEMPORARY, SAVING_LOG_OLD,
+                                 SAVING_DIVERGENCE,  CLUSTER_FOLDER,       snapshot,
+                                 options->dbfilename};
+    char *path = options->logfile[0] == '\0' ? NULL : resolve(options->dir, options->logfile);
+    size_t dir_length = strcmp(options->dir, "/") == 0 ? 0 : strlen(options->dir);
+    bool is_in_dir =
+        path != NULL && strncmp(path, options->dir, dir_length) == 0 && path[dir_length] == '/';
+    const char *name = is_in_dir ? path + dir_length + 1 : "";
+    struct span first = span_of(name, strcspn(name, "/"));
+    bool is_free = true;
+    for (size_t i = 0; is_free && i < sizeof(names) / sizeof(names[0]); i++) {
+        is_free = first.length == 0 || !span_is(first, names[i]);
+        if (!is_free) {
+            buffer_format(error, "%s in dir is for the server's data", names[i]);
+        }
+    }
+    memory_free(path);
+    return is_free;
+}
+
+void options_bind_addresses(const struct server_options *options, struct buffer *text) {
+    for (size_t i = 0; i < options->bind.count; i++) {
+        buffer_format(text, "%s%s", i == 0 ? "" : " ", options->bind.items[i]);
+    }
+    buffer_append_byte(text, '\0');
+}

@@ -1,0 +1,83 @@
+/* Parts: a server, as its layers know each other: the node and what serves, saves, replicates and
+ * configures it. Each part is its layer's; who needs no more than its name includes this file
+ * alone.
+ *
+ * Lifecycle: node/server/server.h makes and frees all of them.
+ */
+#ifndef TARN_CONFIG_PARTS_H
+#define TARN_CONFIG_PARTS_H
+
+#include "node/config/options.h"
+#include "node/worker/node.h"
+#include "node/worker/session/session.h"
+
+#include <stdatomic.h>
+
+#define SERVER_ID_LENGTH 40
+
+struct cluster_seat;
+struct config;
+struct failover;
+struct figures_samples;
+struct latency;
+struct migrate;
+struct persistence;
+struct process_title;
+struct replica;
+struct replication;
+struct replicator;
+struct saving;
+struct undo;
+struct web;
+struct write_pause;
+
+/* For replicas, of a server that is to end. */
+enum shutdown_wait { SHUTDOWN_WAITS_NOT, SHUTDOWN_WAITS, SHUTDOWN_ABORTED };
+
+struct server {
+    struct node node;
+    struct options *options;
+    struct config *config;
+    const struct process_title *title;
+    char run_id[SERVER_ID_LENGTH + 1];
+    char replication_id[SERVER_ID_LENGTH + 1];
+    char executable[4096];
+    int64_t started_ms; /* wall clock */
+    int64_t started_us; /* monotonic */
+    char *unix_socket;  /* absolute, since dir may change; NULL: this process has made none */
+    ino_t unix_inode;   /* the socket's: somebody may put another file there */
+    char *pid_file;     /* likewise */
+    char *followed_requirepass; /* the options as node.users has them: server_users.h */
+    char *followed_user_lines;
+    /* Held while node.users changes. The HTTP listener reads users, and no stop holds it. */
+    pthread_mutex_t users_mutex;
+    struct figures_samples *samples;
+    struct latency *latency;
+    size_t memory_at_start_bytes;
+    struct persistence *persistence; /* the main thread's */
+    _Atomic(struct saving *) saving; /* NULL until all is loaded */
+    struct replication *replication;
+    struct replica *replica;
+    struct failover *failover;
+    struct write_pause *write_pause;
+    struct replicator *replicator;
+    struct migrate *migrate;
+    struct undo *undo;
+    struct web *web;
+    struct cluster_seat *seat;    /* NULL: the node is in no cluster */
+    uint64_t loaded_keys;         /* from the snapshot's images, or a file of Redis */
+    uint64_t loaded_keys_expired; /* that such a file held, left out */
+    /* SHUTDOWN: see shutdown.h. */
+    atomic_bool is_shutting_down;
+    atomic_int shutdown_flags;                  /* enum shutdown_flag */
+    atomic_int shutdown_wait;                   /* enum shutdown_wait */
+    atomic_int_least64_t shutdown_wait_ends_us; /* by clock_monotonic_us(), while it waits */
+    atomic_uint_least64_t shutdowns_asked;
+    atomic_uint_least64_t shutdowns_refused; /* all up to this one */
+};
+
+static inline struct server *session_server(const struct session *session) {
+    return session_node(session)->server;
+}
+
+#endif

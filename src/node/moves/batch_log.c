@@ -1,0 +1,74 @@
+#include "node/moves/batch_log.h"
+
+#include "core/commands/effect_codec.h"
+
+void batch_log_init(struct batch_log *log, const struct disk *folder) {
+    memset(log, 0, sizeof(*log));
+    memset(log->images, UINT8_MAX, sizeof(log->images));
+    log->folder = folder;
+    log->position = UINT64_MAX;
+}
+
+void batch_log_destroy(struct batch_log *log) {
+    oplog_reader_close(log->reader);
+    log->reader = NULL;
+    buffer_free(&log->report);
+}
+
+void batch_log_add_image(struct batch_log *log, uint16_t slot, uint64_t position) {
+    log->images[slot] = position;
+    log->position = position < log->position ? position : log->position;
+}
+
+/* False: the report says why there is no frame at the position. */
+static bool read_frame(struct batch_log *log, uint64_t end) {
+    if (log->reader == NULL) {
+        const struct oplog_reader_plan plan = {
+            .disk = log->folder, .from = log->position, .to = end, .report = &log->report};
+        if (oplog_reader_open(&plan, &log->reader) != OPLOG_READ_END) {
+            return false;
+        }
+    }
+    oplog_reader_set_end(log->reader, end);
+    return oplog_reader_next(log->reader, &log->frame) == OPLOG_READ_FRAME;
+}
+
+/* Looks at the frame's next effect. HAS_MORE: all is well. */
+static enum batch_log_status take_effect(struct batch_log *log, struct buffer *entries) {
+    struct span *rest = &log->frame.content;
+    const char *entry = rest->bytes;
+    struct effect_record record;
+    if (effect_read(rest, &record) != EFFECT_READ_DONE) {
+        buffer_append_string(&log->report, "a frame has bytes that are no effect");
+        return BATCH_LOG_FAILED;
+    }
+    if (!effect_changes_data(record.effect.kind) || effect_is_of_library(record.effect.kind)) {
+        return BATCH_LOG_HAS_MORE;
+    }
+    if (record.slot == EFFECT_NODE_SLOT) {
+        return BATCH_LOG_FLUSHED;
+    }
+    if (log->images[record.slot] <= log->position) {
+        buffer_append(entries, entry, (size_t)(rest->bytes - entry));
+    }
+    return BATCH_LOG_HAS_MORE;
+}
+
+enum batch_log_status batch_log_read(struct batch_log *log, uint64_t end, struct buffer *entries) {
+    const size_t length_max = entries->length + BATCH_LOG_KEPT_BYTES;
+    enum batch_log_status status = BATCH_LOG_HAS_MORE;
+    size_t seen_bytes = 0;
+    while (status == BATCH_LOG_HAS_MORE && log->position < end && entries->length < length_max &&
+           seen_bytes < BATCH_LOG_SEEN_BYTES) {
+        if (log->frame.content.length == 0 && !read_frame(log, end)) {
+            return BATCH_LOG_FAILED;
+        }
+        const size_t left_bytes = log->frame.content.length;
+        status = take_effect(log, entries);
+        seen_bytes += left_bytes - log->frame.content.length;
+        if (log->frame.content.length == 0) {
+            log->position = log->frame.end;
+        }
+    }
+    return status == BATCH_LOG_HAS_MORE && log->position >= end ? BATCH_LOG_AT_END : status;
+}

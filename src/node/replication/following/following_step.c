@@ -1,0 +1,73 @@
+#include "node/replication/following/following_step.h"
+
+void following_step_init(struct following_step *step) {
+    *step = (struct following_step){.retry_ms = FOLLOWING_RETRY_MS};
+}
+
+enum following_turn following_step_turn(struct following_step *step, uint64_t generation,
+                                        bool is_primary, int64_t now_ms) {
+    if (following_step_counts(step, generation)) {
+        return FOLLOWING_GOES_ON;
+    }
+    step->generation = generation;
+    step->retry_ms = FOLLOWING_RETRY_MS;
+    step->retry_at_ms = now_ms;
+    return is_primary ? FOLLOWING_LEADS : FOLLOWING_TURNS;
+}
+
+bool following_step_counts(const struct following_step *step, uint64_t generation) {
+    return step->generation == generation;
+}
+
+bool following_step_connects(const struct following_step *step, const struct following_wait *wait) {
+    return wait->has_primary && wait->has_applied && !wait->is_changing && !wait->is_ending &&
+           wait->now_ms >= step->retry_at_ms;
+}
+
+void following_step_linked(struct following_step *step, int64_t now_ms) {
+    step->heard_ms = now_ms;
+}
+
+void following_step_began(struct following_step *step, int64_t now_ms) {
+    step->began_ms = now_ms;
+}
+
+void following_step_heard(struct following_step *step, int64_t heard_ms, bool reads,
+                          int64_t now_ms) {
+    int64_t last_ms = reads ? heard_ms : now_ms;
+    step->heard_ms = last_ms > step->heard_ms ? last_ms : step->heard_ms;
+}
+
+bool following_step_is_silent(const struct following_step *step, int64_t timeout_ms,
+                              int64_t now_ms) {
+    return now_ms - step->heard_ms > timeout_ms;
+}
+
+void following_step_lasts(struct following_step *step, int64_t now_ms) {
+    if (now_ms - step->began_ms >= FOLLOWING_GOOD_MS) {
+        following_step_succeeded(step);
+    }
+}
+
+void following_step_succeeded(struct following_step *step) {
+    step->retry_ms = FOLLOWING_RETRY_MS;
+}
+
+void following_step_refused(struct following_step *step) {
+    step->retry_ms = FOLLOWING_RETRY_REFUSED_MS;
+}
+
+void following_step_failed(struct following_step *step, int64_t now_ms) {
+    int64_t next_ms = 2 * step->retry_ms;
+    step->retry_at_ms = now_ms + step->retry_ms;
+    step->retry_ms = next_ms < FOLLOWING_RETRY_MS_MAX ? next_ms : FOLLOWING_RETRY_MS_MAX;
+}
+
+bool following_step_reads(const struct following_room *room) {
+    return room->stage != FOLLOWER_CHANGE && room->has_room && !room->log_is_full &&
+           !room->is_at_max;
+}
+
+bool following_step_is_up(const struct following_room *room) {
+    return room->stage == FOLLOWER_LOG && !room->is_incomplete;
+}

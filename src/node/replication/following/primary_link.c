@@ -1,0 +1,404 @@
+#include "node/replication/following/primary_link_engine.h"
+
+#include "base/io/connector.h"
+#include "base/io/network.h"
+#include "base/io/tls/tls.h"
+#include "base/io/tls/tls_transport.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/replication/feeding/anti_entropy.h"
+#include "node/replication/feeding/replica_links.h"
+#include "node/replication/following/redis_primary.h"
+#include "node/replication/following/replica.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/slots/applying.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+static void drop(struct primary_link *link) {
+    connector_give_up(link->connector);
+    stream_end(&link->stream);
+    if (link->follower != NULL) {
+        read_leases_drop(&link->replicator->server->node);
+    }
+    follower_free(link->follower);
+    link->follower = NULL;
+    replica_heal_end(link->replica);
+    redis_primary_end(link->redis);
+    link->is_of_redis = false;
+    link->replica->client.id = 0;
+    buffer_free(&link->input);
+    link->stage = LINK_WAITING;
+}
+
+void primary_link_fail(struct primary_link *link, const char *format, ...) {
+    struct replica *replica = link->replica;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(replica->reason, sizeof(replica->reason), format, arguments);
+    va_end(arguments);
+    log_warning("%s MASTER %s:%u: %s",
+                link->stage >= LINK_STREAM ? "Connection lost with" : "Cannot sync with",
+                replica->host, replica->port, replica->reason);
+    if (replica->state == REPLICA_CONNECTED) {
+        replica->down_since_ms = link->replicator->now_ms;
+        replica->attempts.current = 0;
+    }
+    replica->state = REPLICA_WAITING;
+    atomic_store(&link->replicator->server->node.is_cut_off, true);
+    drop(link);
+    following_step_failed(&link->step, link->replicator->now_ms);
+}
+
+/* ---- the socket ---- */
+
+void primary_link_listen(struct primary_link *link, bool wants_to_read) {
+    stream_listen(&link->stream, wants_to_read && !link->stream.is_readable);
+}
+
+bool primary_link_write(struct primary_link *link) {
+    if (!stream_flush(&link->stream)) {
+        primary_link_fail(link, "%s",
+                          tls_transport_explain(&link->stream.transport, link->stream.error));
+        return false;
+    }
+    return true;
+}
+
+int64_t primary_link_read(struct primary_link *link, char *bytes, size_t length) {
+    struct network_result result = stream_read(&link->stream, bytes, length);
+    switch (result.status) {
+    case NETWORK_MOVED:
+        atomic_fetch_add_explicit(&link->replicator->server->node.link_read_bytes, result.bytes,
+                                  memory_order_relaxed);
+        return (int64_t)result.bytes;
+    case NETWORK_WOULD_BLOCK:
+        return 0;
+    case NETWORK_CLOSED:
+        primary_link_fail(link, "the primary closed the connection");
+        return -1;
+    case NETWORK_ERROR:
+        primary_link_fail(link, "%s", tls_transport_explain(&link->stream.transport, result.error));
+        return -1;
+    }
+    return -1;
+}
+
+/* ---- from one link to the next ---- */
+
+/* Begins the link on a socket that is connected, or connecting. With the replica's mutex. */
+static void connect_begin(struct primary_link *link, int fd) {
+    struct transport transport;
+    network_set_no_delay(fd);
+    transport_open(&transport, fd);
+    if (link->uses_tls) {
+        tls_dial(link->replicator->server->node.tls, &transport, link->replica->host);
+    }
+    stream_begin(&link->stream, &(struct stream_plan){.loop = link->replicator->loop,
+                                                      .transport = &transport,
+                                                      .is_connecting = true});
+    link->stage = LINK_CONNECTING;
+    following_step_linked(&link->step, link->replicator->now_ms);
+    log_notice("MASTER <-> REPLICA sync started");
+}
+
+/* What a connector made. */
+struct connection_post {
+    uint64_t attempt;
+    int fd;
+    char reason[128];
+};
+
+static void take_connection(struct primary_link *link, struct connection_post *post) {
+    struct replica *replica = link->replica;
+    pthread_mutex_lock(&replica->mutex);
+    bool is_wanted = link->stage == LINK_RESOLVING && link->attempt == post->attempt &&
+                     following_step_counts(&link->step, replica->generation);
+    if (is_wanted && post->fd >= 0) {
+        connect_begin(link, post->fd);
+        post->fd = -1;
+    } else if (is_wanted) {
+        primary_link_fail(link, "%s", post->reason);
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+/* Gives a connector's socket to the link, and closes it if the link does not want it any more. */
+static void connection_run(void *owner, void *argument) {
+    struct replicator *replicator = owner;
+    struct connection_post *post = argument;
+    if (replicator->primary_link != NULL) {
+        take_connection(replicator->primary_link, post);
+    }
+    if (post->fd >= 0) {
+        network_close(post->fd);
+    }
+}
+
+/* Passes the socket, or the reason why there is none, from the connector's thread to ours. */
+static void connector_has_ended(void *context, uint64_t attempt, int fd, const char *reason) {
+    struct replicator *replicator = context;
+    struct connection_post post = {.attempt = attempt, .fd = fd};
+    if (fd < 0) {
+        snprintf(post.reason, sizeof(post.reason), "%s", reason);
+    }
+    inbox_send(&replicator->inbox, connection_run, &post, sizeof(post));
+}
+
+/* The name of a cluster's node may get another address at any time. It is looked up again if the
+ * address has not answered for so long. */
+#define NODE_CONNECT_MS 3000
+
+/* The connection comes by connection_run(). False with errno. */
+static bool resolve(struct primary_link *link, const struct network_connect_options *options) {
+    int64_t timeout_ms = link->replicator->settings.timeout_ms;
+    if (!raft_id_is_none(&link->replica->primary) && timeout_ms > NODE_CONNECT_MS) {
+        timeout_ms = NODE_CONNECT_MS;
+    }
+    link->attempt =
+        connector_start(link->connector, options, timeout_ms < INT_MAX ? (int)timeout_ms : INT_MAX);
+    link->stage = LINK_RESOLVING;
+    return link->attempt != 0;
+}
+
+/* Likewise, or it is on its way at once. */
+static bool connect_to(struct primary_link *link, const struct network_connect_options *options) {
+    const char *source = options->source_host;
+    if (!network_is_address(options->host) || (source[0] != '\0' && !network_is_address(source))) {
+        return resolve(link, options);
+    }
+    int fd = network_connect_start(options);
+    if (fd >= 0) {
+        connect_begin(link, fd);
+    }
+    return fd >= 0;
+}
+
+/* Begins to connect to the primary, at its port with or without TLS. */
+static void connect_now(struct primary_link *link) {
+    struct replica *replica = link->replica;
+    link->uses_tls = replica_uses_tls(replica);
+    replica->port = link->uses_tls ? replica->ports.tls : replica->ports.plain;
+    if (replica->identity.wants_tls && !link->uses_tls) {
+        log_warning(
+            "The primary has no TLS port: the link is not encrypted, in spite of tls-replication.");
+    }
+    replica->attempts.total++;
+    replica->attempts.current++;
+    log_notice("Connecting to MASTER %s:%u", replica->host, replica->port);
+    struct network_connect_options options = {
+        .host = replica->host,
+        .port = replica->port,
+        .source_host = replica->identity.source_address,
+    };
+    if (!connect_to(link, &options)) {
+        primary_link_fail(link, "%s", strerror(errno));
+        return;
+    }
+    replica->state = REPLICA_CONNECTING;
+}
+
+static void connect_step(struct primary_link *link) {
+    if (link->stream.is_full) {
+        return;
+    }
+    int error = network_connect_result(link->stream.transport.fd);
+    if (error == EINPROGRESS) {
+        return;
+    }
+    if (error != 0) {
+        primary_link_fail(link, "%s", strerror(error));
+    } else {
+        log_notice("Non blocking connect for SYNC fired the event.");
+        replica_handshake_begin(link);
+        replica_handshake_step(link);
+    }
+}
+
+/* A node of a cluster is heard several times a second. If one with a name is silent for so long,
+ * the name is looked up again: its address may have changed while the node ran. */
+#define NAMED_SILENCE_MS 10000
+
+/* The kernel repeats a lost SYN at doubling intervals, so it would notice a mended network late. A
+ * node of a cluster dials anew instead, because its shard may take no writes without this link. */
+#define NODE_DIAL_MS 1500
+
+/* Ends a link that brings nothing any more, or that does not come about. */
+static void check_silence(struct primary_link *link) {
+    int64_t timeout_ms = link->replicator->settings.timeout_ms;
+    if (link->stage > LINK_RESOLVING &&
+        following_step_is_silent(&link->step, timeout_ms, link->replicator->now_ms)) {
+        primary_link_fail(link, "it has been silent for longer than repl-timeout");
+    } else if (link->stage == LINK_CONNECTING && !raft_id_is_none(&link->replica->primary) &&
+               following_step_is_silent(&link->step, NODE_DIAL_MS, link->replicator->now_ms)) {
+        primary_link_fail(link, "it does not answer. Check the network to its client port");
+    } else if (link->stage > LINK_RESOLVING && !raft_id_is_none(&link->replica->primary) &&
+               following_step_is_silent(&link->step, NAMED_SILENCE_MS, link->replicator->now_ms) &&
+               !network_is_address(link->replica->host)) {
+        primary_link_fail(link, "it is silent, and its name may have another address by now");
+    }
+}
+
+/* A node of a cluster knows both ports of its primary, so tls-replication counts at once. */
+static void check_transport(struct primary_link *link) {
+    const struct replica *replica = link->replica;
+    if (link->stage != LINK_WAITING && replica->ports.plain != replica->ports.tls &&
+        link->uses_tls != replica_uses_tls(replica)) {
+        primary_link_fail(link, "tls-replication has changed");
+    }
+}
+
+/* Another primary is to be followed, or none. */
+static void check_generation(struct primary_link *link) {
+    const struct replica *replica = link->replica;
+    struct replica_links *links = link->replicator->replica_links;
+    enum following_turn turn = following_step_turn(
+        &link->step, replica->generation, replica->state == REPLICA_OFF, link->replicator->now_ms);
+    if (turn != FOLLOWING_GOES_ON) {
+        drop(link);
+    }
+    if (turn == FOLLOWING_LEADS) {
+        replica_links_expect(links);
+    } else if (turn == FOLLOWING_TURNS) {
+        replica_links_close_all(links, "this node has another primary");
+    }
+}
+
+static void connect_if_ready(struct primary_link *link) {
+    struct replica *replica = link->replica;
+    struct applying *applying = link->replicator->server->node.applying;
+    const struct following_wait wait = {
+        .has_primary = replica->host[0] != '\0',
+        .has_applied = applying_is_idle(applying),
+        .is_changing = replica->copy.is_changing,
+        .is_ending = atomic_load(&link->replicator->server->saving) == NULL,
+        .now_ms = link->replicator->now_ms,
+    };
+    if (following_step_connects(&link->step, &wait)) {
+        applying_take_failure(applying, &replica->slots->missing, &link->input);
+        buffer_free(&link->input);
+        connect_now(link);
+    }
+}
+
+/* With the mutex. */
+static void step(struct primary_link *link) {
+    struct replica *replica = link->replica;
+    struct applying *applying = link->replicator->server->node.applying;
+    check_generation(link);
+    replica->link_generation = link->step.generation;
+    link->wants_time = replica->state != REPLICA_OFF || replica->copy.needs_base;
+    if (replica->state == REPLICA_OFF) {
+        /* What was copied has a base to come, whatever the node is now. */
+        replica_settle(replica, 0, link->replicator->now_ms);
+        return;
+    }
+    /* What a link that broke had brought counts, too. */
+    applying_flush(applying);
+    uint64_t applied = applying_reap(applying);
+    switch (link->stage) {
+    case LINK_WAITING:
+        connect_if_ready(link);
+        break;
+    case LINK_RESOLVING:
+        break; /* take_connection() goes on. */
+    case LINK_CONNECTING:
+        connect_step(link);
+        break;
+    case LINK_SHAKING:
+        replica_handshake_step(link);
+        if (link->stage == LINK_SHAKING && link->is_of_redis) {
+            replica_redis_begin(link);
+        }
+        break;
+    case LINK_REDIS:
+        replica_redis_step(link);
+        break;
+    case LINK_STREAM:
+        replica_stream_step(link, applied);
+        break;
+    }
+    check_silence(link);
+    check_transport(link);
+    replica_settle(replica, applying_reap(applying), link->replicator->now_ms);
+}
+
+bool primary_link_is_on(const struct primary_link *link) {
+    return link->stage != LINK_WAITING;
+}
+
+bool primary_link_has_left(const struct primary_link *link) {
+    return stream_is_open(&link->stream) && transport_peer_has_left(&link->stream.transport);
+}
+
+bool primary_link_wants_time(const struct primary_link *link) {
+    return link->wants_time;
+}
+
+void primary_link_step(struct primary_link *link) {
+    struct replica *replica = link->replica;
+    pthread_mutex_lock(&replica->mutex);
+    step(link);
+    replica_give_signs(replica);
+    bool is_in_stream = link->stage == LINK_STREAM;
+    pthread_mutex_unlock(&replica->mutex);
+    if (is_in_stream) {
+        /* Before anything of the stream is read; whoever holds the workers still for it may want
+         * the mutex. */
+        anti_entropy_attach(link->replicator->anti_entropy);
+    }
+}
+
+void primary_link_digest(struct primary_link *link, const struct message_digest *digest) {
+    struct replica *replica = link->replica;
+    pthread_mutex_lock(&replica->mutex);
+    if (link->stage == LINK_STREAM && following_step_counts(&link->step, replica->generation)) {
+        follower_digest(link->follower, digest);
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+void primary_link_value(struct primary_link *link, const struct message_value *value) {
+    struct replica *replica = link->replica;
+    pthread_mutex_lock(&replica->mutex);
+    if (link->stage == LINK_STREAM && following_step_counts(&link->step, replica->generation)) {
+        follower_value(link->follower, value);
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+void primary_link_kill(struct primary_link *link, uint64_t client_id) {
+    struct replica *replica = link->replica;
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->client.id == client_id &&
+        following_step_counts(&link->step, replica->generation)) {
+        primary_link_fail(link, "%s", "a client killed it");
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+/* ---- lifecycle ---- */
+
+struct primary_link *primary_link_new(struct replicator *replicator) {
+    struct primary_link *link = memory_alloc_zeroed(sizeof(*link));
+    link->replicator = replicator;
+    link->replica = replicator->server->replica;
+    link->connector = connector_new(connector_has_ended, replicator);
+    link->redis = redis_primary_new(replicator);
+    following_step_init(&link->step);
+    return link;
+}
+
+void primary_link_free(struct primary_link *link) {
+    if (link != NULL) {
+        drop(link);
+        connector_free(link->connector);
+        redis_primary_free(link->redis);
+        memory_free(link);
+    }
+}

@@ -1,0 +1,511 @@
+#include "node/replication/following/redis_primary.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/execute/importer.h"
+#include "core/snapshot/rdb_reader.h"
+#include "node/replication/following/replica.h"
+#include "node/scripts/imported_scripts.h"
+#include "node/snapshot/replication.h"
+#include "node/snapshot/saving.h"
+#include "node/worker/gate.h"
+#include "node/worker/notes.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/slots/applying.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/uio.h>
+
+/* The client that change notes name. */
+#define NOTED_CLIENT "primary"
+
+struct redis_primary {
+    struct replicator *replicator;
+    struct node *node;
+    struct replica *replica;
+    struct redis_follower *follower; /* NULL: there is no link */
+    uint64_t generation;             /* of the replica, when the link was begun */
+    struct buffer reason;
+    uint64_t failed_commands; /* told to the log so far */
+    unsigned left_out;        /* the same: enum left_out */
+
+    /* The file. */
+    struct disk disk; /* its folder is not open any more */
+    struct disk_file *file;
+    uint64_t file_bytes; /* written, then read */
+    uint64_t loaded_bytes;
+    struct rdb_reader *reader; /* while it is loaded */
+    enum rdb_read_status read_status;
+    bool has_flushed;
+    struct buffer piece;
+
+    /* For the visit that is under way. */
+    bool was_made;
+    struct buffer *report;
+    const struct redis_command *commands;
+    size_t count;
+    size_t done; /* of them */
+    struct importer importer;
+    struct imported_scripts scripts;
+};
+
+/* ---- visits: while all workers stand still ---- */
+
+/* True: it was made, and the node follows whom it did before. */
+static bool visit(struct redis_primary *redis, void (*run)(void *context), struct buffer *report) {
+    redis->was_made = false;
+    redis->report = report;
+    pthread_mutex_unlock(&redis->replica->mutex);
+    stop_visit(redis->node, run, redis);
+    pthread_mutex_lock(&redis->replica->mutex);
+    return redis->was_made && redis->generation == redis->replica->generation;
+}
+
+/* False: another primary is to be followed, or none, and nothing is to be done. */
+static bool visit_begin(struct redis_primary *redis) {
+    struct replica *replica = redis->replica;
+    pthread_mutex_lock(&replica->mutex);
+    redis->was_made = replica->state != REPLICA_OFF && replica->generation == redis->generation;
+    pthread_mutex_unlock(&replica->mutex);
+    return redis->was_made;
+}
+
+/* Changes are those of one worker, whoever has the slots. */
+static struct worker *hand(const struct redis_primary *redis) {
+    return redis->node->workers[0];
+}
+
+static void import_begin(struct redis_primary *redis) {
+    importer_init(&redis->importer,
+                  &(struct importer_plan){
+                      .environment = &hand(redis)->executor.environment,
+                      .commands = redis->node->commands,
+                      .scripts = {.context = &redis->scripts, .run = imported_scripts_run},
+                      .now_ms = clock_wall_ms(),
+                      .keeps_expired = true,
+                  });
+}
+
+static void import_end(struct redis_primary *redis) {
+    struct worker *worker = hand(redis);
+    const struct import_result *result = &redis->importer.result;
+    worker->executor.changes += result->keys + result->commands;
+    if (result->failed_commands > 0 && redis->failed_commands++ == 0) {
+        log_warning("A command of the primary's answers an error here: the data differs from "
+                    "what it has. It is %s",
+                    result->failure);
+    }
+    importer_log_left_out(result->left_out & ~redis->left_out);
+    redis->left_out |= result->left_out;
+    imported_scripts_end(&redis->scripts);
+    importer_free(&redis->importer);
+    if (redis->node->log != NULL) {
+        gate_append(worker);
+    }
+    for (uint32_t i = 0; i < redis->node->worker_count; i++) {
+        loop_wake(redis->node->workers[i]->loop);
+    }
+}
+
+/* ---- from one kind of primary to the other ---- */
+
+static void set_follows_redis(struct redis_primary *redis, bool follows_redis) {
+    struct node *node = redis->node;
+    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+        gate_append(node->workers[i]);
+    }
+    node->follows_redis = follows_redis;
+    node->is_replica = !follows_redis;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        gate_configure(node->workers[i]);
+        gate_follow(node->workers[i]);
+    }
+}
+
+/* The log goes on, in a history of its own. */
+static void enter(void *context) {
+    struct redis_primary *redis = context;
+    struct server *server = redis->replicator->server;
+    if (!visit_begin(redis)) {
+        return;
+    }
+    if (redis->node->log != NULL) {
+        struct history_origin origin = oplog_fork(redis->node->log);
+        replication_lineage_turn(server->replication, &origin.history, origin.begin);
+    }
+    slot_set_clear(&redis->replica->slots->missing);
+    replica_copy_begin(&redis->replica->copy, true);
+    set_follows_redis(redis, true);
+}
+
+static void leave(void *context) {
+    struct redis_primary *redis = context;
+    const struct node *node = redis->node;
+    if (!visit_begin(redis)) {
+        return;
+    }
+    set_follows_redis(redis, false);
+    applying_begin(node->applying, node->log == NULL ? 0 : oplog_end_position(node->log));
+}
+
+bool redis_primary_leave(struct redis_primary *redis) {
+    redis->generation = redis->replica->generation;
+    return !redis->node->follows_redis || visit(redis, leave, NULL);
+}
+
+/* ---- the file ---- */
+
+static void file_close(struct redis_primary *redis) {
+    if (redis->reader != NULL) {
+        rdb_reader_free(redis->reader);
+        redis->reader = NULL;
+    }
+    if (redis->file != NULL) {
+        redis->disk.close(redis->file);
+        redis->file = NULL;
+    }
+    buffer_free(&redis->piece);
+}
+
+static bool target_file_begin(void *context, struct buffer *report) {
+    struct redis_primary *redis = context;
+    char name[DISK_NAME_BYTES_MAX];
+    /* Until it is open: then it has none. */
+    saving_temporary_name(redis->replicator->server, SAVING_TEMPORARY_PRIMARY, name);
+    file_close(redis);
+    redis->file_bytes = 0;
+    int error = disk_open(&redis->disk, ".");
+    if (error == 0) {
+        redis->disk.remove(redis->disk.context, name);
+        redis->file = redis->disk.open(redis->disk.context, name, true, &error);
+        redis->disk.remove(redis->disk.context, name);
+        disk_close(&redis->disk);
+    }
+    if (redis->file == NULL) {
+        buffer_format(report, "no file for the primary's data: %s", strerror(-error));
+        return false;
+    }
+    log_notice("MASTER <-> REPLICA sync: receiving an RDB file from the primary");
+    return true;
+}
+
+static bool target_file_bytes(void *context, struct span bytes, struct buffer *report) {
+    struct redis_primary *redis = context;
+    const struct iovec part = {.iov_base = (void *)(uintptr_t)bytes.bytes, .iov_len = bytes.length};
+    int error = redis->disk.write(redis->file, &part, 1, redis->file_bytes);
+    if (error != 0) {
+        buffer_format(report, "cannot write the primary's data to a file: %s", strerror(-error));
+    }
+    redis->file_bytes += bytes.length;
+    return error == 0;
+}
+
+/* ---- loading it ---- */
+
+static bool key_seen(void *context, const struct rdb_key *key) {
+    struct redis_primary *redis = context;
+    gate_begin_group(hand(redis));
+    return importer_key(&redis->importer, key, redis->report);
+}
+
+static void functions_seen(void *context, struct span code) {
+    importer_library(&((struct redis_primary *)context)->importer, code);
+}
+
+static void empty_module_record_seen(void *context) {
+    ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
+}
+
+static bool target_file_end(void *context, struct buffer *report) {
+    struct redis_primary *redis = context;
+    const struct rdb_observer observer = {
+        .context = redis,
+        .key = key_seen,
+        .functions = functions_seen,
+        .empty_module_record = empty_module_record_seen,
+    };
+    redis->reader = rdb_reader_new("from the primary", &observer, &redis->reason);
+    redis->report = report;
+    redis->loaded_bytes = 0;
+    redis->has_flushed = false;
+    redis->replica->copy.is_complete = false;
+    atomic_store(&redis->node->is_incomplete, true);
+    log_notice("MASTER <-> REPLICA sync: Loading DB in memory");
+    return true;
+}
+
+/* What the node held goes. */
+static void flush(struct redis_primary *redis) {
+    struct call call = {.environment = &hand(redis)->executor.environment,
+                        .reply = &redis->importer.reply};
+    notes_flush_all(hand(redis), &(struct note_change){.command = span_of_string("full sync"),
+                                                       .client = span_of_string(NOTED_CLIENT)});
+    if (keyspace_store(redis->node->keyspace, 0)->libraries.count != 0) {
+        call_emit_to_database(&call, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
+    }
+    redis->has_flushed = true;
+}
+
+static void load_piece(void *context) {
+    struct redis_primary *redis = context;
+    if (!visit_begin(redis)) {
+        return;
+    }
+    import_begin(redis);
+    if (!redis->has_flushed) {
+        flush(redis);
+    }
+    struct span bytes = buffer_span(&redis->piece);
+    redis->read_status = rdb_reader_feed(redis->reader, &bytes);
+    import_end(redis);
+}
+
+static bool fail_reading(struct redis_primary *redis, int64_t error) {
+    buffer_format(&redis->reason, "cannot read the primary's data from its file: %s",
+                  strerror(error == 0 ? EIO : (int)-error));
+    buffer_append_byte(&redis->reason, '\0');
+    return false;
+}
+
+static bool loaded(struct redis_primary *redis) {
+    file_close(redis);
+    redis->replica->copy.is_complete = true;
+    redis->replica->copy.was_changed = true;
+    atomic_store(&redis->node->is_incomplete, false);
+    redis->replica->full_syncs++;
+    log_notice("MASTER <-> REPLICA sync: Finished with success");
+    return redis_follower_loaded(redis->follower, redis->replicator->now_ms);
+}
+
+static bool load_step(struct redis_primary *redis) {
+    buffer_clear(&redis->piece);
+    int64_t count =
+        redis->disk.read(redis->file, buffer_reserve(&redis->piece, REDIS_PRIMARY_LOAD_BYTES),
+                         REDIS_PRIMARY_LOAD_BYTES, redis->loaded_bytes);
+    if (count <= 0) {
+        return fail_reading(redis, count);
+    }
+    buffer_commit(&redis->piece, (size_t)count);
+    redis->loaded_bytes += (uint64_t)count;
+    if (!visit(redis, load_piece, &redis->reason)) {
+        return false;
+    }
+    if (redis->read_status == RDB_READ_DONE) {
+        return loaded(redis);
+    }
+    if (redis->read_status != RDB_READ_MORE) {
+        buffer_append_byte(&redis->reason, '\0');
+        return false;
+    }
+    return true;
+}
+
+/* ---- commands ---- */
+
+static bool is_message(const struct redis_command *command) {
+    return command->args_count == 3 &&
+           (span_is(command->args[0], "publish") || span_is(command->args[0], "spublish"));
+}
+
+/* To the subscribers of all workers, and of this node's replicas. */
+static void publish(struct redis_primary *redis, const struct redis_command *command) {
+    enum pubsub_kind kind =
+        span_is(command->args[0], "spublish") ? PUBSUB_SHARD_CHANNEL : PUBSUB_CHANNEL;
+    for (uint32_t i = 0; i < redis->node->worker_count; i++) {
+        pubsub_deliver(redis->node->workers[i], kind, command->args[1], command->args[2]);
+    }
+    pubsub_tell_replicas(hand(redis), kind, command->args[1], command->args[2]);
+}
+
+static struct aof_command command_of(const struct redis_command *command) {
+    return (struct aof_command){
+        .args = command->args, .args_count = command->args_count, .database = command->database};
+}
+
+/* Behind the commands that take effect together with this one. */
+static size_t group_end(const struct redis_primary *redis, size_t begin) {
+    size_t end = begin + 1;
+    while (end < redis->count && redis->commands[end].is_joined) {
+        end++;
+    }
+    return end;
+}
+
+static bool knows_group(struct redis_primary *redis, size_t begin, size_t end) {
+    bool knows = true;
+    for (size_t i = begin; knows && i < end; i++) {
+        const struct aof_command command = command_of(&redis->commands[i]);
+        knows = is_message(&redis->commands[i]) ||
+                importer_knows(&redis->importer, &command, redis->report);
+    }
+    return knows;
+}
+
+/* Leaves a change note behind a group that needs one. Several commands were a transaction or a
+ * script, which the stream does not tell apart. */
+static void note_group(struct redis_primary *redis, size_t begin, size_t end) {
+    if (!notes_may_be_due(hand(redis))) {
+        return;
+    }
+    struct buffer room = BUFFER_EMPTY;
+    struct note_change origin = {.command = span_of_string("EXEC"),
+                                 .client = span_of_string(NOTED_CLIENT)};
+    if (end - begin == 1) {
+        const struct redis_command *command = &redis->commands[begin];
+        notes_describe_command(command->args, command->args_count, &origin, &room);
+    }
+    notes_end_group(hand(redis), &origin);
+    buffer_free(&room);
+}
+
+/* False: a command was refused when it ran. If a part of its transaction has taken effect, the
+ * stream cannot go on there: the next link copies the data anew. */
+static bool apply_group(struct redis_primary *redis, size_t begin, size_t end) {
+    gate_begin_group(hand(redis));
+    notes_watch_group(hand(redis));
+    for (size_t i = begin; i < end; i++) {
+        const struct aof_command command = command_of(&redis->commands[i]);
+        if (is_message(&redis->commands[i])) {
+            publish(redis, &redis->commands[i]);
+        } else if (!importer_command(&redis->importer, &command, redis->report)) {
+            if (i > begin) {
+                redis->replica->redis_stand.id[0] = '\0';
+            }
+            return false;
+        }
+    }
+    return true;
+}
+
+static void apply_commands(void *context) {
+    struct redis_primary *redis = context;
+    if (!visit_begin(redis)) {
+        return;
+    }
+    import_begin(redis);
+    while (redis->done < redis->count) {
+        size_t end = group_end(redis, redis->done);
+        if (!knows_group(redis, redis->done, end)) {
+            break;
+        }
+        const bool is_applied = apply_group(redis, redis->done, end);
+        note_group(redis, redis->done, end);
+        if (!is_applied) {
+            break;
+        }
+        redis->done = end;
+    }
+    import_end(redis);
+}
+
+static size_t target_commands(void *context, const struct redis_command *commands, size_t count,
+                              struct buffer *report) {
+    struct redis_primary *redis = context;
+    redis->commands = commands;
+    redis->count = count;
+    redis->done = 0;
+    if (!visit(redis, apply_commands, report)) {
+        /* Where this one's stream stands is of no use any more. */
+        buffer_append_string(report, "another primary is to be followed");
+        return 0;
+    }
+    return redis->done;
+}
+
+/* ---- the link ---- */
+
+bool redis_primary_begin(struct redis_primary *redis) {
+    struct replica *replica = redis->replica;
+    redis_primary_end(redis);
+    redis->generation = replica->generation;
+    if (!redis->node->follows_redis && !visit(redis, enter, NULL)) {
+        return false;
+    }
+    redis->follower =
+        redis_follower_new(&(struct redis_follower_plan){.target = {.context = redis,
+                                                                    .file_begin = target_file_begin,
+                                                                    .file_bytes = target_file_bytes,
+                                                                    .file_end = target_file_end,
+                                                                    .commands = target_commands},
+                                                         .stand = &replica->redis_stand,
+                                                         .now_ms = redis->replicator->now_ms});
+    replica->state = REPLICA_SYNCING;
+    return true;
+}
+
+void redis_primary_end(struct redis_primary *redis) {
+    redis_follower_free(redis->follower);
+    redis->follower = NULL;
+    file_close(redis);
+    buffer_clear(&redis->reason);
+    redis->importer.reason = IMPORT_DONE;
+}
+
+bool redis_primary_may_read(const struct redis_primary *redis) {
+    const struct node *node = redis->node;
+    return redis_follower_stage(redis->follower) != REDIS_FOLLOWER_LOAD &&
+           (node->log == NULL || !oplog_is_full(node->log)) && !node_log_is_at_max(node);
+}
+
+bool redis_primary_receive(struct redis_primary *redis, struct span bytes) {
+    bool was_answered = redis_follower_stage(redis->follower) != REDIS_FOLLOWER_ANSWER;
+    bool is_up = redis_follower_receive(redis->follower, bytes, redis->replicator->now_ms);
+    if (is_up && !was_answered && redis_follower_stage(redis->follower) == REDIS_FOLLOWER_STREAM) {
+        redis->replica->partial_syncs++;
+        log_notice("MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
+    }
+    return is_up;
+}
+
+bool redis_primary_step(struct redis_primary *redis, bool *has_more) {
+    struct replica *replica = redis->replica;
+    const struct node *node = redis->node;
+    *has_more = redis_follower_stage(redis->follower) == REDIS_FOLLOWER_LOAD &&
+                (node->log == NULL || !oplog_is_full(node->log));
+    if (*has_more && !load_step(redis)) {
+        return false;
+    }
+    struct redis_follower_figures figures;
+    redis_follower_figures_read(redis->follower, &figures);
+    replica->figures.heard_ms = figures.heard_ms;
+    replica->figures.image_bytes = figures.file_bytes;
+    replica->figures.image_bytes_total = figures.file_length;
+    return redis_follower_stage(redis->follower) != REDIS_FOLLOWER_ENDED;
+}
+
+void redis_primary_fill(struct redis_primary *redis, struct buffer *out) {
+    redis_follower_fill(redis->follower, out, redis->replicator->now_ms);
+}
+
+const char *redis_primary_reason(const struct redis_primary *redis) {
+    const char *reason = redis_follower_reason(redis->follower);
+    return reason[0] == '\0' && redis->reason.length > 0 ? redis->reason.bytes : reason;
+}
+
+bool redis_primary_is_refused(const struct redis_primary *redis) {
+    return redis->importer.reason == IMPORT_REFUSED || redis_follower_is_refused(redis->follower);
+}
+
+bool redis_primary_is_in_stream(const struct redis_primary *redis) {
+    return redis_follower_stage(redis->follower) == REDIS_FOLLOWER_STREAM;
+}
+
+/* ---- lifecycle ---- */
+
+struct redis_primary *redis_primary_new(struct replicator *replicator) {
+    struct redis_primary *redis = memory_alloc_zeroed(sizeof(*redis));
+    redis->replicator = replicator;
+    redis->node = &replicator->server->node;
+    redis->replica = replicator->server->replica;
+    redis->scripts.node = redis->node;
+    return redis;
+}
+
+void redis_primary_free(struct redis_primary *redis) {
+    redis_primary_end(redis);
+    buffer_free(&redis->reason);
+    memory_free(redis);
+}

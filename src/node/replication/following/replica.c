@@ -1,0 +1,514 @@
+#include "node/replication/following/replica.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/replication/replicator.h"
+#include "node/snapshot/replication.h"
+#include "node/snapshot/saving.h"
+#include "node/snapshot/write_pause.h"
+#include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
+#include "node/worker/connection/redirection.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/applying.h"
+
+#include <stdio.h>
+
+void replica_init(struct replica *replica, struct server *server) {
+    replica->server = server;
+    atomic_init(&replica->signs, REPLICA_WHOLE);
+    int failed = pthread_mutex_init(&replica->mutex, NULL);
+    ASSERT(failed == 0);
+}
+
+static void identity_clear(struct replica_identity *words) {
+    memory_free(words->user);
+    memory_free(words->password);
+    memory_free(words->announced_address);
+    memory_free(words->source_address);
+    memory_free(words->cluster_secret);
+}
+
+void replica_configure(struct replica *replica) {
+    const struct server_options *options = &replica->server->options->server;
+    const struct tls_options *tls = &replica->server->options->tls;
+    int64_t own_port = tls->replication && tls->port != 0
+                           ? tls->port
+                           : options_main_port(replica->server->options);
+    int64_t port = options->replica_announce_port;
+    pthread_mutex_lock(&replica->mutex);
+    identity_clear(&replica->identity);
+    replica->identity = (struct replica_identity){
+        .user = memory_copy_string(options->masteruser),
+        .password = memory_copy_string(options->masterauth),
+        .announced_address = memory_copy_string(options->replica_announce_ip),
+        .source_address = memory_copy_string(options->bind_source_addr),
+        .cluster_secret = memory_copy_string(replica->server->options->cluster.secret),
+        .announced_port = (uint16_t)(port != 0 ? port : own_port),
+        .has_tls = tls_options_are_on(tls),
+        .wants_tls = tls->replication,
+    };
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+bool replica_uses_tls(const struct replica *replica) {
+    return replica->identity.has_tls && replica->ports.tls != 0 &&
+           (replica->identity.wants_tls || replica->ports.plain == 0);
+}
+
+void replica_destroy(struct replica *replica) {
+    memory_free(replica->slots);
+    identity_clear(&replica->identity);
+    saving_change_clear(&replica->change);
+    pthread_mutex_destroy(&replica->mutex);
+}
+
+/* ---- roles: under a stop of all workers ---- */
+
+/* Something happened that workers look at with each tick. */
+static void applied_further(void *context) {
+    const struct server *server = context;
+    if (server->replicator != NULL) {
+        loop_wake(server->replicator->loop);
+    }
+}
+
+static void configure_workers(struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        gate_configure(node->workers[i]);
+        gate_follow(node->workers[i]);
+        loop_wake(node->workers[i]->loop);
+    }
+}
+
+static bool lacks_base(const struct replica *replica) {
+    return replica_copy_lacks_base(&replica->copy, replica->server->node.log_gates);
+}
+
+/* Of a node that is promoted. Under a stop, with the mutex. */
+static void guard_writes(struct replica *replica, bool is_promoted) {
+    struct server *server = replica->server;
+    bool lacks = is_promoted && lacks_base(replica);
+    bool holds = lacks && !replica->copy.has_failed;
+    atomic_store(&server->node.lacks_base, lacks && !holds);
+    if (lacks && !holds) {
+        atomic_store(&server->node.refuses_writes, true);
+    }
+    if (holds && !replica->holds_writes) {
+        struct saving *saving = atomic_load(&server->saving);
+        if (saving != NULL) {
+            saving_give_up(saving); /* It fails anyway: replica_copy_fork(). */
+        }
+        log_notice("Writes wait until the copied data is on disk: a snapshot is being taken.");
+        write_pause_begin(server->write_pause);
+    } else if (!holds && replica->holds_writes) {
+        write_pause_end(server->write_pause);
+    }
+    replica->holds_writes = holds;
+}
+
+/* A primary's data becomes a replica's: what its log holds is its history. */
+static void begin(struct replica *replica) {
+    struct server *server = replica->server;
+    struct node *node = &server->node;
+    guard_writes(replica, false);
+    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+        gate_append(node->workers[i]);
+    }
+    if (node->applying == NULL) {
+        node->applying = applying_new(node, applied_further, server);
+        applying_on_kept(node->applying, replica_heal_kept);
+    }
+    node->is_replica = true;
+    node->demotions++;
+    quorum_set_primary(&node->quorum, false);
+    node->follows_redis = false;
+    replication_set_role(server->replication, REPLICATION_REPLICA);
+    applying_forget_images(node->applying);
+    applying_begin(node->applying, node->log == NULL ? 0 : oplog_end_position(node->log));
+    if (replica->slots == NULL) {
+        replica->slots = memory_alloc(sizeof(*replica->slots));
+    }
+    memset(replica->slots, 0, sizeof(*replica->slots));
+    replica_copy_begin(&replica->copy, node->log != NULL);
+    configure_workers(node);
+}
+
+/* With the mutex: from now on that one is followed; "": nobody. */
+static void set_source(struct replica *replica, const char *host, struct replica_ports ports,
+                       const struct raft_id *id) {
+    replica->primary = *id;
+    replica->redis_stand.id[0] = '\0';
+    replica->reason[0] = '\0';
+    snprintf(replica->host, sizeof(replica->host), "%s", host);
+    replica->ports = ports;
+    replica->port = replica_uses_tls(replica) ? ports.tls : ports.plain;
+    redirection_set(&replica->server->node, host, replica->port);
+    replica->generation++;
+    replica->promotes = false;
+    replica->hand_over = HAND_OVER_NONE;
+    replica->state = REPLICA_WAITING;
+    replica->down_since_ms = clock_monotonic_us() / 1000;
+    replica->attempts = (struct replica_attempts){.total = 0};
+    memset(&replica->figures, 0, sizeof(replica->figures));
+    atomic_store(&replica->server->node.is_cut_off, true);
+    replica_give_signs(replica);
+    blocking_end_all(&replica->server->node); /* As in Redis, with each new primary. */
+}
+
+/* A machine that crashes closes no connection, and may lose the end of its log. No machine is back
+ * within this time, so a primary that was heard since then still has all. */
+#define FORMER_SILENCE_MS 3000
+
+/* While the link is up, the primary has all of this log: nothing is lost if the replica leaves. */
+static void note_former(struct replica *replica) {
+    struct server *server = replica->server;
+    const struct node *node = &server->node;
+    int64_t silence_ms = clock_monotonic_us() / 1000 - replica->figures.heard_ms;
+    memset(&replica->former, 0, sizeof(replica->former));
+    if (replica->state != REPLICA_CONNECTED || silence_ms > FORMER_SILENCE_MS ||
+        node->cluster == NULL || node->log == NULL) {
+        return;
+    }
+    replica->former.epoch = map_primary_epoch(node->cluster->map, replica->primary.bytes);
+    replica->former.end.history = replication_history(server->replication);
+    replica->former.end.position = oplog_end_position(node->log);
+    memcpy(replica->former.id, replica->primary.bytes, sizeof(replica->former.id));
+}
+
+static bool is_primary(const struct replica *replica) {
+    return replica->state == REPLICA_OFF || replica->server->node.follows_redis;
+}
+
+void replica_follow(struct replica *replica, const char *host, uint16_t port) {
+    replica_follow_node(replica, host, (struct replica_ports){.plain = port, .tls = port},
+                        &RAFT_ID_NONE);
+}
+
+void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
+                         const struct raft_id *id) {
+    pthread_mutex_lock(&replica->mutex);
+    note_former(replica);
+    if (is_primary(replica)) {
+        begin(replica);
+    }
+    set_source(replica, host, ports, id);
+    pthread_mutex_unlock(&replica->mutex);
+    logger_set_role('S');
+    applied_further(replica->server);
+}
+
+void replica_wait(struct replica *replica) {
+    pthread_mutex_lock(&replica->mutex);
+    if (is_primary(replica)) {
+        begin(replica);
+        replica->copy.is_complete = true; /* What there is, is all that it is to hold. */
+    }
+    set_source(replica, "", (struct replica_ports){0}, &RAFT_ID_NONE);
+    pthread_mutex_unlock(&replica->mutex);
+    logger_set_role('S');
+    applied_further(replica->server);
+}
+
+void replica_lacks(struct replica *replica) {
+    pthread_mutex_lock(&replica->mutex);
+    replica->copy.is_complete = false;
+    replica_give_signs(replica);
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+void replica_hand_over(struct replica *replica, const char *host, uint16_t port) {
+    replica_follow(replica, host, port);
+    pthread_mutex_lock(&replica->mutex);
+    replica->hand_over = HAND_OVER_ASKED;
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+enum replica_hand_over replica_hand_over_answer(struct replica *replica) {
+    pthread_mutex_lock(&replica->mutex);
+    enum replica_hand_over answer = replica->hand_over;
+    pthread_mutex_unlock(&replica->mutex);
+    return answer;
+}
+
+static struct replica_copy_progress progress_of(const struct replica *replica, uint64_t applied) {
+    return (struct replica_copy_progress){
+        .lacks_slots = !slot_set_is_empty(&replica->slots->missing),
+        .has_passed = applying_has_passed(replica->server->node.applying, replica->copy.complete),
+        .applied = applied,
+    };
+}
+
+static bool is_whole(const struct replica *replica, uint64_t applied) {
+    if (replica->state == REPLICA_OFF) {
+        return true;
+    }
+    struct replica_copy_progress progress = progress_of(replica, applied);
+    return replica_copy_is_whole(&replica->copy, &progress);
+}
+
+/* In the middle of a sync the slots are of different moments, which is what no log makes of them.
+ * So whoever holds the primary's log, all of it perhaps, does not go on with this node's as if both
+ * were the same; and what is on disk is of no use without a snapshot of what there is. */
+static void part_from_primary(struct replica *replica) {
+    struct server *server = replica->server;
+    struct node *node = &server->node;
+    uint32_t missing = slot_set_count(&replica->slots->missing);
+    log_warning("Promoted in the middle of a sync: %u slots hold what they held before it, %u what "
+                "came from the primary.",
+                missing, SLOTS - missing);
+    struct history_origin origin = oplog_part(node->log);
+    replication_lineage_begin(server->replication, &origin.history, origin.begin);
+    applying_forget_images(node->applying);
+    replica_copy_part(&replica->copy, node->log_gates);
+}
+
+/* The primary that was may come back with what it wrote alone, and others with their logs; what was
+ * cut off there is compared with what has been written here since. So the log is kept from the fork
+ * on, as for a replica that is away: under the name of the history that was left. */
+static void expect_others(struct server *server, const struct history_origin *fork) {
+    struct saving *saving = atomic_load(&server->saving);
+    struct replication_absent others = {.position = fork->begin, .since_ms = clock_wall_ms()};
+    _Static_assert(sizeof(others.node_id) == sizeof(fork->parent.id), "names are alike");
+    memcpy(others.node_id, fork->parent.id, sizeof(others.node_id));
+    replication_absent_add(server->replication, &others);
+    replication_set_backlog(server->replication, true);
+    if (saving != NULL) {
+        saving_want_log(saving, true);
+    }
+}
+
+static void fork_history(struct replica *replica) {
+    struct server *server = replica->server;
+    struct history_origin origin = oplog_fork(server->node.log);
+    replica_copy_fork(&replica->copy);
+    replication_lineage_turn(server->replication, &origin.history, origin.begin);
+    if (replica->has_others) {
+        expect_others(server, &origin);
+    }
+}
+
+static enum replica_copy_promotion next_of_promotion(const struct replica *replica) {
+    struct applying *applying = replica->server->node.applying;
+    struct replica_copy_progress progress = progress_of(replica, applying_reap(applying));
+    return replica_copy_promotion(&replica->copy, &progress, applying_is_idle(applying));
+}
+
+/* With the mutex. */
+static void promote(struct replica *replica) {
+    struct server *server = replica->server;
+    struct node *node = &server->node;
+    enum replica_copy_promotion next;
+    while ((next = next_of_promotion(replica)) == REPLICA_COPY_APPLIES) {
+        applying_flush(node->applying);
+        applying_drain(node);
+    }
+    replica->promotes = next == REPLICA_COPY_WAITS;
+    if (replica->promotes) {
+        return;
+    }
+    if (node->log != NULL && next == REPLICA_COPY_PARTS) {
+        part_from_primary(replica);
+    } else if (node->log != NULL) {
+        fork_history(replica);
+    }
+    node->is_replica = false;
+    quorum_set_primary(&node->quorum, true);
+    node->follows_redis = false;
+    replica->redis_stand.id[0] = '\0';
+    replica->reason[0] = '\0';
+    replication_set_role(server->replication, REPLICATION_PRIMARY);
+    slot_set_clear(&replica->slots->missing);
+    atomic_store(&node->is_incomplete, false);
+    atomic_store(&node->is_cut_off, false);
+    replica->state = REPLICA_OFF;
+    replica->hand_over = HAND_OVER_NONE;
+    replica->generation++;
+    replica_give_signs(replica);
+    configure_workers(node);
+    guard_writes(replica, true);
+    logger_set_role('M');
+}
+
+void replica_promote(struct replica *replica, bool has_others) {
+    pthread_mutex_lock(&replica->mutex);
+    replica->has_others = has_others;
+    if (replica->state != REPLICA_OFF) {
+        promote(replica);
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    applied_further(replica->server);
+}
+
+/* ---- questions ---- */
+
+bool replica_is_on(struct replica *replica) {
+    pthread_mutex_lock(&replica->mutex);
+    bool is_on = replica->state != REPLICA_OFF;
+    pthread_mutex_unlock(&replica->mutex);
+    return is_on;
+}
+
+bool replica_is_whole(struct replica *replica) {
+    struct applying *applying = replica->server->node.applying;
+    pthread_mutex_lock(&replica->mutex);
+    bool answer = applying == NULL || is_whole(replica, applying_reap(applying));
+    pthread_mutex_unlock(&replica->mutex);
+    return answer;
+}
+
+static bool stands_still(const struct replica *replica) {
+    return replica->state != REPLICA_OFF && replica->host[0] == '\0' &&
+           replica->link_generation == replica->generation && !replica->copy.is_changing &&
+           applying_is_idle(replica->server->node.applying);
+}
+
+void replica_give_signs(struct replica *replica) {
+    struct applying *applying = replica->server->node.applying;
+    uint64_t applied = applying == NULL ? 0 : applying_reap(applying);
+    unsigned signs = is_whole(replica, applied) ? (unsigned)REPLICA_WHOLE : 0;
+    signs |= stands_still(replica) ? (unsigned)REPLICA_STILL : 0;
+    atomic_store(&replica->signs, signs);
+}
+
+unsigned replica_signs(const struct replica *replica) {
+    return atomic_load(&replica->signs);
+}
+
+bool replica_is_itself(struct replica *replica, struct span nonce) {
+    pthread_mutex_lock(&replica->mutex);
+    bool is_itself = span_equal(span_of_string(replica->nonce), nonce);
+    pthread_mutex_unlock(&replica->mutex);
+    return is_itself;
+}
+
+int64_t replica_offset(struct replica *replica) {
+    const struct node *node = &replica->server->node;
+    if ((node->log == NULL && !node->follows_redis) || !replica_is_whole(replica)) {
+        return -1;
+    }
+    pthread_mutex_lock(&replica->mutex);
+    int64_t offset = node->follows_redis ? (int64_t)replica->redis_stand.offset
+                                         : (int64_t)oplog_end_position(node->log);
+    pthread_mutex_unlock(&replica->mutex);
+    return offset;
+}
+
+/* ---- the base ---- */
+
+/* Images that replaced the data on disk, too, count once a snapshot holds them. */
+static void take_base(struct replica *replica, int64_t now_ms) {
+    struct saving *saving = atomic_load(&replica->server->saving);
+    if (saving == NULL) {
+        return;
+    }
+    struct replica_copy *copy = &replica->copy;
+    enum replica_copy_step step = replica_copy_step(copy, now_ms);
+    if (step == REPLICA_COPY_SWITCHES) {
+        replica_copy_switched(copy);
+        if (replica->server->options->server.appendonly) {
+            saving_request(saving, SAVING_LOG_ON); /* Does nothing if it is on. */
+        }
+        step = replica_copy_step(copy, now_ms);
+    }
+    bool has_failed;
+    if (step == REPLICA_COPY_ASKS) {
+        replica_copy_asked(copy, saving_request(saving, SAVING_REWRITE));
+    } else if (step == REPLICA_COPY_LOOKS && saving_is_done(saving, copy->base_job, &has_failed)) {
+        replica_copy_saved(copy, has_failed, now_ms);
+    }
+}
+
+static void settle_writes(void *context) {
+    struct replica *replica = context;
+    pthread_mutex_lock(&replica->mutex);
+    replica->has_writes_visit = false;
+    guard_writes(replica, replica->state == REPLICA_OFF);
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+/* The snapshot that a promoted node's writes wait for has ended. */
+static void visit_writes(struct replica *replica) {
+    struct node *node = &replica->server->node;
+    if (!lacks_base(replica)) {
+        atomic_store(&node->lacks_base, false);
+    }
+    if (replica->holds_writes && !replica->has_writes_visit &&
+        (!lacks_base(replica) || replica->copy.has_failed)) {
+        replica->has_writes_visit = true;
+        replica->writes_visit = (struct visit){.run = settle_writes, .context = replica};
+        stop_post(node, &replica->writes_visit);
+    }
+}
+
+void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
+    struct node *node = &replica->server->node;
+    if (!is_whole(replica, applied)) {
+        return;
+    }
+    if (atomic_load(&node->is_incomplete)) {
+        atomic_store(&node->is_incomplete, false);
+        log_notice("MASTER <-> REPLICA sync: Finished with success");
+        applied_further(replica->server);
+    }
+    replica_heal_settle(replica);
+    take_base(replica, now_ms);
+    visit_writes(replica);
+}
+
+void replica_progress(struct replica *replica, uint64_t applied,
+                      struct follower_progress *progress) {
+    const struct node *node = &replica->server->node;
+    struct replica_copy_progress applying = progress_of(replica, applied);
+    struct replica_copy_log log = {.is_kept = node->log_gates};
+    if (node->log != NULL) {
+        log.written = oplog_written_position(node->log);
+        log.synced = oplog_synced_position(node->log);
+    }
+    *progress = replica_copy_report(&replica->copy, &applying, node->log == NULL ? NULL : &log);
+}
+
+/* ---- the log has been changed ---- */
+
+static void count_divergence(struct replica *replica) {
+    const struct saving_change *change = &replica->change;
+    struct replica_divergence *divergence = &replica->divergence;
+    if (change->effects == 0) {
+        return;
+    }
+    divergence->count++;
+    divergence->bytes += change->bytes;
+    divergence->effects += change->effects;
+    divergence->keys += change->keys;
+    divergence->slots += slot_set_count(&change->touched);
+    divergence->unlisted += change->is_unlisted;
+}
+
+static void promote_late(void *context) {
+    struct replica *replica = context;
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->promotes) {
+        promote(replica);
+    }
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+void replica_log_changed(struct replica *replica) {
+    struct server *server = replica->server;
+    pthread_mutex_lock(&replica->mutex);
+    count_divergence(replica);
+    /* Known also where the link has gone meanwhile. */
+    slot_set_add_all(&replica->slots->missing, &replica->change.touched);
+    replica_copy_changed(&replica->copy, replica->change.is_done, replica->change.needs_base);
+    if (replica->change.is_done) {
+        applying_begin(server->node.applying, replica->change.plan->position);
+    }
+    bool promotes = replica->promotes;
+    replica_give_signs(replica);
+    pthread_mutex_unlock(&replica->mutex);
+    if (promotes) {
+        stop_visit(&server->node, promote_late, replica);
+    }
+    applied_further(server);
+}

@@ -1,0 +1,261 @@
+#include "node/replication/following/primary_link_engine.h"
+
+#include "base/logger.h"
+#include "base/protocol/resp_command.h"
+#include "node/replication/failover.h"
+#include "node/replication/following/redis_primary.h"
+#include "node/replication/node_proof.h"
+#include "node/snapshot/replication.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A line of the primary's, while it speaks the protocol of clients. */
+#define LINE_BYTES_MAX ((size_t)4096)
+
+static void say(struct primary_link *link, enum word word, const struct span *args, size_t count) {
+    resp_command_append(&link->stream.out, args, count);
+    link->words[link->words_count++] = word;
+}
+
+static void say_auth(struct primary_link *link, const struct replica_identity *words) {
+    struct span args[3] = {span_of_string("AUTH")};
+    size_t count = 1;
+    if (words->user[0] != '\0') {
+        args[count++] = span_of_string(words->user);
+    }
+    args[count++] = span_of_string(words->password);
+    say(link, WORD_AUTH, args, count);
+}
+
+static void say_address(struct primary_link *link, const struct replica_identity *words) {
+    char port[16];
+    snprintf(port, sizeof(port), "%u", words->announced_port);
+    say(link, WORD_PORT,
+        (struct span[]){span_of_string("REPLCONF"), span_of_string("listening-port"),
+                        span_of_string(port)},
+        3);
+    if (words->announced_address[0] != '\0') {
+        say(link, WORD_ADDRESS,
+            (struct span[]){span_of_string("REPLCONF"), span_of_string("ip-address"),
+                            span_of_string(words->announced_address)},
+            3);
+    }
+}
+
+/* The latest Valkey whose RDB files are read (core/store/payload/value_codec.h). */
+#define VALKEY_VERSION_READ "9.1.0"
+
+/* A Valkey 9 writes its RDB file for the version of Valkey that the replica names. Without a name
+ * it writes one for Redis 7.2, and ends the link if it has hashes whose fields expire. Other
+ * servers answer an error, which does not matter. */
+static void say_version(struct primary_link *link) {
+    say(link, WORD_VERSION,
+        (struct span[]){span_of_string("REPLCONF"), span_of_string("version"),
+                        span_of_string(VALKEY_VERSION_READ)},
+        3);
+}
+
+/* Sends the whole handshake at once; the answers are read line by line. A node that has proved the
+ * cluster's secret does not log in, since that would make it a user with rules. */
+static void introduce(struct primary_link *link, bool has_proved) {
+    const struct replica_identity *words = &link->replica->identity;
+    char versions[HANDSHAKE_VERSIONS_BYTES];
+    char features[sizeof(HANDSHAKE_FEATURES) + 10];
+    snprintf(features, sizeof(features), HANDSHAKE_FEATURES "%d", FEATURES_KNOWN);
+    if (words->password[0] != '\0' && !has_proved) {
+        say_auth(link, words);
+    }
+    say(link, WORD_PING, (struct span[]){span_of_string("PING")}, 1);
+    say_address(link, words);
+    say(link, WORD_CAPA,
+        (struct span[]){span_of_string("REPLCONF"), span_of_string("capa"), span_of_string("eof"),
+                        span_of_string("capa"), span_of_string("psync2"), span_of_string("capa"),
+                        span_of_string(features)},
+        7);
+    say_version(link);
+    handshake_nonce_draw(link->replica->nonce);
+    struct history history = replication_history(link->replicator->server->replication);
+    char name[HISTORY_TEXT_BYTES];
+    say(link, WORD_LINK,
+        (struct span[]){
+            span_of_string("REPLCONF"), span_of_string(HANDSHAKE_WORD),
+            span_of_string(handshake_versions_format(versions, &handshake_own_versions)),
+            span_of_string(link->replica->nonce), span_of_string(FAILOVER_WORD),
+            span_of_string(history_format(name, &history))},
+        link->replica->hand_over == HAND_OVER_ASKED ? 6 : 4);
+}
+
+static struct node_proof proof_of(const struct primary_link *link) {
+    return (struct node_proof){
+        .primary = link->replica->primary,
+        .of_replica = span_of_string(link->replica->nonce),
+        .of_primary = span_of_string(link->nonce_of_primary),
+    };
+}
+
+void replica_handshake_begin(struct primary_link *link) {
+    const struct replica *replica = link->replica;
+    link->stage = LINK_SHAKING;
+    link->words_count = 0;
+    link->words_answered = 0;
+    if (raft_id_is_none(&replica->primary) || replica->identity.cluster_secret[0] == '\0') {
+        introduce(link, false);
+        return;
+    }
+    handshake_nonce_draw(link->replica->nonce);
+    say(link, WORD_NONCE,
+        (struct span[]){span_of_string("REPLCONF"), span_of_string(NODE_NONCE_WORD),
+                        span_of_string(link->replica->nonce)},
+        3);
+}
+
+/* The primary has drawn its nonce. */
+static bool prove(struct primary_link *link, struct span nonce) {
+    char digits[NODE_PROOF_DIGITS + 1];
+    if (!handshake_nonce_is_valid(nonce)) {
+        primary_link_fail(link, "it knows no cluster-secret: %.*s", (int)nonce.length, nonce.bytes);
+        return false;
+    }
+    memcpy(link->nonce_of_primary, nonce.bytes, nonce.length);
+    struct node_proof proof = proof_of(link);
+    struct span secret = span_of_string(link->replica->identity.cluster_secret);
+    node_proof_make(&proof, NODE_PROOF_OF_REPLICA, secret, digits);
+    say(link, WORD_PROOF,
+        (struct span[]){span_of_string("REPLCONF"), span_of_string(NODE_PROOF_WORD),
+                        span_of_string(digits)},
+        3);
+    return true;
+}
+
+/* The primary has proved what it is, if it has. */
+static bool check_proof(struct primary_link *link, struct span digits) {
+    struct node_proof proof = proof_of(link);
+    struct span secret = span_of_string(link->replica->identity.cluster_secret);
+    if (!node_proof_holds(&proof, NODE_PROOF_OF_PRIMARY, secret, digits)) {
+        primary_link_fail(
+            link, "it is not the node that was looked for, or has another cluster-secret: %.*s",
+            (int)digits.length, digits.bytes);
+        return false;
+    }
+    introduce(link, true);
+    return true;
+}
+
+/* What a redis-server says to HANDSHAKE_WORD, whose arguments make no pairs. */
+static bool is_unknown_word(struct span text) {
+    return span_is(text, "ERR syntax error") ||
+           span_is(text, "ERR Unrecognized REPLCONF option: " HANDSHAKE_WORD);
+}
+
+/* False: the link has failed. */
+static bool link_refused(struct primary_link *link, struct span text) {
+    if (link->replica->hand_over == HAND_OVER_ASKED) {
+        link->replica->hand_over = HAND_OVER_REFUSED;
+        primary_link_fail(link, "it does not take over: %.*s", (int)text.length, text.bytes);
+        return false;
+    }
+    link->is_of_redis = is_unknown_word(text);
+    if (!link->is_of_redis) {
+        primary_link_fail(link, "it refuses the link: %.*s", (int)text.length, text.bytes);
+    }
+    return link->is_of_redis;
+}
+
+/* Likewise. */
+static bool link_answered(struct primary_link *link, struct span text) {
+    struct handshake_answer answer;
+    if (!handshake_read_answer(text, &answer)) {
+        primary_link_fail(link, "it speaks no protocol that is known here: %.*s", (int)text.length,
+                          text.bytes);
+        return false;
+    }
+    if (!handshake_speaks(answer.version)) {
+        char versions[HANDSHAKE_VERSIONS_BYTES];
+        primary_link_fail(link, "it speaks version %u of the link, this node %s", answer.version,
+                          handshake_versions_format(versions, &handshake_own_versions));
+        return false;
+    }
+    if (!redis_primary_leave(link->redis)) {
+        return false;
+    }
+    replica_stream_begin(link, &answer);
+    return true;
+}
+
+static bool has_code(struct span text, const char *code) {
+    return text.length >= strlen(code) && memcmp(text.bytes, code, strlen(code)) == 0;
+}
+
+/* Two errors in place of PONG do not end the link. A primary that cannot save its data needs its
+ * replicas most, and masteruser need not have the right to PING. */
+static bool is_alive(enum word word, struct span text) {
+    return word == WORD_PING && (has_code(text, "MISCONF ") || has_code(text, "NOPERM "));
+}
+
+/* An answer of the primary's. False: the link has failed. */
+static bool answered(struct primary_link *link, struct span line) {
+    bool is_error = line.length > 0 && line.bytes[0] == '-';
+    enum word word = link->words[link->words_answered++];
+    struct span text = span_of(line.bytes + 1, line.length == 0 ? 0 : line.length - 1);
+    switch (word) {
+    case WORD_NONCE:
+        return prove(link, text);
+    case WORD_PROOF:
+        return check_proof(link, text);
+    case WORD_AUTH:
+    case WORD_PING:
+        is_error = is_error && !is_alive(word, text);
+        if (is_error) {
+            primary_link_fail(link, "%s is answered by: %.*s", word == WORD_AUTH ? "AUTH" : "PING",
+                              (int)text.length, text.bytes);
+        } else if (word == WORD_PING) {
+            log_notice("Master replied to PING, replication can continue...");
+        }
+        return !is_error;
+    case WORD_LINK:
+        return is_error ? link_refused(link, text) : link_answered(link, text);
+    default:
+        /* Of no consequence: who we are is for people to read. */
+        return true;
+    }
+}
+
+/* False: the link has failed. What stands behind the last answer stays in the input. */
+static bool take_lines(struct primary_link *link) {
+    while (link->stage == LINK_SHAKING && !link->is_of_redis && link->input.length > 0) {
+        const char *end = memchr(link->input.bytes, '\n', link->input.length);
+        if (end == NULL) {
+            if (link->input.length > LINE_BYTES_MAX) {
+                primary_link_fail(link, "it answers with a line that does not end");
+                return false;
+            }
+            return true;
+        }
+        size_t length = (size_t)(end - link->input.bytes);
+        bool has_return = length > 0 && end[-1] == '\r';
+        if (!answered(link, span_of(link->input.bytes, length - has_return))) {
+            return false;
+        }
+        buffer_consume(&link->input, length + 1);
+    }
+    return true;
+}
+
+void replica_handshake_step(struct primary_link *link) {
+    char bytes[LINE_BYTES_MAX];
+    if (!primary_link_write(link)) {
+        return;
+    }
+    while (link->stage == LINK_SHAKING && !link->is_of_redis && link->stream.is_readable) {
+        int64_t got = primary_link_read(link, bytes, sizeof(bytes));
+        if (got < 0) {
+            return;
+        }
+        buffer_append(&link->input, bytes, (size_t)got);
+        if (!take_lines(link) || !primary_link_write(link)) {
+            return;
+        }
+    }
+    primary_link_listen(link, true);
+}

@@ -1,0 +1,132 @@
+#include "node/replication/following/replica_heal.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/oplog/divergence.h"
+#include "node/config/data_folder.h"
+#include "node/replication/feeding/replica_links.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/slots/applying.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+/* ---- what is replaced ---- */
+
+struct copy_keeping {
+    struct server *server;
+    struct applying_kept kept;
+    struct history parent;
+    int64_t time_ms;
+};
+
+/* Where the primary is; the mutex is nobody's who waits for the background. */
+static void tell_kept(const struct copy_keeping *keeping, const char *name) {
+    struct replica *replica = keeping->server->replica;
+    char host[REPLICA_HOST_BYTES];
+    pthread_mutex_lock(&replica->mutex);
+    memcpy(host, replica->host, sizeof(host));
+    unsigned port = replica->port;
+    pthread_mutex_unlock(&replica->mutex);
+    char folder[PATH_MAX] = "."; /* The process is in `dir`. */
+    if (getcwd(folder, sizeof(folder)) == NULL) {
+        memcpy(folder, ".", 2);
+    }
+    log_warning("Nobody could tell which copy of slot %u is right: %llu keys as they were here are "
+                "kept. `tarn-log diverged dump %s/" SAVING_DIVERGENCE " %s` shows them. `tarn-log "
+                "diverged replay %s/" SAVING_DIVERGENCE " %s %u %s --write` brings them to the "
+                "primary",
+                keeping->kept.slot, (unsigned long long)keeping->kept.keys, folder, name, folder,
+                host, port, name);
+}
+
+static void keep_copy(void *context) {
+    struct copy_keeping *keeping = context;
+    const struct divergence_copy copy = {
+        .parent = keeping->parent,
+        .position = keeping->kept.position,
+        .slot = keeping->kept.slot,
+        .time_ms = keeping->time_ms,
+        .effects = buffer_span(&keeping->kept.effects),
+    };
+    char name[DIVERGENCE_NAME_BYTES];
+    struct disk disk;
+    int status = disk_open(&disk, SAVING_DIVERGENCE);
+    if (status == 0) {
+        status = divergence_copy_keep(&disk, &copy, name);
+        disk_close(&disk);
+    }
+    if (status == 0) {
+        tell_kept(keeping, name);
+    } else {
+        log_warning("What slot %u held cannot be kept in " SAVING_DIVERGENCE ": %s", copy.slot,
+                    strerror(-status));
+    }
+    buffer_free(&keeping->kept.effects);
+    memory_free(keeping);
+}
+
+void replica_heal_kept(void *context, struct applying_kept *kept) {
+    struct server *server = context;
+    struct copy_keeping *keeping = memory_alloc_zeroed(sizeof(*keeping));
+    keeping->server = server;
+    keeping->kept = *kept;
+    keeping->parent = replication_history(server->replication);
+    keeping->time_ms = clock_wall_ms();
+    background_submit(server->node.background, keep_copy, keeping);
+}
+
+/* ---- healing ---- */
+
+bool replica_heal_begin(struct replica *replica, const struct slot_set *slots, bool is_outvoted) {
+    if (!is_outvoted) {
+        applying_keep(replica->server->node.applying, slots);
+    }
+    return heal_step_begin(&replica->heal, slots);
+}
+
+bool replica_heal_is_on(const struct replica *replica) {
+    return replica->heal.is_on;
+}
+
+bool replica_heal_awaits(const struct replica *replica) {
+    return heal_step_awaits(&replica->heal);
+}
+
+bool replica_heal_keep(struct replica *replica, struct span chunk) {
+    return heal_step_keep(&replica->heal, chunk, HEAL_BYTES_MAX);
+}
+
+uint16_t replica_heal_give_up(struct replica *replica, struct buffer *kept) {
+    return heal_step_give_up(&replica->heal, kept);
+}
+
+void replica_heal_whole(struct replica *replica, const struct message_slot *slot) {
+    heal_step_whole(&replica->heal, slot);
+}
+
+void replica_heal_step(struct replica *replica, uint64_t position) {
+    struct heal_step *heal = &replica->heal;
+    struct applying *applying = replica->server->node.applying;
+    if (!heal_step_is_due(heal, position)) {
+        return;
+    }
+    log_warning("Slot %u differed from the primary's: it is replaced by an image of %zu bytes",
+                heal->slot.slot, heal->image.length);
+    applying_replace(applying, &heal->slot, buffer_span(&heal->image));
+    heal_step_replaced(heal, applying_mark(applying));
+}
+
+void replica_heal_settle(struct replica *replica) {
+    struct heal_step *heal = &replica->heal;
+    if (heal->has_news && applying_has_passed(replica->server->node.applying, heal->mark)) {
+        replica_links_heal(replica->server->replicator->replica_links, NULL, &heal->news, false);
+        slot_set_clear(&heal->news);
+        heal->has_news = false;
+    }
+}
+
+void replica_heal_end(struct replica *replica) {
+    heal_step_end(&replica->heal);
+}

@@ -1,0 +1,239 @@
+#include "node/replication/replication_info.h"
+
+#include "base/hex.h"
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "base/protocol/info_fields.h"
+#include "node/replication/failover.h"
+#include "node/replication/following/replica.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/admission.h"
+
+#include <string.h>
+
+#define ID_TEXT_BYTES (2 * HISTORY_ID_BYTES + 1)
+
+static int64_t now_ms(void) {
+    return clock_monotonic_us() / 1000;
+}
+
+/* ---- as a replica ---- */
+
+/* Tells how far the full sync is: by bytes of a redis-server's RDB file, or by slots of a Tarn
+ * primary. It is 0 if a redis-server has not announced the size of its file. */
+static double sync_percent(const struct replica *replica, uint32_t slots_missing) {
+    const struct follower_figures *link = &replica->figures;
+    if (link->image_bytes_total > 0) {
+        return 100.0 * (double)link->image_bytes / (double)link->image_bytes_total;
+    }
+    return replica->server->node.follows_redis ? 0
+                                               : 100.0 * (double)(SLOTS - slots_missing) / SLOTS;
+}
+
+static void append_sync(struct buffer *info, const struct replica *replica, int64_t heard_ms) {
+    const struct follower_figures *link = &replica->figures;
+    const uint32_t slots_missing = slot_set_count(&replica->slots->missing);
+    const uint64_t total = link->image_bytes_total;
+    info_unsigned(info, "master_sync_total_bytes", total);
+    info_unsigned(info, "master_sync_read_bytes", link->image_bytes);
+    info_unsigned(info, "master_sync_left_bytes",
+                  total > link->image_bytes ? total - link->image_bytes : 0);
+    info_ratio(info, "master_sync_perc", sync_percent(replica, slots_missing));
+    info_signed(info, "master_sync_last_io_seconds_ago", heard_ms < 0 ? -1 : heard_ms / 1000);
+    info_unsigned(info, "master_sync_slots_left", slots_missing);
+}
+
+/* How often the replica has tried to reach its primary, and how long its links were up and down. */
+static void append_attempts(struct buffer *info, const struct replica *replica) {
+    const struct replica_attempts *attempts = &replica->attempts;
+    int64_t down_ms = attempts->down_ms;
+    info_unsigned(info, "master_current_sync_attempts", attempts->current);
+    info_unsigned(info, "master_total_sync_attempts", attempts->total);
+    if (replica->state == REPLICA_CONNECTED) {
+        info_signed(info, "master_link_up_since_seconds",
+                    (now_ms() - attempts->up_since_ms) / 1000);
+    } else if (attempts->up_since_ms != 0) {
+        down_ms += now_ms() - replica->down_since_ms;
+    }
+    info_signed(info, "total_disconnect_time_sec", down_ms / 1000);
+}
+
+/* The link to the primary. With the replica's mutex. `offset` is replica_offset(). */
+static void append_link(struct buffer *info, const struct replica *replica, int64_t offset) {
+    const struct options *options = replica->server->options;
+    const struct follower_figures *link = &replica->figures;
+    const bool is_up = replica->state == REPLICA_CONNECTED;
+    const bool is_syncing = replica->state == REPLICA_SYNCING;
+    const int64_t heard_ms = is_up || is_syncing ? now_ms() - link->heard_ms : -1;
+    info_text(info, "master_host", replica->host);
+    info_unsigned(info, "master_port", replica->port);
+    info_text(info, "master_link_status", is_up ? "up" : "down");
+    info_signed(info, "master_last_io_seconds_ago", heard_ms < 0 ? -1 : heard_ms / 1000);
+    info_bool(info, "master_sync_in_progress", is_syncing);
+    info_signed(info, "slave_read_repl_offset", offset);
+    info_signed(info, "slave_repl_offset", offset);
+    info_text(info, "replica_full_sync_buffer_size", "0");
+    info_text(info, "replica_full_sync_buffer_peak", "0");
+    append_attempts(info, replica);
+    if (is_syncing) {
+        append_sync(info, replica, heard_ms);
+    }
+    if (!is_up) {
+        info_signed(info, "master_link_down_since_seconds",
+                    (now_ms() - replica->down_since_ms) / 1000);
+        info_text(info, "master_link_error", replica->reason);
+    }
+    info_signed(info, "slave_priority", options->server.replica_priority);
+    info_bool(info, "slave_read_only", options->worker.replica_read_only);
+    info_bool(info, "replica_announced", options->server.replica_announced);
+    info_signed(info, "master_last_io_ms_ago", heard_ms);
+    info_unsigned(info, "master_lag_bytes",
+                  link->primary_end > link->applied ? link->primary_end - link->applied : 0);
+    info_signed(info, "master_lag_ms", link->behind_ms == 0 ? 0 : now_ms() - link->behind_ms);
+}
+
+/* How often this node, as a replica, has copied data from a primary since its start. */
+static void append_copies(struct buffer *info, const struct replica *replica) {
+    const struct replica_divergence *divergence = &replica->divergence;
+    info_unsigned(info, "tarn_syncs_of_all_slots", replica->full_syncs);
+    info_unsigned(info, "tarn_syncs_by_log", replica->partial_syncs);
+    info_unsigned(info, "tarn_divergences", divergence->count);
+    info_unsigned(info, "tarn_divergence_effects", divergence->effects);
+    info_unsigned(info, "tarn_divergence_keys", divergence->keys);
+    info_unsigned(info, "tarn_divergence_bytes", divergence->bytes);
+    info_unsigned(info, "tarn_divergence_slots", divergence->slots);
+    info_unsigned(info, "tarn_divergences_unlisted", divergence->unlisted);
+}
+
+/* ---- as a primary ---- */
+
+static const char *state_of(const struct replication_link *link) {
+    if (link->figures.follows) {
+        return "online";
+    }
+    return link->waits || link->stage <= FEED_WANT ? "wait_bgsave" : "send_bulk";
+}
+
+/* Appends the line of INFO about one replica: "slave0:ip=...". */
+static void append_replica(struct buffer *info, uint32_t number,
+                           const struct replication_link *link, uint64_t end) {
+    const struct feed_figures *feed = &link->figures;
+    int64_t heard_ms = now_ms() - feed->heard_ms;
+    int64_t lag_ms = feed->behind_ms == 0 ? 0 : now_ms() - feed->behind_ms;
+    buffer_format(info,
+                  "slave%u:ip=%s,port=%u,state=%s,offset=%llu,lag=%lld,lag_bytes=%llu,"
+                  "lag_ms=%lld,round_trip_ms=%lld,written=%llu,synced=%llu\r\n",
+                  number, link->address, link->port, state_of(link),
+                  (unsigned long long)feed->applied, (long long)heard_ms / 1000,
+                  (unsigned long long)(end > feed->applied ? end - feed->applied : 0),
+                  (long long)lag_ms, (long long)feed->round_trip_ms,
+                  (unsigned long long)feed->written, (unsigned long long)feed->synced);
+}
+
+static void append_replicas(struct buffer *info, const struct server *server) {
+    const struct node *node = &server->node;
+    const uint64_t end = node->log == NULL ? 0 : oplog_end_position(node->log);
+    struct replication_link *links = memory_alloc(REPLICATION_LINKS_MAX * sizeof(*links));
+    uint32_t count = replication_links_read(server->replication, links);
+    info_unsigned(info, "connected_slaves", count);
+    if (node->options->min_replicas_to_write != 0 && node->options->min_replicas_max_lag != 0) {
+        info_unsigned(info, "min_slaves_good_slaves",
+                      quorum_heard_since(&node->quorum, admission_heard_from_ms(node)));
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        append_replica(info, i, &links[i], end);
+    }
+    memory_free(links);
+}
+
+/* ---- the log ---- */
+
+static void append_id(struct buffer *info, const char *name,
+                      const unsigned char id[HISTORY_ID_BYTES]) {
+    char text[ID_TEXT_BYTES];
+    hex_write(text, id, HISTORY_ID_BYTES);
+    text[ID_TEXT_BYTES - 1] = '\0';
+    info_text(info, name, text);
+}
+
+/* The history is what Redis calls a replication id; the one before is its second. */
+static void append_ids(struct buffer *info, struct server *server, int64_t offset) {
+    const struct history none = {0};
+    const struct history *second = &none;
+    int64_t second_offset = -1;
+    struct lineage *lineage = memory_alloc_zeroed(sizeof(*lineage));
+    uint64_t changes = 0;
+    replication_lineage_read(server->replication, lineage, &changes);
+    if (lineage->count == 0) {
+        info_text(info, "master_replid", server->replication_id);
+    } else {
+        append_id(info, "master_replid", lineage->parts[lineage->count - 1].history.id);
+    }
+    if (lineage->count > 1) {
+        second = &lineage->parts[lineage->count - 2].history;
+        second_offset = (int64_t)lineage->parts[lineage->count - 1].position + 1;
+    }
+    append_id(info, "master_replid2", second->id);
+    info_signed(info, "master_repl_offset", offset);
+    info_signed(info, "second_repl_offset", second_offset);
+    memory_free(lineage);
+}
+
+static void append_log(struct buffer *info, struct server *server) {
+    const struct oplog *log = server->node.log;
+    struct oplog_figures figures = {0};
+    if (log != NULL) {
+        oplog_figures_read(server->node.log, &figures);
+    }
+    int64_t offset = (int64_t)figures.end;
+    if (server->node.follows_redis) {
+        /* Of the primary's stream, in which its other replicas count, too. */
+        pthread_mutex_lock(&server->replica->mutex);
+        offset = (int64_t)server->replica->redis_stand.offset;
+        pthread_mutex_unlock(&server->replica->mutex);
+    }
+    append_ids(info, server, offset);
+    info_bool(info, "repl_backlog_active", log != NULL);
+    info_unsigned(info, "repl_backlog_size", (uint64_t)server->options->server.repl_backlog_size);
+    info_unsigned(info, "repl_backlog_first_byte_offset", log == NULL ? 0 : figures.start + 1);
+    info_unsigned(info, "repl_backlog_histlen", figures.end - figures.start);
+}
+
+/* ---- the section ---- */
+
+static void append_digests(struct buffer *info, struct replication *replication, uint64_t healed) {
+    const struct digest_figures digests = replication_digests(replication);
+    info_unsigned(info, "tarn_digest_rounds", digests.rounds);
+    info_unsigned(info, "tarn_digests_compared", digests.compared);
+    info_unsigned(info, "tarn_digests_skipped", digests.skipped);
+    info_unsigned(info, "tarn_digest_differences", digests.differences);
+    info_unsigned(info, "tarn_digest_keys", digests.keys);
+    info_unsigned(info, "tarn_digest_slots_healed", healed);
+    info_unsigned(info, "tarn_digest_own_slots_healed", digests.own_healed);
+}
+
+void info_replication(struct buffer *info, struct server *server) {
+    struct replica *replica = server->replica;
+    const bool is_replica = node_is_led(&server->node);
+    info_text(info, "role", is_replica ? "slave" : "master");
+    if (is_replica) {
+        int64_t offset = replica_offset(replica);
+        pthread_mutex_lock(&replica->mutex);
+        append_link(info, replica, offset < 0 ? 0 : offset);
+        pthread_mutex_unlock(&replica->mutex);
+    }
+    append_replicas(info, server);
+    info_text(info, "master_failover_state", failover_state_name(failover_state(server->failover)));
+    append_log(info, server);
+    pthread_mutex_lock(&server->replication->mutex); /* The id changes while the node loads. */
+    append_id(info, "tarn_node_id", server->replication->node_id);
+    pthread_mutex_unlock(&server->replication->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    append_copies(info, replica);
+    uint64_t own_healed = replica->heal.count;
+    pthread_mutex_unlock(&replica->mutex);
+    append_digests(info, server->replication, replication_syncs(server->replication).healed);
+    if (is_replica) {
+        info_unsigned(info, "tarn_slots_healed", own_healed);
+    }
+}

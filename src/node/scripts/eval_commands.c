@@ -1,0 +1,176 @@
+/* EVAL, EVALSHA and their read-only forms. */
+#include "node/scripts/scripts.h"
+
+#define NO_SCRIPT "NOSCRIPT No matching script. Please use EVAL."
+
+static struct compiled *compile(struct session *session, struct machine *machine,
+                                const unsigned char *sha, struct span source) {
+    struct buffer error = BUFFER_EMPTY;
+    struct compiled *compiled = machine_compile(machine, sha, source, &error);
+    if (compiled == NULL) {
+        buffer_append_byte(&error, '\0');
+        reply_error(session->reply, error.bytes);
+    }
+    buffer_free(&error);
+    return compiled;
+}
+
+/* NULL: the reply says why. */
+static struct compiled *find_source(struct session *session, struct machine *machine) {
+    struct span source = session->args[1];
+    unsigned char sha[SHA1_BYTES];
+    sha1_bytes(source, sha);
+    struct compiled *compiled = machine_find(machine, sha);
+    if (LIKELY(compiled != NULL)) {
+        return compiled;
+    }
+    compiled = compile(session, machine, sha, source);
+    if (compiled != NULL) {
+        bool stays = (session->connection->flags & CONNECTION_IMPORTS) != 0;
+        compiled->script =
+            script_store_add(&session_node(session)->scripts->store, sha, source, stays);
+    }
+    return compiled;
+}
+
+static struct compiled *find_sha(struct session *session, struct machine *machine) {
+    struct compiled *compiled = machine_find_name(machine, session->args[1]);
+    if (LIKELY(compiled != NULL)) {
+        return compiled;
+    }
+    unsigned char sha[SHA1_BYTES];
+    struct script *script = script_parse_sha(session->args[1], sha)
+                                ? script_store_find(&session_node(session)->scripts->store, sha)
+                                : NULL;
+    if (script == NULL) {
+        reply_error(session->reply, NO_SCRIPT);
+        return NULL;
+    }
+    compiled = compile(session, machine, sha, span_of(script->source, script->length));
+    if (compiled == NULL) {
+        script_release(script);
+    } else {
+        compiled->script = script;
+    }
+    return compiled;
+}
+
+static void eval(struct session *session, bool is_sha, bool is_read_only) {
+    struct machine *machine = scripts_machine(session->worker);
+    struct script_run run = {0};
+    if (UNLIKELY(!isolation_admits(session))) {
+        return;
+    }
+    scripts_tell_monitors(session);
+    if (!scripts_read_keys(session, 2, &run, NULL)) {
+        return;
+    }
+    struct compiled *compiled = is_sha ? find_sha(session, machine) : find_source(session, machine);
+    if (compiled == NULL) {
+        return;
+    }
+    script_note_call(&session_node(session)->scripts->store, &compiled->script);
+    run.name = compiled->name;
+    run.function = compiled->function;
+    run.flags = compiled->flags;
+    run.stopped_runs = &compiled->script->stopped_runs;
+    scripts_run(session, machine, &run, is_read_only);
+}
+
+static void eval_command(struct session *session) {
+    eval(session, false, false);
+}
+
+static void evalsha_command(struct session *session) {
+    eval(session, true, false);
+}
+
+static void eval_ro_command(struct session *session) {
+    eval(session, false, true);
+}
+
+static void evalsha_ro_command(struct session *session) {
+    eval(session, true, true);
+}
+
+static unsigned eval_flags(const struct worker *worker, const struct command *command,
+                           const struct span *args, uint32_t args_count) {
+    (void)worker;
+    (void)args_count;
+    return scripts_source_flags(command, args[1]);
+}
+
+static unsigned evalsha_flags(const struct worker *worker, const struct command *command,
+                              const struct span *args, uint32_t args_count) {
+    (void)args_count;
+    unsigned char sha[SHA1_BYTES];
+    struct script *script = script_parse_sha(args[1], sha)
+                                ? script_store_find(&worker->node->scripts->store, sha)
+                                : NULL;
+    if (script == NULL) {
+        return command->flags;
+    }
+    unsigned flags = scripts_source_flags(command, span_of(script->source, script->length));
+    script_release(script);
+    return flags;
+}
+
+#define EVAL_ROW                                                                                   \
+    .arity = -3, .rules = RULE_RUNS_SCRIPT, .categories = CATEGORY_SCRIPTING,                      \
+    .group = "scripting", .complexity = "Depends on the script that is executed."
+
+const struct command eval_commands[] = {
+    {
+        EVAL_ROW,
+        .name = "eval",
+        .flags = SCRIPT_RUN_FLAGS | COMMAND_MAY_REPLICATE,
+        .features = FEATURES_COLLECTIONS,
+        .keys = SCRIPT_RUN_KEYS(
+            KEY_RW | KEY_ACCESS | KEY_UPDATE,
+            "We cannot tell how the keys will be used so we assume the worst, RW and "
+            "UPDATE"),
+        .find_flags = eval_flags,
+        .session = eval_command,
+        .since = "2.6.0",
+        .summary = "Runs a script in Lua.",
+        .syntax = "script numkeys(integer) [key [key ...]] [arg [arg ...]]",
+    },
+    {
+        EVAL_ROW,
+        .name = "evalsha",
+        .flags = SCRIPT_RUN_FLAGS | COMMAND_MAY_REPLICATE,
+        .features = FEATURES_COLLECTIONS,
+        .keys = SCRIPT_RUN_KEYS(KEY_RW | KEY_ACCESS | KEY_UPDATE, NULL),
+        .find_flags = evalsha_flags,
+        .session = evalsha_command,
+        .since = "2.6.0",
+        .summary = "Runs a script that the server knows, by its SHA-1.",
+        .syntax = "sha1 numkeys(integer) [key [key ...]] [arg [arg ...]]",
+    },
+    {
+        EVAL_ROW,
+        .name = "eval_ro",
+        .flags = SCRIPT_RUN_FLAGS | COMMAND_READONLY,
+        .keys = SCRIPT_RUN_KEYS(
+            KEY_RO | KEY_ACCESS,
+            "We cannot tell how the keys will be used so we assume the worst, RO and "
+            "ACCESS"),
+        .find_flags = eval_flags,
+        .session = eval_ro_command,
+        .since = "7.0.0",
+        .summary = "Runs a script in Lua that writes nothing.",
+        .syntax = "script numkeys(integer) [key [key ...]] [arg [arg ...]]",
+    },
+    {
+        EVAL_ROW,
+        .name = "evalsha_ro",
+        .flags = SCRIPT_RUN_FLAGS | COMMAND_READONLY,
+        .keys = SCRIPT_RUN_KEYS(KEY_RO | KEY_ACCESS, NULL),
+        .find_flags = evalsha_flags,
+        .session = evalsha_ro_command,
+        .since = "7.0.0",
+        .summary = "Runs a script that the server knows and that writes nothing.",
+        .syntax = "sha1 numkeys(integer) [key [key ...]] [arg [arg ...]]",
+    },
+    {0},
+};

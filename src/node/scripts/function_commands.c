@@ -1,0 +1,489 @@
+/* FUNCTION and its subcommands. */
+#include "base/glob.h"
+#include "base/io/clock.h"
+#include "core/store/payload/dump_footer.h"
+#include "core/store/payload/value_codec.h"
+#include "node/scripts/long_runs.h"
+#include "node/scripts/scripts.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+
+/* Libraries are data, so a reply that shows or changes them waits for the quorum. A node of a
+ * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */
+static void note_libraries(const struct session *session) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (cluster == NULL ||
+        cluster->map->shards[cluster->map->nodes[cluster->myself].shard].slots > 0) {
+        gate_note_data(session->connection);
+    }
+}
+
+static void reply_text(struct session *session, struct buffer *error) {
+    buffer_append_byte(error, '\0');
+    reply_error(session->reply, error->bytes);
+}
+
+/* ---- changes ---- */
+
+static void emit(struct session *session, const struct effect *effect) {
+    struct worker *worker = session->worker;
+    struct call call = {
+        .environment = &worker->executor.environment,
+        .command = session->command->command,
+        .reply = session->reply,
+        .now_ms = worker->now_ms,
+    };
+    call_emit_to_database(&call, effect);
+    worker->executor.changes += call.changes;
+}
+
+static void put(struct session *session, struct span name, struct span source) {
+    emit(session, &(struct effect){.kind = EFFECT_LIBRARY_PUT, .field = name, .value = source});
+}
+
+/* The machine has made the change itself. */
+static void note_version(struct session *session, struct machine *machine) {
+    machine->libraries.version = scripts_libraries(session_node(session))->version;
+    machine->libraries.is_known = true;
+}
+
+static struct function_library *find_library(const struct machine *machine, struct span name) {
+    LIST_FOR_EACH(link, &machine->libraries.libraries) {
+        struct function_library *library = LIST_ENTRY(link, struct function_library, link);
+        if (span_equal(span_of_string(library->name), name)) {
+            return library;
+        }
+    }
+    return NULL;
+}
+
+/* FUNCTION LOAD [REPLACE] source */
+static void load_command(struct session *session) {
+    note_libraries(session);
+    struct machine *machine = scripts_machine(session->worker);
+    const struct libraries *libraries = scripts_libraries(session_node(session));
+    struct span source = session->args[session->args_count - 1];
+    bool replaces = session->args_count > 3;
+    for (uint32_t i = 2; i + 1 < session->args_count; i++) {
+        struct span word = session->args[i];
+        if (!span_is(word, "replace")) {
+            reply_error_format(session->reply, "ERR Unknown option given: %.*s", (int)word.length,
+                               word.bytes);
+            return;
+        }
+    }
+    functions_follow(machine, libraries);
+    struct buffer error = BUFFER_EMPTY;
+    struct buffer name_text = BUFFER_EMPTY;
+    struct span name = span_of(NULL, 0);
+    struct function_library *library = NULL;
+    if (library_read_name(source, &name_text, &error)) {
+        name = buffer_span(&name_text);
+        if (libraries_find(libraries, name) != NULL && !replaces) {
+            buffer_format(&error, "ERR Library '%.*s' already exists", (int)name.length,
+                          name.bytes);
+        } else {
+            library = functions_load(machine, source, name, &error);
+        }
+    }
+    if (library == NULL) {
+        reply_text(session, &error);
+    } else {
+        struct function_library *before = find_library(machine, name);
+        if (before != NULL) {
+            functions_drop(machine, before);
+        }
+        functions_keep(machine, library);
+        put(session, name, source);
+        note_version(session, machine);
+        reply_bulk(session->reply, name);
+    }
+    buffer_free(&name_text);
+    buffer_free(&error);
+}
+
+static void delete_command(struct session *session) {
+    note_libraries(session);
+    struct span name = session->args[2];
+    if (libraries_find(scripts_libraries(session_node(session)), name) == NULL) {
+        reply_error(session->reply, "ERR Library not found");
+        return;
+    }
+    emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE, .field = name});
+    reply_ok(session->reply);
+}
+
+/* FUNCTION FLUSH [SYNC|ASYNC]: deletes all libraries. */
+static void flush_command(struct session *session) {
+    note_libraries(session);
+    if (session->args_count > 3) {
+        session_reply_usage_error(session);
+        return;
+    }
+    if (!scripts_may_flush(session)) {
+        reply_error(session->reply, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+        return;
+    }
+    emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
+    reply_ok(session->reply);
+}
+
+/* ---- dumps ---- */
+
+/* FUNCTION DUMP: replies with all libraries, as a payload for FUNCTION RESTORE. */
+static void dump_command(struct session *session) {
+    note_libraries(session);
+    struct buffer payload = BUFFER_EMPTY;
+    LIST_FOR_EACH(link, &scripts_libraries(session_node(session))->list) {
+        library_dump_append(&payload, LIST_ENTRY(link, struct library, link)->source);
+    }
+    dump_footer_append(&payload, RDB_VERSION_7_0); /* The first that has functions. */
+    reply_bulk(session->reply, buffer_span(&payload));
+    buffer_free(&payload);
+}
+
+enum restore_policy { RESTORE_APPENDS, RESTORE_REPLACES, RESTORE_FLUSHES };
+
+static bool read_policy(struct session *session, enum restore_policy *policy) {
+    *policy = RESTORE_APPENDS;
+    if (session->args_count == 3 || span_is(session->args[3], "append")) {
+        return true;
+    }
+    if (span_is(session->args[3], "replace")) {
+        *policy = RESTORE_REPLACES;
+    } else if (span_is(session->args[3], "flush")) {
+        *policy = RESTORE_FLUSHES;
+    } else {
+        reply_error(session->reply, "ERR Wrong restore policy given, value should be either FLUSH, "
+                                    "APPEND or REPLACE.");
+        return false;
+    }
+    return true;
+}
+
+/* Adds the payload's libraries. False: the error is appended. */
+static bool read_payload(struct span payload, struct libraries *libraries, bool replaces,
+                         struct buffer *error) {
+    struct rdb_scratch scratch = RDB_SCRATCH_EMPTY;
+    struct span source;
+    struct buffer name_text = BUFFER_EMPTY;
+    bool is_right = true;
+    while (is_right && library_dump_next(&payload, &scratch, &source)) {
+        buffer_clear(&name_text);
+        is_right = library_read_name(source, &name_text, error);
+        struct span name = buffer_span(&name_text);
+        if (is_right && !replaces && libraries_find(libraries, name) != NULL) {
+            buffer_format(error, "ERR Library %.*s already exists", (int)name.length, name.bytes);
+            is_right = false;
+        }
+        if (is_right) {
+            libraries_put(libraries, name, source);
+        }
+    }
+    rdb_scratch_free(&scratch);
+    buffer_free(&name_text);
+    if (is_right && payload.length > 0) {
+        buffer_append_string(error, "ERR failed loading the given functions payload");
+    }
+    return is_right && payload.length == 0;
+}
+
+static void copy_libraries(struct libraries *target, const struct libraries *source) {
+    LIST_FOR_EACH(link, &source->list) {
+        const struct library *library = LIST_ENTRY(link, struct library, link);
+        libraries_put(target, library->name, library->source);
+    }
+}
+
+/* FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]: all libraries or none. */
+static void restore_command(struct session *session) {
+    note_libraries(session);
+    struct span payload = session->args[2];
+    enum restore_policy policy;
+    unsigned version;
+    if (session->args_count > 4) {
+        session_reply_usage_error(session);
+        return;
+    }
+    if (!read_policy(session, &policy)) {
+        return;
+    }
+    if (!dump_footer_take(&payload, &version)) {
+        reply_error(session->reply, "ERR DUMP payload version or checksum are wrong");
+        return;
+    }
+    struct machine *machine = scripts_machine(session->worker);
+    struct libraries wanted;
+    struct buffer error = BUFFER_EMPTY;
+    libraries_init(&wanted);
+    if (policy != RESTORE_FLUSHES) {
+        copy_libraries(&wanted, scripts_libraries(session_node(session)));
+    }
+    bool is_right = read_payload(payload, &wanted, policy == RESTORE_REPLACES, &error);
+    if (is_right) {
+        is_right = functions_try(machine, &wanted, &error);
+    }
+    if (is_right) {
+        emit(session, &(struct effect){.kind = EFFECT_LIBRARY_DELETE});
+        LIST_FOR_EACH(link, &wanted.list) {
+            const struct library *library = LIST_ENTRY(link, struct library, link);
+            put(session, library->name, library->source);
+        }
+        reply_ok(session->reply);
+    } else {
+        reply_text(session, &error);
+    }
+    libraries_clear(&wanted);
+    buffer_free(&error);
+}
+
+/* ---- reports ---- */
+
+static void reply_flags(struct reply *reply, unsigned flags) {
+    flags &= ~(unsigned)SCRIPT_HAS_FLAGS;
+    reply_set(reply, (size_t)__builtin_popcount(flags));
+    for (; flags != 0; flags &= flags - 1) {
+        reply_status(reply, script_flag_name(flags & -flags));
+    }
+}
+
+static size_t count_links(const struct list *list) {
+    size_t count = 0;
+    LIST_FOR_EACH(link, list) {
+        count++;
+    }
+    return count;
+}
+
+static void reply_library(struct reply *reply, const struct function_library *library,
+                          const struct span *source) {
+    reply_map(reply, source == NULL ? 3 : 4);
+    reply_bulk_string(reply, "library_name");
+    reply_bulk_string(reply, library->name);
+    reply_bulk_string(reply, "engine");
+    reply_bulk_string(reply, "LUA");
+    reply_bulk_string(reply, "functions");
+    reply_array(reply, count_links(&library->functions));
+    LIST_FOR_EACH(link, &library->functions) {
+        const struct function *function = LIST_ENTRY(link, struct function, link);
+        reply_map(reply, 3);
+        reply_bulk_string(reply, "name");
+        reply_bulk_string(reply, function->name);
+        reply_bulk_string(reply, "description");
+        if (function->description == NULL) {
+            reply_null(reply);
+        } else {
+            reply_bulk_string(reply, function->description);
+        }
+        reply_bulk_string(reply, "flags");
+        reply_flags(reply, function->flags);
+    }
+    if (source != NULL) {
+        reply_bulk_string(reply, "library_code");
+        reply_bulk(reply, *source);
+    }
+}
+
+/* FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE] */
+static void list_command(struct session *session) {
+    note_libraries(session);
+    const struct span *pattern = NULL;
+    bool has_code = false;
+    for (uint32_t i = 2; i < session->args_count; i++) {
+        struct span word = session->args[i];
+        if (!has_code && span_is(word, "withcode")) {
+            has_code = true;
+        } else if (pattern == NULL && span_is(word, "libraryname")) {
+            if (++i == session->args_count) {
+                reply_error(session->reply, "ERR library name argument was not given");
+                return;
+            }
+            pattern = &session->args[i];
+        } else {
+            reply_error_format(session->reply, "ERR Unknown argument %.*s", (int)word.length,
+                               word.bytes);
+            return;
+        }
+    }
+    struct machine *machine = scripts_machine(session->worker);
+    const struct libraries *libraries = scripts_libraries(session_node(session));
+    functions_follow(machine, libraries);
+    struct reply_mark mark = reply_mark_here(session->reply);
+    size_t count = 0;
+    LIST_FOR_EACH(link, &machine->libraries.libraries) {
+        const struct function_library *library = LIST_ENTRY(link, struct function_library, link);
+        struct span name = span_of_string(library->name);
+        if (pattern == NULL || glob_match_nocase(*pattern, name)) {
+            const struct library *stored = libraries_find(libraries, name);
+            reply_library(session->reply, library, has_code ? &stored->source : NULL);
+            count++;
+        }
+    }
+    reply_array_at(session->reply, mark, count);
+}
+
+/* Replies with the name, the command and the age of the function that keeps the server busy, or
+ * with null. */
+static void reply_running(struct session *session) {
+    struct reply *reply = session->reply;
+    const struct script_run *run = session_node(session)->scripts->busy;
+    if (run == NULL || !run->is_function) {
+        reply_null(reply);
+        return;
+    }
+    reply_map(reply, 3);
+    reply_bulk_string(reply, "name");
+    reply_bulk_string(reply, run->name);
+    reply_bulk_string(reply, "command");
+    const struct span *first = run->keys - 3; /* FCALL, the function, the number of keys */
+    uint32_t count = 3 + run->keys_count + run->args_count;
+    reply_array(reply, count);
+    for (uint32_t i = 0; i < count; i++) {
+        reply_bulk(reply, first[i]);
+    }
+    reply_bulk_string(reply, "duration_ms");
+    reply_integer(reply, (clock_monotonic_us() - run->began_us) / 1000);
+}
+
+static void stats_command(struct session *session) {
+    struct reply *reply = session->reply;
+    struct scripts_figures figures;
+    scripts_read_figures(session->worker, &figures);
+    reply_map(reply, 2);
+    reply_bulk_string(reply, "running_script");
+    reply_running(session);
+    reply_bulk_string(reply, "engines");
+    reply_map(reply, 1);
+    reply_bulk_string(reply, "LUA");
+    reply_map(reply, 2);
+    reply_bulk_string(reply, "libraries_count");
+    reply_integer(reply, (int64_t)figures.libraries);
+    reply_bulk_string(reply, "functions_count");
+    reply_integer(reply, (int64_t)figures.functions);
+}
+
+static void kill_command(struct session *session) {
+    long_runs_kill(session, true);
+}
+
+/* ---- rows ---- */
+
+#define FUNCTION_ROW .categories = CATEGORY_SCRIPTING, .group = "scripting", .since = "7.0.0"
+
+static const char *const tips_of_changes[] = {"request_policy:all_shards",
+                                              "response_policy:all_succeeded", NULL};
+
+static const struct command function_subcommands[] = {
+    {
+        FUNCTION_ROW,
+        .name = "delete",
+        .arity = 3,
+        .flags = COMMAND_WRITE | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .rules = RULE_DELETES,
+        .session = delete_command,
+        .complexity = "O(1)",
+        .summary = "Deletes a library.",
+        .syntax = "library-name(string)",
+        .tips = tips_of_changes,
+    },
+    {
+        FUNCTION_ROW,
+        .name = "dump",
+        .arity = 2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .session = dump_command,
+        .complexity = "O(N) where N is the number of functions",
+        .summary = "Answers all libraries as bytes, for FUNCTION RESTORE.",
+        .syntax = "",
+    },
+    {
+        FUNCTION_ROW,
+        .name = "flush",
+        .arity = -2,
+        .flags = COMMAND_WRITE | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .rules = RULE_DELETES,
+        .session = flush_command,
+        .complexity = "O(N) where N is the number of functions deleted",
+        .summary = "Deletes all libraries.",
+        .syntax = "[flush-type=ASYNC|SYNC]",
+        .tips = tips_of_changes,
+    },
+    {
+        COMMAND_HELP,
+        FUNCTION_ROW,
+        .session = session_help,
+    },
+    {
+        FUNCTION_ROW,
+        .name = "kill",
+        .arity = 2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALLOW_BUSY,
+        .session = kill_command,
+        .complexity = "O(1)",
+        .summary = "Ends the function that runs, if it has not written yet.",
+        .syntax = "",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:one_succeeded"),
+    },
+    {
+        FUNCTION_ROW,
+        .name = "list",
+        .arity = -2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .session = list_command,
+        .complexity = "O(N) where N is the number of functions",
+        .summary = "Lists the libraries and their functions.",
+        .syntax = "[LIBRARYNAME library-name-pattern(string)] [WITHCODE]",
+        .tips = COMMAND_TIPS("nondeterministic_output_order"),
+    },
+    {
+        FUNCTION_ROW,
+        .name = "load",
+        .arity = -3,
+        .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .features = FEATURES_COLLECTIONS,
+        .session = load_command,
+        .complexity = "O(1) (considering compilation time is redundant)",
+        .summary = "Keeps a library of functions.",
+        .syntax = "[REPLACE] function-code(string)",
+        .tips = tips_of_changes,
+    },
+    {
+        FUNCTION_ROW,
+        .name = "restore",
+        .arity = -3,
+        .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .features = FEATURES_COLLECTIONS,
+        .session = restore_command,
+        .complexity = "O(N) where N is the number of functions on the payload",
+        .summary = "Takes over the libraries that FUNCTION DUMP has answered.",
+        .syntax = "serialized-value [FLUSH|APPEND|REPLACE]",
+        .tips = tips_of_changes,
+    },
+    {
+        FUNCTION_ROW,
+        .name = "stats",
+        .arity = 2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALLOW_BUSY | COMMAND_ALL_WORKERS,
+        .session = stats_command,
+        .complexity = "O(1)",
+        .summary = "Tells which function runs long, and how many there are.",
+        .syntax = "",
+        .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:all_shards",
+                             "response_policy:special"),
+    },
+    {0},
+};
+
+const struct command function_commands[] = {
+    {
+        .name = "function",
+        .arity = -2,
+        .subcommands = function_subcommands,
+        .group = "scripting",
+        .since = "7.0.0",
+        .complexity = "That of the subcommand.",
+        .summary = "Keeps libraries of functions, and tells of them.",
+        .syntax = "",
+    },
+    {0},
+};

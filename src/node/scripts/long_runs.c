@@ -1,0 +1,126 @@
+#include "node/scripts/long_runs.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "node/scripts/imported_scripts.h"
+#include "node/scripts/scripts.h"
+#include "node/worker/connection/busy.h"
+
+/* Between two looks at the clients. */
+#define SERVING_PERIOD_US 1000
+
+static const char *busy_error(bool is_function) {
+    return is_function ? "BUSY Redis is busy running a script. You can only call FUNCTION KILL or "
+                         "SHUTDOWN NOSAVE."
+                       : "BUSY Redis is busy running a script. You can only call SCRIPT KILL or "
+                         "SHUTDOWN NOSAVE.";
+}
+
+/* ---- the script's side ---- */
+
+static atomic_uint *state_of(const struct script_run *run) {
+    return &run->worker->node->scripts->long_runs[run->worker->index];
+}
+
+/* Most runs end before the first look, and need neither a clock nor a state. */
+static void begin(struct script_run *run) {
+    run->began_us = clock_monotonic_us();
+    atomic_store(state_of(run), run->has_written   ? LONG_RUN_WRITES
+                                : run->is_function ? LONG_RUN_FUNCTION
+                                                   : LONG_RUN_SCRIPT);
+}
+
+static void begin_busy(struct script_run *run, int64_t elapsed_ms) {
+    run->is_busy = true;
+    run->worker->node->scripts->busy = run;
+    log_warning("A script runs for %lld ms already, and can be ended by %s KILL: %s",
+                (long long)elapsed_ms, run->is_function ? "FUNCTION" : "SCRIPT", run->name);
+    busy_begin(run->worker, busy_error(run->is_function), run->has_written);
+}
+
+static void serve_others(struct script_run *run) {
+    int64_t threshold_ms = run->worker->node->options->busy_reply_threshold;
+    int64_t now_us = clock_monotonic_us();
+    int64_t elapsed_ms = (now_us - run->began_us) / 1000;
+    if (threshold_ms == 0 || elapsed_ms < threshold_ms ||
+        now_us - run->served_us < SERVING_PERIOD_US) {
+        return;
+    }
+    if (!run->is_busy) {
+        if (!isolation_take_node(run)) {
+            return;
+        }
+        begin_busy(run, elapsed_ms);
+    }
+    busy_step(run->worker);
+    run->served_us = clock_monotonic_us();
+}
+
+bool long_run_look_up(struct script_run *run) {
+    if (script_is_imported(run)) {
+        return false; /* It has come to its end before. */
+    }
+    if (run->began_us == 0) {
+        begin(run);
+    }
+    if (!isolation_goes_on(run)) {
+        return true;
+    }
+    serve_others(run);
+    return run->retry != SCRIPT_NO_RETRY || atomic_load(state_of(run)) == LONG_RUN_KILLED;
+}
+
+bool long_run_may_write(struct script_run *run) {
+    return run->began_us == 0 || atomic_exchange(state_of(run), LONG_RUN_WRITES) != LONG_RUN_KILLED;
+}
+
+void long_run_end(struct script_run *run) {
+    if (LIKELY(run->began_us == 0)) {
+        return;
+    }
+    if (atomic_exchange(state_of(run), LONG_RUN_NONE) == LONG_RUN_KILLED) {
+        run->retry = SCRIPT_NO_RETRY; /* The client was told that it ends. */
+    }
+    if (run->is_busy) {
+        busy_end(run->worker);
+        run->worker->node->scripts->busy = NULL;
+    }
+}
+
+/* ---- the clients' side ---- */
+
+bool long_runs_any(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (atomic_load(&node->scripts->long_runs[i]) != LONG_RUN_NONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void long_runs_kill(struct session *session, bool is_function) {
+    const struct node *node = session_node(session);
+    bool is_killed = false;
+    bool is_other_kind = false;
+    bool has_written = false;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        unsigned state = is_function ? LONG_RUN_FUNCTION : LONG_RUN_SCRIPT;
+        is_killed |=
+            atomic_compare_exchange_strong(&node->scripts->long_runs[i], &state, LONG_RUN_KILLED) ||
+            state == LONG_RUN_KILLED;
+        has_written |= state == LONG_RUN_WRITES;
+        is_other_kind |= state == (is_function ? LONG_RUN_SCRIPT : LONG_RUN_FUNCTION);
+    }
+    if (is_killed) {
+        reply_ok(session->reply);
+    } else if (has_written) {
+        reply_error(session->reply,
+                    "UNKILLABLE Sorry the script already executed write commands against the "
+                    "dataset. You can either wait the script termination or kill the server in a "
+                    "hard way using the SHUTDOWN NOSAVE command.");
+    } else if (is_other_kind) {
+        reply_error(session->reply, busy_error(!is_function));
+    } else {
+        reply_error(session->reply, "NOTBUSY No scripts in execution right now.");
+    }
+}

@@ -1,0 +1,37 @@
+/* Long runs: scripts that run for more than a moment, which SCRIPT KILL and FUNCTION KILL can end.
+ *
+ * After busy-reply-threshold the script is busy: it stops all other workers, and serves the clients
+ * of all of them in between (node/worker/connection/busy.h). So each client gets the answers that
+ * Redis gives then, whichever worker it is connected to.
+ *
+ * Thread: that of the script. KILL comes from any worker.
+ */
+#ifndef TARN_SCRIPTS_LONG_RUNS_H
+#define TARN_SCRIPTS_LONG_RUNS_H
+
+#include "node/worker/session/session.h"
+
+struct script_run;
+
+/* The script that a worker runs. */
+enum long_run {
+    LONG_RUN_NONE, /* or one that has only begun */
+    LONG_RUN_SCRIPT,
+    LONG_RUN_FUNCTION,
+    LONG_RUN_WRITES, /* it has written, and cannot be killed any more */
+    LONG_RUN_KILLED,
+};
+
+/* To be called again and again while it runs. True: it is to end. */
+bool long_run_look_up(struct script_run *run);
+/* It is about to write for the first time. False: it has been killed, and is to end. */
+bool long_run_may_write(struct script_run *run);
+void long_run_end(struct script_run *run);
+
+/* A script runs long on some worker. */
+bool long_runs_any(const struct node *node);
+/* SCRIPT KILL and FUNCTION KILL: ends the script, if it has not written yet. Answers "OK" or an
+ * error. */
+void long_runs_kill(struct session *session, bool is_function);
+
+#endif

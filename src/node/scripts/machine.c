@@ -1,0 +1,273 @@
+#include "node/scripts/machine.h"
+
+#include "base/bytes.h"
+#include "base/hex.h"
+#include "base/interpreter/libraries.h"
+#include "base/memory.h"
+#include "node/scripts/long_runs.h"
+#include "node/scripts/lua_reply.h"
+#include "node/scripts/redis_table.h"
+#include "node/scripts/scripts.h"
+
+#include <lauxlib.h>
+
+/* An idle machine holds no more garbage than that. */
+#define IDLE_BYTES_MAX ((size_t)32 * 1024 * 1024)
+
+/* The collector looks at all that is alive in each of its rounds. Where that is little, a round is
+ * due once there is so much garbage, in percent of it. */
+#define SMALL_BYTES ((size_t)1024 * 1024)
+#define SMALL_PAUSE 300
+#define USUAL_PAUSE 200
+
+/* ---- inside of the interpreter ---- */
+
+/* Ends the collecting of a redis.call() reply: from here on, the client gets what is written. */
+static void answer_client(const struct script_run *run) {
+    struct reply *reply = &run->connection->reply;
+    reply->protocol = run->client_protocol;
+    reply->bytes_max = run->client_bytes_max;
+}
+
+/* Calls a script, which finds KEYS and ARGV among its globals. */
+static void call_script(lua_State *lua, const struct script_run *run) {
+    struct machine *machine = machine_of(lua);
+    argument_table_set(&machine->keys_table, lua, run->keys, run->keys_count);
+    argument_table_set(&machine->args_table, lua, run->args, run->args_count);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, run->function);
+    lua_call(lua, 0, 1);
+}
+
+/* The table on the top of the stack is the error of a command, which was counted there. */
+static bool is_counted(lua_State *lua) {
+    lua_pushliteral(lua, "ignore_error_stats_update");
+    lua_rawget(lua, -2);
+    bool is_counted = lua_toboolean(lua, -1) != 0;
+    lua_pop(lua, 1);
+    return is_counted;
+}
+
+static int run(lua_State *lua) {
+    struct script_run *run = lua_touserdata(lua, 1);
+    lua_settop(lua, 0);
+    if (run->is_function) {
+        lua_rawgeti(lua, LUA_REGISTRYINDEX, run->function);
+        argument_table_push(lua, run->keys, run->keys_count);
+        argument_table_push(lua, run->args, run->args_count);
+        lua_call(lua, 2, 1);
+    } else {
+        call_script(lua, run);
+    }
+    /* If Lua had no memory for the answer of a call, and the script went on, it is still here. */
+    reply_rewind(&run->connection->reply, run->mark);
+    answer_client(run);
+    lua_pushvalue(lua, -1);
+    lua_reply_write(lua, &run->connection->reply, run->protocol);
+    run->is_no_error = run->connection->reply.buffer.bytes[run->mark.at] == '-' && is_counted(lua);
+    return 0;
+}
+
+struct compilation {
+    struct span source;
+    int function;
+};
+
+static int compile(lua_State *lua) {
+    struct compilation *compilation = lua_touserdata(lua, 1);
+    if (interpreter_load(lua, compilation->source, "@user_script")) {
+        compilation->function = luaL_ref(lua, LUA_REGISTRYINDEX);
+        return 0;
+    }
+    return lua_error(lua);
+}
+
+/* ---- long runs ---- */
+
+static void set_pause(const struct interpreter *interpreter) {
+    lua_gc(interpreter->lua, LUA_GCSETPAUSE,
+           interpreter->used_bytes < SMALL_BYTES ? SMALL_PAUSE : USUAL_PAUSE);
+}
+
+/* For interpreter.must_end. */
+static bool look_up(void *context) {
+    struct machine *machine = context;
+    set_pause(machine->interpreter);
+    return machine->run == NULL ? functions_end_loading(&machine->libraries)
+                                : long_run_look_up(machine->run);
+}
+
+/* ---- lifecycle ---- */
+
+struct machine *machine_new(void) {
+    struct machine *machine = memory_alloc_zeroed(sizeof(*machine));
+    struct interpreter *interpreter = interpreter_new(INTERPRETER_BYTES_MAX);
+    interpreter->context = machine;
+    interpreter->must_end = look_up;
+    machine->interpreter = interpreter;
+    machine->run_entry = interpreter_add_entry(interpreter, run);
+    machine->compile_entry = interpreter_add_entry(interpreter, compile);
+    argument_table_open(&machine->keys_table, interpreter->lua, "KEYS");
+    argument_table_open(&machine->args_table, interpreter->lua, "ARGV");
+    lua_newtable(interpreter->lua);
+    machine->ok_table = luaL_ref(interpreter->lua, LUA_REGISTRYINDEX);
+    redis_table_open(interpreter);
+    functions_open(machine);
+    interpreter_collect(interpreter);
+    return machine;
+}
+
+void machine_forget(struct machine *machine) {
+    size_t at = 0;
+    for (struct compiled *compiled;
+         (compiled = sha_table_next(&machine->functions, &at)) != NULL;) {
+        luaL_unref(machine->interpreter->lua, LUA_REGISTRYINDEX, compiled->function);
+        if (compiled->script != NULL) {
+            script_release(compiled->script);
+        }
+        memory_free(compiled);
+    }
+    sha_table_free(&machine->functions);
+    memset(machine->recent, 0, sizeof(machine->recent));
+    interpreter_collect(machine->interpreter);
+}
+
+void machine_free(struct machine *machine) {
+    functions_close(machine);
+    machine_forget(machine);
+    interpreter_free(machine->interpreter);
+    memory_free(machine->args);
+    memory_free(machine->numbers);
+    buffer_free(&machine->counts.commands);
+    memory_free(machine);
+}
+
+/* ---- functions ---- */
+
+struct compiled *machine_find_name(struct machine *machine, struct span name) {
+    if (name.length != SHA1_TEXT_BYTES) {
+        return NULL;
+    }
+    uint64_t hash = bytes_load_u64(name.bytes) * UINT64_C(0x9e3779b97f4a7c15);
+    struct compiled **recent = &machine->recent[hash >> (64 - MACHINE_RECENT_BITS)];
+    if (LIKELY(*recent != NULL && memcmp((*recent)->name, name.bytes, SHA1_TEXT_BYTES) == 0)) {
+        return *recent;
+    }
+    unsigned char sha[SHA1_BYTES];
+    struct compiled *found = script_parse_sha(name, sha) ? machine_find(machine, sha) : NULL;
+    if (found != NULL) {
+        *recent = found;
+    }
+    return found;
+}
+
+/* A reference to a function of the source, or LUA_NOREF: the error is appended. */
+static int make_function(struct machine *machine, struct span source, unsigned *flags,
+                         struct buffer *error) {
+    struct compilation compilation = {.function = LUA_NOREF};
+    if (!script_read_flags(source, &compilation.source, flags, error)) {
+        return LUA_NOREF;
+    }
+    lua_State *lua = machine->interpreter->lua;
+    if (interpreter_run(machine->interpreter, machine->compile_entry, &compilation) != 0) {
+        buffer_format(error, "ERR Error compiling script (new function): %s",
+                      lua_tostring(lua, -1));
+    }
+    lua_settop(lua, 0);
+    return compilation.function;
+}
+
+struct compiled *machine_compile(struct machine *machine, const unsigned char sha[SHA1_BYTES],
+                                 struct span source, struct buffer *error) {
+    if (machine->functions.count >= MACHINE_FUNCTIONS_MAX) {
+        machine_forget(machine);
+    }
+    unsigned flags;
+    int function = make_function(machine, source, &flags, error);
+    if (function == LUA_NOREF) {
+        return NULL;
+    }
+    struct compiled *compiled = memory_alloc_zeroed(sizeof(*compiled));
+    memcpy(compiled->sha, sha, SHA1_BYTES);
+    hex_write(compiled->name, sha, SHA1_BYTES);
+    compiled->flags = flags;
+    compiled->function = function;
+    sha_table_add(&machine->functions, compiled);
+    return compiled;
+}
+
+bool machine_check(struct machine *machine, struct span source, struct buffer *error) {
+    unsigned flags;
+    int function = make_function(machine, source, &flags, error);
+    luaL_unref(machine->interpreter->lua, LUA_REGISTRYINDEX, function);
+    return function != LUA_NOREF;
+}
+
+/* ---- runs ---- */
+
+bool machine_append_message(lua_State *lua, struct buffer *text) {
+    if (lua_istable(lua, -1)) {
+        lua_pushliteral(lua, "err");
+        lua_rawget(lua, -2);
+        buffer_append_string(text,
+                             lua_isstring(lua, -1) ? lua_tostring(lua, -1) : "ERR unknown error");
+        lua_pop(lua, 1);
+        return is_counted(lua);
+    }
+    buffer_append_string(text, "ERR ");
+    if (lua_isstring(lua, -1)) {
+        buffer_append_string(text, lua_tostring(lua, -1));
+    } else {
+        buffer_append_string(text, lua_isboolean(lua, -1)
+                                       ? (lua_toboolean(lua, -1) ? "true" : "false")
+                                       : luaL_typename(lua, -1));
+    }
+    return false;
+}
+
+static void write_failure(const struct interpreter *interpreter, struct script_run *run) {
+    struct buffer text = BUFFER_EMPTY;
+    run->is_no_error = machine_append_message(interpreter->lua, &text);
+    if (interpreter->error_source[0] != '\0') {
+        buffer_format(&text, " script: %s, on %s:%d.", run->name, interpreter->error_source,
+                      interpreter->error_line);
+    }
+    buffer_append_byte(&text, '\0');
+    reply_error(&run->connection->reply, text.bytes);
+    buffer_free(&text);
+}
+
+void machine_run(struct machine *machine, struct script_run *run) {
+    struct interpreter *interpreter = machine->interpreter;
+    struct connection *connection = run->connection;
+    uint32_t database = connection->database;
+    unsigned was_in_script = connection->flags & CONNECTION_IN_SCRIPT;
+    ASSERT(machine->run == NULL && was_in_script == 0);
+    run->protocol = 2;
+    run->client_protocol = connection->reply.protocol;
+    run->client_bytes_max = connection->reply.bytes_max;
+    connection->reply.bytes_max = 0;
+    run->mark = reply_mark_here(&connection->reply);
+    machine->run = run;
+    connection->flags |= CONNECTION_IN_SCRIPT;
+    if ((connection->flags & CONNECTION_IN_EXEC) == 0) {
+        run->worker->time_us = 0;
+    }
+    int status = interpreter_run(interpreter, machine->run_entry, run);
+    connection->flags &= ~(unsigned)CONNECTION_IN_SCRIPT;
+    answer_client(run);
+    connection->database = database;
+    machine->run = NULL;
+    long_run_end(run);
+    if (UNLIKELY(run->retry != SCRIPT_NO_RETRY)) {
+        reply_rewind(&connection->reply, run->mark);
+    } else if (status != 0) {
+        reply_rewind(&connection->reply, run->mark);
+        write_failure(interpreter, run);
+    }
+    lua_settop(interpreter->lua, 0);
+    if (UNLIKELY(interpreter->used_bytes > IDLE_BYTES_MAX)) {
+        interpreter_collect(interpreter);
+    }
+    set_pause(interpreter);
+    json_options_reset(&interpreter->json);
+}

@@ -1,0 +1,112 @@
+/* Machine: what runs the scripts of one worker: an interpreter, and the functions that it has made
+ * of scripts. Used by the worker's thread, or while that stands still.
+ *
+ * A run is all there is between a command and a script: redis.call() finds it in the machine.
+ */
+#ifndef TARN_SCRIPTS_MACHINE_H
+#define TARN_SCRIPTS_MACHINE_H
+
+#include "base/interpreter/interpreter.h"
+#include "node/scripts/argument_table.h"
+#include "node/scripts/functions.h"
+#include "node/scripts/isolation.h"
+#include "node/scripts/script.h"
+#include "node/worker/session/session.h"
+
+/* Functions that a machine keeps. Beyond that it forgets them all, and makes anew those that are
+ * still called. */
+#define MACHINE_FUNCTIONS_MAX 2000
+
+/* A script, ready to be called. */
+struct compiled {
+    unsigned char sha[SHA1_BYTES];
+    char name[SHA1_TEXT_BYTES + 1];
+    unsigned flags; /* enum script_flag */
+    int function;   /* a reference */
+    struct script *script;
+};
+
+struct script_run {
+    struct worker *worker;
+    struct connection *connection;
+    const char *name; /* in errors */
+    int function;
+    const struct span *keys;
+    uint32_t keys_count;
+    const struct span *args;
+    uint32_t args_count;
+    unsigned flags;    /* enum script_flag */
+    bool is_read_only; /* no-writes, or called by EVAL_RO and its like */
+    bool is_no_error;  /* the answer is an error that a command inside has counted */
+    bool has_written;  /* it has called a command that writes */
+    bool is_function;  /* called by FCALL, which FUNCTION KILL ends */
+    bool has_ok;       /* it has got the machine's ok_table */
+    bool is_busy;      /* it runs for longer than busy-reply-threshold */
+    bool has_token;    /* it may write beside other workers: isolation.h */
+    enum script_retry retry;
+    atomic_uint *stopped_runs; /* its script's, or its function's */
+    int64_t began_us;          /* about: when the interpreter first looked up; 0: not yet */
+    int64_t served_us;         /* when other clients were last served */
+    int protocol;              /* of what redis.call() answers: redis.setresp() */
+    int client_protocol;       /* of the script's own answer */
+    size_t client_bytes_max;   /* likewise: its commands answer the script whole */
+    int32_t slot;              /* in a cluster: of its keys so far, or -1 */
+    struct reply_mark mark;
+};
+
+/* Places for functions that EVALSHA finds without reading the digits of its SHA-1: a power of
+ * two. */
+#define MACHINE_RECENT_BITS 6
+
+struct number_text {
+    char bytes[NUMBER_DOUBLE_TEXT_BYTES_MAX];
+};
+
+struct machine {
+    struct interpreter *interpreter;
+    struct sha_table functions;                        /* of struct compiled */
+    struct compiled *recent[1 << MACHINE_RECENT_BITS]; /* by a hash of the name */
+    struct function_set libraries;
+    struct script_run *run;      /* the one that is under way, or NULL */
+    struct span *args;           /* of redis.call() */
+    struct number_text *numbers; /* the texts of those that are numbers */
+    uint32_t args_capacity;
+    struct isolation_counts counts;
+    struct argument_table keys_table;
+    struct argument_table args_table;
+    int ok_table;  /* a reference to {ok = "OK"}, once a command has answered it */
+    int run_entry; /* references for interpreter_run() */
+    int compile_entry;
+};
+
+struct machine *machine_new(void);
+void machine_free(struct machine *machine);
+
+static inline struct machine *machine_of(lua_State *lua) {
+    return interpreter_of(lua)->context;
+}
+
+/* The function of a script that was compiled here, or NULL. */
+static inline struct compiled *machine_find(const struct machine *machine,
+                                            const unsigned char sha[SHA1_BYTES]) {
+    return sha_table_find(&machine->functions, sha);
+}
+/* The same by the text of the SHA-1. */
+struct compiled *machine_find_name(struct machine *machine, struct span name);
+/* Makes a function of the source. NULL: the error is appended. The caller adds the script that the
+ * function holds. */
+struct compiled *machine_compile(struct machine *machine, const unsigned char sha[SHA1_BYTES],
+                                 struct span source, struct buffer *error);
+/* Whether the source can be compiled; if not, the error is appended. */
+bool machine_check(struct machine *machine, struct span source, struct buffer *error);
+/* Forgets all functions. */
+void machine_forget(struct machine *machine);
+
+/* Appends the message of the error on the top of Lua's stack. True: a command inside has counted it
+ * already. */
+bool machine_append_message(lua_State *lua, struct buffer *text);
+
+/* Calls run->function, and writes its answer to the connection's reply. */
+void machine_run(struct machine *machine, struct script_run *run);
+
+#endif

@@ -1,0 +1,147 @@
+/* SCRIPT and its subcommands. */
+#include "base/hex.h"
+#include "node/scripts/long_runs.h"
+#include "node/scripts/scripts.h"
+
+static void load_command(struct session *session) {
+    struct machine *machine = scripts_machine(session->worker);
+    struct span source = session->args[2];
+    unsigned char sha[SHA1_BYTES];
+    sha1_bytes(source, sha);
+    if (machine_find(machine, sha) == NULL) {
+        struct buffer error = BUFFER_EMPTY;
+        bool is_right = machine_check(machine, source, &error);
+        buffer_append_byte(&error, '\0');
+        if (!is_right) {
+            reply_error(session->reply, error.bytes);
+        }
+        buffer_free(&error);
+        if (!is_right) {
+            return;
+        }
+    }
+    script_release(script_store_add(&session_node(session)->scripts->store, sha, source, true));
+    char text[SHA1_TEXT_BYTES];
+    hex_write(text, sha, SHA1_BYTES);
+    reply_bulk(session->reply, span_of(text, sizeof(text)));
+}
+
+static void exists_command(struct session *session) {
+    reply_array(session->reply, session->args_count - 2);
+    for (uint32_t i = 2; i < session->args_count; i++) {
+        unsigned char sha[SHA1_BYTES];
+        bool is_there = script_parse_sha(session->args[i], sha) &&
+                        script_store_has(&session_node(session)->scripts->store, sha);
+        reply_integer(session->reply, is_there);
+    }
+}
+
+static void flush_command(struct session *session) {
+    if (!scripts_may_flush(session)) {
+        reply_error(session->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+        return;
+    }
+    scripts_flush(session_node(session)->scripts);
+    reply_ok(session->reply);
+}
+
+/* There is no debugger: scripts run as always. */
+static void debug_command(struct session *session) {
+    struct span mode = session->args[2];
+    if (span_is(mode, "no")) {
+        reply_ok(session->reply);
+    } else if (span_is(mode, "yes") || span_is(mode, "sync")) {
+        reply_error(session->reply, "ERR This server has no debugger for scripts");
+    } else {
+        reply_error(session->reply, "ERR Use SCRIPT DEBUG YES/SYNC/NO");
+    }
+}
+
+static void kill_command(struct session *session) {
+    long_runs_kill(session, false);
+}
+
+#define SCRIPT_ROW .categories = CATEGORY_SCRIPTING, .group = "scripting"
+
+static const struct command script_subcommands[] = {
+    {
+        SCRIPT_ROW,
+        .name = "debug",
+        .arity = 3,
+        .flags = COMMAND_NO_SCRIPT,
+        .session = debug_command,
+        .since = "3.2.0",
+        .complexity = "O(1)",
+        .summary = "Ends debugging, which this server does not have.",
+        .syntax = "<mode=YES|SYNC|NO>",
+    },
+    {
+        SCRIPT_ROW,
+        .name = "exists",
+        .arity = -3,
+        .flags = COMMAND_NO_SCRIPT,
+        .session = exists_command,
+        .since = "2.6.0",
+        .complexity = "O(N), N being the number of scripts",
+        .summary = "Tells which of these scripts the server knows.",
+        .syntax = "sha1 [sha1 ...]",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:agg_logical_and"),
+    },
+    {
+        SCRIPT_ROW,
+        .name = "flush",
+        .arity = -2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
+        .session = flush_command,
+        .since = "2.6.0",
+        .complexity = "O(N), N being the number of scripts",
+        .summary = "Forgets all scripts.",
+        .syntax = "[flush-type=ASYNC@6.2.0|SYNC@6.2.0]",
+        .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
+    },
+    {
+        COMMAND_HELP,
+        SCRIPT_ROW,
+        .session = session_help,
+        .since = "5.0.0",
+    },
+    {
+        SCRIPT_ROW,
+        .name = "kill",
+        .arity = 2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_ALLOW_BUSY,
+        .session = kill_command,
+        .since = "2.6.0",
+        .complexity = "O(1)",
+        .summary = "Ends the script that runs, if it has not written yet.",
+        .syntax = "",
+        .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:one_succeeded"),
+    },
+    {
+        SCRIPT_ROW,
+        .name = "load",
+        .arity = 3,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_STALE,
+        .session = load_command,
+        .since = "2.6.0",
+        .complexity = "O(N), N being the length of the script",
+        .summary = "Keeps a script for EVALSHA, and answers its SHA-1.",
+        .syntax = "script",
+        .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
+    },
+    {0},
+};
+
+const struct command script_commands[] = {
+    {
+        .name = "script",
+        .arity = -2,
+        .subcommands = script_subcommands,
+        .group = "scripting",
+        .since = "2.6.0",
+        .complexity = "That of the subcommand.",
+        .summary = "Keeps scripts, and tells of them.",
+        .syntax = "",
+    },
+    {0},
+};

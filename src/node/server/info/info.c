@@ -1,0 +1,137 @@
+/* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
+ * the sections "waits" and "workers", and the fields that begin with "tarn_". A section is a
+ * function, and a field a call in it: base/protocol/info_fields.h.
+ */
+#include "node/server/info/info.h"
+
+#include "node/replication/replication_info.h"
+
+enum section_use {
+    DEFAULT = 1 << 0,  /* INFO without arguments has it */
+    SURVEYED = 1 << 1, /* a survey has it, so it must not need a stop */
+};
+
+struct section {
+    const char *name;
+    const char *title;
+    /* One of these two. */
+    void (*append)(struct buffer *info, struct server *server);
+    void (*append_tallied)(struct buffer *info, struct server *server, const struct tally *tally);
+    unsigned parts; /* that the tally must have: enum tally_part */
+    unsigned uses;  /* enum section_use */
+};
+
+static void info_modules(struct buffer *info, struct server *server) {
+    (void)info;
+    (void)server;
+}
+
+static const struct section sections[] = {
+    {"server", "Server", NULL, info_server, 0, DEFAULT | SURVEYED},
+    {"tls", "TLS", info_tls, NULL, 0, DEFAULT | SURVEYED},
+    {"clients", "Clients", NULL, info_clients, TALLY_CONNECTIONS | TALLY_TRACKING,
+     DEFAULT | SURVEYED},
+    {"memory", "Memory", NULL, info_memory, TALLY_CONNECTIONS | TALLY_MEMORY, DEFAULT | SURVEYED},
+    {"persistence", "Persistence", NULL, info_persistence, 0, DEFAULT | SURVEYED},
+    {"threads", "Threads", info_threads, NULL, 0, 0},
+    {"stats", "Stats", NULL, info_stats, TALLY_TOPICS | TALLY_TRACKING | TALLY_SCRIPTS,
+     DEFAULT | SURVEYED},
+    {"replication", "Replication", info_replication, NULL, 0, DEFAULT | SURVEYED},
+    {"cpu", "CPU", info_cpu, NULL, 0, DEFAULT | SURVEYED},
+    {"hotkeys", "Hotkeys", info_hot_keys, NULL, 0, DEFAULT},
+    {"modules", "Modules", info_modules, NULL, 0, DEFAULT},
+    {"commandstats", "Commandstats", NULL, info_command_stats, TALLY_COMMANDS, 0},
+    {"errorstats", "Errorstats", NULL, info_error_stats, TALLY_ERRORS, DEFAULT},
+    {"latencystats", "Latencystats", NULL, info_latency_stats, TALLY_COMMANDS, 0},
+    {"waits", "Waits", NULL, info_waits, TALLY_COMMANDS, 0},
+    {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
+    {"workers", "Workers", info_workers, NULL, 0, 0},
+    {"keyspace", "Keyspace", NULL, info_keyspace, TALLY_DATABASES, DEFAULT | SURVEYED},
+};
+
+#define SECTIONS_COUNT (sizeof(sections) / sizeof(sections[0]))
+
+static bool is_wanted(const struct section *section, const struct span *names, uint32_t count) {
+    const bool is_default = (section->uses & DEFAULT) != 0;
+    if (count == 0) {
+        return is_default;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (span_is(names[i], section->name) || span_is(names[i], "all") ||
+            span_is(names[i], "everything") || (is_default && span_is(names[i], "default"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void append_section(struct buffer *info, const struct section *section,
+                           struct server *server, const struct tally *tally) {
+    if (section->append != NULL) {
+        section->append(info, server);
+    } else {
+        section->append_tallied(info, server, tally);
+    }
+}
+
+static bool is_there(const struct section *section, const struct server *server) {
+    return section->append != info_tls || tls_options_are_on(&server->options->tls);
+}
+
+void info_append_surveyed(struct buffer *info, struct server *server, const struct tally *tally) {
+    for (size_t i = 0; i < SECTIONS_COUNT; i++) {
+        if ((sections[i].uses & SURVEYED) != 0 && is_there(&sections[i], server)) {
+            append_section(info, &sections[i], server, tally);
+        }
+    }
+}
+
+/* Appends the sections that the arguments name; without any, the default ones. */
+static void append_sections(struct buffer *info, const struct session *session) {
+    struct server *server = session_server(session);
+    const struct section *wanted[SECTIONS_COUNT];
+    size_t count = 0;
+    unsigned parts = 0;
+    for (size_t i = 0; i < SECTIONS_COUNT; i++) {
+        if (is_there(&sections[i], server) &&
+            is_wanted(&sections[i], session->args + 1, session->args_count - 1)) {
+            wanted[count++] = &sections[i];
+            parts |= sections[i].parts;
+        }
+    }
+    struct tally tally = {.commands = NULL};
+    tally_take(&tally, server, parts);
+    for (size_t i = 0; i < count; i++) {
+        buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", wanted[i]->title);
+        append_section(info, wanted[i], server, &tally);
+        if (wanted[i]->append == info_hot_keys) {
+            info_append_hot_keys(info, session);
+        }
+    }
+    tally_free(&tally);
+}
+
+static void info_command(struct session *session) {
+    struct buffer text = BUFFER_EMPTY;
+    append_sections(&text, session);
+    reply_verbatim(session->reply, "txt", buffer_span(&text));
+    buffer_free(&text);
+}
+
+const struct command info_commands[] = {
+    {
+        .name = "info",
+        .arity = -1,
+        .flags = COMMAND_LOADING | COMMAND_STALE | COMMAND_ALL_WORKERS,
+        .categories = CATEGORY_DANGEROUS,
+        .session = info_command,
+        .group = "server",
+        .since = "1.0.0",
+        .complexity = "O(1)",
+        .summary = "Tells the server's state and counters.",
+        .syntax = "[section ...]",
+        .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:all_shards",
+                             "response_policy:special"),
+    },
+    {0},
+};

@@ -1,0 +1,46 @@
+/* INFO's sections. The table in info.c says which of them a survey has. Those read workers and
+ * stores only through their tally, so any worker may write them without a stop.
+ */
+#ifndef TARN_SERVER_INFO_H
+#define TARN_SERVER_INFO_H
+
+#include "base/protocol/info_fields.h"
+#include "node/server/commands/server_commands.h"
+#include "node/server/info/tally.h"
+
+/* Appends the sections of a survey, without their titles. On any worker. */
+void info_append_surveyed(struct buffer *info, struct server *server, const struct tally *tally);
+
+/* info_sections.c */
+void info_server(struct buffer *info, struct server *server, const struct tally *tally);
+void info_clients(struct buffer *info, struct server *server, const struct tally *tally);
+void info_memory(struct buffer *info, struct server *server, const struct tally *tally);
+void info_stats(struct buffer *info, struct server *server, const struct tally *tally);
+void info_tls(struct buffer *info, struct server *server);
+void info_cpu(struct buffer *info, struct server *server);
+void info_cluster(struct buffer *info, struct server *server);
+/* info_hot_keys.c */
+void info_hot_keys(struct buffer *info, struct server *server);
+/* A line for each hot key. It has the key's name if the session's user may read that key. */
+void info_append_hot_keys(struct buffer *info, const struct session *session);
+/* info_persistence.c */
+void info_persistence(struct buffer *info, struct server *server, const struct tally *tally);
+/* info_lines.c: one line per command, error, cause of waits, worker, database. */
+void info_command_stats(struct buffer *info, struct server *server, const struct tally *tally);
+void info_latency_stats(struct buffer *info, struct server *server, const struct tally *tally);
+void info_error_stats(struct buffer *info, struct server *server, const struct tally *tally);
+void info_waits(struct buffer *info, struct server *server, const struct tally *tally);
+void info_threads(struct buffer *info, struct server *server);
+void info_workers(struct buffer *info, struct server *server);
+void info_keyspace(struct buffer *info, struct server *server, const struct tally *tally);
+/* A worker's line of that section. On its thread, or under a stop. */
+void info_append_worker(struct buffer *text, const struct worker *worker);
+/* The addresses at which the server listens. */
+void info_append_listeners(struct buffer *info, const struct server *server);
+
+/* A command's statistics over all workers. durations: nanoseconds of the runs that were timed.
+ * Under a stop. */
+void info_command_statistics(const struct node *node, size_t number, struct command_statistics *sum,
+                             struct histogram *durations);
+
+#endif

@@ -1,0 +1,139 @@
+#include "base/io/clock.h"
+#include "node/server/info/info.h"
+#include "node/server/persistence.h"
+#include "node/worker/worker.h"
+
+#define US_PER_SECOND 1000000
+
+static const char *status_text(bool has_failed) {
+    return has_failed ? "err" : "ok";
+}
+
+/* Only with appendonly yes. The log may not be open yet: then its figures are 0. */
+static void append_log(struct buffer *info, const struct server *server,
+                       const struct saving_status *status, uint64_t writes_held) {
+    const struct oplog_figures *log = &status->log;
+    char history[HISTORY_TEXT_BYTES] = "";
+    if (status->has_log) {
+        struct history_origin origin = oplog_origin(server->node.log);
+        history_format(history, &origin.history);
+    }
+    info_unsigned(info, "aof_current_size", status->growth_base_bytes + status->grown_bytes);
+    info_unsigned(info, "aof_base_size", status->growth_base_bytes);
+    info_unsigned(info, "aof_pending_rewrite", status->rewrites.is_scheduled);
+    info_unsigned(info, "aof_buffer_length", log->pending_bytes);
+    info_unsigned(info, "aof_pending_bio_fsync", log->unsynced_bytes > 0);
+    info_unsigned(info, "aof_delayed_fsync", log->syncs_delayed);
+    info_text(info, "tarn_log_history", history);
+    info_unsigned(info, "tarn_log_start", log->start);
+    info_unsigned(info, "tarn_log_position", log->end);
+    info_unsigned(info, "tarn_log_written", log->written);
+    info_unsigned(info, "tarn_log_synced", log->synced);
+    info_unsigned(info, "tarn_log_size", log->size_bytes);
+    info_unsigned(info, "tarn_log_segments", log->segments);
+    info_unsigned(info, "tarn_log_unsynced_bytes", log->unsynced_bytes);
+    info_unsigned(info, "tarn_log_appends", log->appends);
+    info_unsigned(info, "tarn_log_appends_handed_over", log->appends_handed_over);
+    info_unsigned(info, "tarn_log_syncs", log->syncs);
+    info_unsigned(info, "tarn_log_failures", log->failures);
+    info_unsigned(info, "tarn_log_writes_held", status->has_log ? writes_held : 0);
+}
+
+/* How far back moments can be rebuilt, and what that takes on disk. */
+static void append_undo(struct buffer *info, const struct server *server,
+                        const struct saving_undo_figures *undo) {
+    const int64_t reach_ms = undo->earliest_ms < 0 ? 0 : clock_wall_ms() - undo->earliest_ms;
+    info_signed(info, "tarn_undo_window_seconds", server->options->server.undo_window_s);
+    info_signed(info, "tarn_undo_earliest_ms", undo->earliest_ms);
+    info_signed(info, "tarn_undo_reach_seconds", reach_ms > 0 ? reach_ms / 1000 : 0);
+    info_unsigned(info, "tarn_undo_disk_bytes", undo->bytes);
+    info_unsigned(info, "tarn_undo_disk_max",
+                  undo->bytes_max == SAVING_DISK_NO_MAX ? 0 : undo->bytes_max);
+    info_unsigned(info, "tarn_undo_snapshots", undo->snapshots);
+}
+
+static void append_loading(struct buffer *info, const struct server *server) {
+    struct persistence_progress progress;
+    persistence_progress(server, &progress);
+    const uint64_t total = progress.total_bytes;
+    const uint64_t done = progress.done_bytes;
+    const int64_t elapsed_us = clock_monotonic_us() - progress.began_us;
+    int64_t eta_s = 1; /* Redis' answer while it is too early to estimate. */
+    if (done > 0 && elapsed_us >= US_PER_SECOND) {
+        double seconds = (double)elapsed_us / US_PER_SECOND;
+        eta_s = (int64_t)(seconds * (double)(total - done) / (double)done);
+    }
+    info_signed(info, "loading_start_time", (clock_wall_us() - elapsed_us) / US_PER_SECOND);
+    info_unsigned(info, "loading_total_bytes", total);
+    info_unsigned(info, "loading_loaded_bytes", done);
+    info_percent(info, "loading_loaded_perc", total == 0 ? 0 : 100 * (double)done / (double)total);
+    info_signed(info, "loading_eta_seconds", eta_s);
+}
+
+void info_persistence(struct buffer *info, struct server *server, const struct tally *tally) {
+    const bool is_loading = atomic_load(&server->node.is_loading);
+    const bool has_log = server->options->server.appendonly;
+    /* The figures before the first save, as redis-server shows them. */
+    struct saving_status status = {
+        .snapshots = {.last_duration_s = -1, .current_duration_s = -1},
+        .rewrites = {.last_duration_s = -1, .current_duration_s = -1},
+        .last_saved_s = server->started_ms / 1000,
+        .undo = {.earliest_ms = -1},
+    };
+    struct saving *saving = atomic_load(&server->saving);
+    if (saving != NULL) {
+        saving_status_read(saving, tally->sums.changes, &status);
+    }
+    const struct saving_tally *snapshots = &status.snapshots;
+    const struct saving_tally *rewrites = &status.rewrites;
+    const double save_percent =
+        status.keys_total == 0 ? 0 : 100 * (double)status.keys_done / (double)status.keys_total;
+    info_bool(info, "loading", is_loading);
+    info_text(info, "async_loading", "0");
+    info_text(info, "current_cow_peak", "0");
+    info_text(info, "current_cow_size", "0");
+    info_text(info, "current_cow_size_age", "0");
+    info_ratio(info, "current_fork_perc", save_percent);
+    info_unsigned(info, "current_save_keys_processed", status.keys_done);
+    info_unsigned(info, "current_save_keys_total", status.keys_total);
+    info_unsigned(info, "rdb_changes_since_last_save", status.changes);
+    info_unsigned(info, "rdb_bgsave_in_progress", snapshots->is_running);
+    info_signed(info, "rdb_last_save_time", status.last_saved_s);
+    info_text(info, "rdb_last_bgsave_status", status_text(snapshots->has_failed));
+    info_signed(info, "rdb_last_bgsave_time_sec", snapshots->last_duration_s);
+    info_signed(info, "rdb_current_bgsave_time_sec", snapshots->current_duration_s);
+    info_unsigned(info, "rdb_saves", snapshots->count);
+    info_unsigned(info, "rdb_saves_consecutive_failures", snapshots->failures_in_a_row);
+    info_text(info, "rdb_last_cow_size", "0");
+    info_unsigned(info, "rdb_last_load_keys_expired", is_loading ? 0 : server->loaded_keys_expired);
+    info_unsigned(info, "rdb_last_load_keys_loaded", is_loading ? 0 : server->loaded_keys);
+    info_bool(info, "aof_enabled", has_log);
+    info_unsigned(info, "aof_rewrite_in_progress", rewrites->is_running);
+    info_unsigned(info, "aof_rewrite_scheduled", rewrites->is_scheduled);
+    info_signed(info, "aof_last_rewrite_time_sec", rewrites->last_duration_s);
+    info_signed(info, "aof_current_rewrite_time_sec", rewrites->current_duration_s);
+    info_text(info, "aof_last_bgrewrite_status", status_text(rewrites->has_failed));
+    info_unsigned(info, "aof_rewrites", rewrites->count);
+    info_unsigned(info, "aof_rewrites_consecutive_failures", rewrites->failures_in_a_row);
+    info_text(info, "aof_last_write_status",
+              status_text(status.has_log && oplog_error(server->node.log) != 0));
+    info_text(info, "aof_last_cow_size", "0");
+    info_text(info, "module_fork_in_progress", "0");
+    info_text(info, "module_fork_last_cow_size", "0");
+    if (has_log) {
+        append_log(info, server, &status, tally->sums.writes_held);
+    }
+    info_bool(info, "tarn_log_is_at_max", node_log_is_at_max(&server->node));
+    info_unsigned(info, "tarn_disk_log_bytes", status.disk_log_bytes);
+    info_unsigned(info, "tarn_disk_old_log_bytes", status.disk_old_bytes);
+    info_unsigned(info, "tarn_disk_divergence_bytes", status.disk_divergence_bytes);
+    info_unsigned(info, "tarn_disk_reserve_bytes", status.disk_reserve_bytes);
+    info_unsigned(info, "tarn_disk_max_bytes",
+                  status.disk_max == SAVING_DISK_NO_MAX ? 0 : status.disk_max);
+    append_undo(info, server, &status.undo);
+    info_unsigned(info, "tarn_cut_early_buckets", status.early_buckets);
+    info_unsigned(info, "tarn_cut_writes_held", status.writes_held);
+    if (is_loading) {
+        append_loading(info, server);
+    }
+}

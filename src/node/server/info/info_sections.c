@@ -1,0 +1,348 @@
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* RUSAGE_THREAD */
+#endif
+
+#include "base/io/clock.h"
+#include "core/commands/redis_version.h"
+#include "node/cluster/cluster.h"
+#include "node/config/process.h"
+#include "node/moves/migrate/migrate.h"
+#include "node/moves/move_progress.h"
+#include "node/replication/link_clients.h"
+#include "node/server/info/figures.h"
+#include "node/server/info/info.h"
+#include "node/server/info/memory_figures.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/hot/read_leases.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#define SECONDS_PER_DAY (24 * 3600)
+#define US_PER_SECOND 1000000
+#define US_PER_MS 1000
+#define KIB 1024.0
+
+static const char *supervised_name(const struct server_options *options) {
+    if (!process_is_supervised(options->supervised)) {
+        return "no";
+    }
+    return getenv("NOTIFY_SOCKET") != NULL ? "systemd" : "upstart";
+}
+
+void info_server(struct buffer *info, struct server *server, const struct tally *tally) {
+    const int64_t uptime_s = (clock_monotonic_us() - server->started_us) / US_PER_SECOND;
+    struct utsname name;
+    char os[256] = "";
+    if (uname(&name) == 0) {
+        snprintf(os, sizeof(os), "%s %s %s", name.sysname, name.release, name.machine);
+    }
+    info_text(info, "redis_version", REDIS_VERSION);
+    info_text(info, "tarn_version", SERVER_VERSION);
+    info_text(info, "redis_git_sha1", "00000000");
+    info_text(info, "redis_git_dirty", "0");
+    info_text(info, "redis_build_id", "0");
+    info_text(info, "redis_mode", server->seat == NULL ? "standalone" : "cluster");
+    info_text(info, "os", os);
+    info_text(info, "arch_bits", "64");
+    info_text(info, "monotonic_clock", "POSIX clock_gettime");
+    info_text(info, "multiplexing_api", "epoll");
+    info_text(info, "atomicvar_api", "c11-builtin");
+    info_text(info, "gcc_version", __VERSION__);
+    info_unsigned(info, "process_id", (uint64_t)getpid());
+    info_text(info, "process_supervised", supervised_name(&server->options->server));
+    info_text(info, "run_id", server->run_id);
+    info_unsigned(info, "tcp_port", (uint64_t)options_main_port(server->options));
+    info_signed(info, "server_time_usec", clock_wall_us());
+    info_signed(info, "uptime_in_seconds", uptime_s);
+    info_signed(info, "uptime_in_days", uptime_s / SECONDS_PER_DAY);
+    info_signed(info, "hz", server->options->worker.hz);
+    info_signed(info, "configured_hz", server->options->worker.hz);
+    info_unsigned(info, "lru_clock", tally->lru_clock);
+    info_text(info, "executable", server->executable);
+    info_text(info, "config_file", config_file(server->config));
+    info_text(info, "io_threads_active", "0");
+    if (atomic_load(&server->shutdown_wait) == SHUTDOWN_WAITS) {
+        /* For its replicas, at most. */
+        int64_t left_us = atomic_load(&server->shutdown_wait_ends_us) - clock_monotonic_us();
+        info_signed(info, "shutdown_in_milliseconds", left_us < 0 ? 0 : left_us / US_PER_MS);
+    }
+    info_unsigned(info, "workers", server->node.worker_count);
+    info_append_listeners(info, server);
+}
+
+void info_clients(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    const struct tally_sums sums = tally->sums;
+    struct cluster_figures cluster;
+    cluster_figures_read(server->seat, &cluster);
+    info_unsigned(info, "connected_clients",
+                  atomic_load(&node->clients) + link_clients_counted(server));
+    info_unsigned(info, "cluster_connections", cluster.links);
+    info_signed(info, "maxclients", server->options->worker.maxclients);
+    info_unsigned(info, "client_recent_max_input_buffer", tally->input_max);
+    info_unsigned(info, "client_recent_max_output_buffer", tally->output_max);
+    info_unsigned(info, "blocked_clients", atomic_load(&node->blocked_clients));
+    info_unsigned(info, "tracking_clients", tally->tracking.clients);
+    info_unsigned(info, "pubsub_clients", sums.subscribers);
+    info_unsigned(info, "watching_clients", sums.watching_clients);
+    info_unsigned(info, "clients_in_timeout_table", atomic_load(&node->blocked_with_timeout));
+    info_unsigned(info, "total_watched_keys", sums.watched_keys);
+    info_unsigned(info, "total_blocking_keys", sums.waited_keys);
+    info_unsigned(info, "total_blocking_keys_on_nokey", sums.waited_keys_removal);
+}
+
+static void policy_found(void *context, struct span name, struct span value) {
+    (void)name;
+    buffer_append_span(context, value);
+    buffer_append_byte(context, '\0');
+}
+
+static void append_policy(struct buffer *info, const struct server *server) {
+    struct span name = span_of_string("maxmemory-policy");
+    struct buffer policy = BUFFER_EMPTY;
+    config_get(server->config, &name, 1, policy_found, &policy);
+    info_text(info, "maxmemory_policy", policy.bytes);
+    buffer_free(&policy);
+}
+
+void info_memory(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    const struct tally_sums sums = tally->sums;
+    const uint64_t maxmemory = (uint64_t)server->options->store.maxmemory;
+    struct cluster_figures cluster;
+    struct memory_figures memory;
+    cluster_figures_read(server->seat, &cluster);
+    memory_figures_of(server, tally, &memory);
+    const struct memory_totals *allocator = &memory.allocator;
+    info_unsigned(info, "used_memory", memory.used);
+    info_size(info, "used_memory_human", memory.used);
+    info_unsigned(info, "used_memory_rss", memory.resident);
+    info_size(info, "used_memory_rss_human", memory.resident);
+    info_unsigned(info, "used_memory_peak", memory.peak);
+    info_size(info, "used_memory_peak_human", memory.peak);
+    info_signed(info, "used_memory_peak_time", tally->samples.memory_peak_ms / 1000);
+    info_percent(info, "used_memory_peak_perc",
+                 100 * memory_figures_ratio(memory.used, memory.peak));
+    info_unsigned(info, "used_memory_overhead", memory.overhead);
+    info_unsigned(info, "used_memory_startup", memory.startup);
+    info_unsigned(info, "used_memory_dataset", memory.dataset);
+    info_percent(info, "used_memory_dataset_perc", memory.dataset_share);
+    info_unsigned(info, "allocator_allocated", memory.allocator.allocated);
+    info_unsigned(info, "allocator_active", memory.allocator.active);
+    info_unsigned(info, "allocator_resident", memory.allocator.resident);
+    info_unsigned(info, "allocator_muzzy", memory.allocator.muzzy);
+    info_unsigned(info, "total_system_memory", memory.system);
+    info_size(info, "total_system_memory_human", memory.system);
+    info_unsigned(info, "used_memory_lua", memory.scripts.machine_bytes);
+    info_unsigned(info, "used_memory_vm_eval", memory.scripts.machine_bytes);
+    info_size(info, "used_memory_lua_human", memory.scripts.machine_bytes);
+    info_unsigned(info, "used_memory_scripts_eval", memory.scripts.script_bytes);
+    info_unsigned(info, "number_of_cached_scripts", memory.scripts.count);
+    info_unsigned(info, "number_of_functions", memory.scripts.functions);
+    info_unsigned(info, "number_of_libraries", memory.scripts.libraries);
+    info_text(info, "used_memory_vm_functions", "0");
+    info_unsigned(info, "used_memory_vm_total", memory.scripts.machine_bytes);
+    info_size(info, "used_memory_vm_total_human", memory.scripts.machine_bytes);
+    info_unsigned(info, "used_memory_functions", memory.scripts.library_bytes);
+    info_unsigned(info, "used_memory_scripts", memory.scripts.script_bytes);
+    info_size(info, "used_memory_scripts_human", memory.scripts.script_bytes);
+    info_unsigned(info, "maxmemory", maxmemory);
+    info_size(info, "maxmemory_human", maxmemory);
+    append_policy(info, server);
+    info_ratio(info, "allocator_frag_ratio",
+               memory_figures_ratio(allocator->active, allocator->allocated));
+    info_signed(info, "allocator_frag_bytes",
+                (int64_t)allocator->active - (int64_t)allocator->allocated);
+    info_ratio(info, "allocator_rss_ratio",
+               memory_figures_ratio(allocator->resident, allocator->active));
+    info_signed(info, "allocator_rss_bytes",
+                (int64_t)allocator->resident - (int64_t)allocator->active);
+    info_ratio(info, "rss_overhead_ratio",
+               memory_figures_ratio(memory.resident, allocator->resident));
+    info_signed(info, "rss_overhead_bytes",
+                (int64_t)memory.resident - (int64_t)allocator->resident);
+    info_ratio(info, "mem_fragmentation_ratio", memory_figures_ratio(memory.resident, memory.used));
+    info_signed(info, "mem_fragmentation_bytes", (int64_t)memory.resident - (int64_t)memory.used);
+    info_unsigned(info, "mem_not_counted_for_evict", memory.own);
+    info_unsigned(info, "mem_replication_backlog", memory.backlog);
+    info_unsigned(info, "mem_total_replication_buffers", memory.replication);
+    info_text(info, "mem_replica_full_sync_buffer", "0");
+    info_unsigned(info, "mem_clients_slaves", memory.links);
+    info_unsigned(info, "mem_clients_normal", memory.clients);
+    info_text(info, "mem_cluster_slot_migration_output_buffer", "0");
+    info_text(info, "mem_cluster_slot_migration_input_buffer", "0");
+    info_text(info, "mem_cluster_slot_migration_input_buffer_peak", "0");
+    info_unsigned(info, "mem_cluster_links", cluster.links_bytes);
+    info_unsigned(info, "mem_aof_buffer", memory.log);
+    info_text(info, "mem_allocator", memory_allocator_name());
+    info_text(info, "mem_overhead_db_hashtable_rehashing", "0");
+    info_text(info, "active_defrag_running", "0");
+    info_unsigned(info, "lazyfree_pending_objects",
+                  background_pending(node->background) + sums.lazyfree_pending);
+    info_unsigned(info, "lazyfreed_objects", sums.lazyfreed);
+    info_unsigned(info, "tarn_shaped_hashes", sums.shaped_hashes);
+    info_unsigned(info, "tarn_hash_shapes", sums.shapes);
+    info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
+}
+
+/* How long memory has been over maxmemory by now. */
+static uint64_t over_memory(const struct figures_samples *samples) {
+    return samples->over_since_us == 0
+               ? 0
+               : (uint64_t)(clock_monotonic_us() - samples->over_since_us) / US_PER_MS;
+}
+
+void info_stats(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct node *node = &server->node;
+    const struct figures_samples *samples = &tally->samples;
+    const struct tally_sums sums = tally->sums;
+    const struct replication_syncs syncs = replication_syncs(server->replication);
+    const uint64_t links_read = atomic_load(&node->link_read_bytes);
+    const uint64_t links_written = atomic_load(&node->link_written_bytes);
+    const uint64_t over_memory_ms = over_memory(samples);
+    const uint64_t ticks_per_second = figures_rate(&samples->ticks);
+    info_unsigned(info, "total_connections_received", atomic_load(&node->connections_received));
+    info_unsigned(info, "total_commands_processed", sums.commands);
+    info_unsigned(info, "instantaneous_ops_per_sec", figures_rate(&samples->commands));
+    info_unsigned(info, "total_net_input_bytes", sums.read_bytes + links_read);
+    info_unsigned(info, "total_net_output_bytes", sums.written_bytes + links_written);
+    info_unsigned(info, "total_net_repl_input_bytes", links_read);
+    info_unsigned(info, "total_net_repl_output_bytes", links_written);
+    info_ratio(info, "instantaneous_input_kbps", (double)figures_rate(&samples->read_bytes) / KIB);
+    info_ratio(info, "instantaneous_output_kbps",
+               (double)figures_rate(&samples->written_bytes) / KIB);
+    info_ratio(info, "instantaneous_input_repl_kbps",
+               (double)figures_rate(&samples->link_read_bytes) / KIB);
+    info_ratio(info, "instantaneous_output_repl_kbps",
+               (double)figures_rate(&samples->link_written_bytes) / KIB);
+    info_unsigned(info, "rejected_connections", atomic_load(&node->connections_rejected));
+    info_unsigned(info, "sync_full", syncs.full);
+    info_unsigned(info, "sync_partial_ok", syncs.partial);
+    info_unsigned(info, "sync_partial_err", syncs.refused);
+    info_unsigned(info, "expired_keys", sums.expired_keys);
+    info_unsigned(info, "expired_subkeys", sums.expired_fields);
+    info_ratio(info, "expired_stale_perc", tally->expired_stale_percent);
+    info_unsigned(info, "expired_time_cap_reached_count", sums.expired_time_cap_reached);
+    info_unsigned(info, "expire_cycle_cpu_milliseconds", sums.expire_us / US_PER_MS);
+    info_unsigned(info, "evicted_keys", sums.evicted_keys);
+    info_unsigned(info, "evicted_clients", atomic_load(&node->evicted_clients));
+    info_unsigned(info, "evicted_scripts", tally->evicted_scripts);
+    info_unsigned(info, "total_eviction_exceeded_time",
+                  samples->over_us / US_PER_MS + over_memory_ms);
+    info_unsigned(info, "current_eviction_exceeded_time", over_memory_ms);
+    info_unsigned(info, "keyspace_hits", sums.hits);
+    info_unsigned(info, "keyspace_misses", sums.misses);
+    info_unsigned(info, "pubsub_channels", sums.topics[PUBSUB_CHANNEL]);
+    info_unsigned(info, "pubsub_patterns", sums.topics[PUBSUB_PATTERN]);
+    info_unsigned(info, "pubsubshard_channels", sums.topics[PUBSUB_SHARD_CHANNEL]);
+    info_text(info, "latest_fork_usec", "0");
+    info_text(info, "total_forks", "0");
+    info_unsigned(info, "migrate_cached_sockets", atomic_load(&server->migrate->targets.count));
+    info_text(info, "slave_expires_tracked_keys", "0");
+    info_text(info, "active_defrag_hits", "0");
+    info_text(info, "active_defrag_misses", "0");
+    info_text(info, "active_defrag_key_hits", "0");
+    info_text(info, "active_defrag_key_misses", "0");
+    info_text(info, "total_active_defrag_time", "0");
+    info_text(info, "current_active_defrag_time", "0");
+    const struct tracking_figures tracking = tally->tracking;
+    info_unsigned(info, "tracking_total_keys", tracking.keys);
+    info_unsigned(info, "tracking_total_items", tracking.items);
+    info_unsigned(info, "tracking_total_prefixes", tracking.prefixes);
+    info_text(info, "unexpected_error_replies", "0");
+    info_unsigned(info, "total_error_replies", sums.error_replies);
+    info_text(info, "dump_payload_sanitizations", "0");
+    info_unsigned(info, "total_reads_processed", sums.reads);
+    info_unsigned(info, "total_writes_processed", sums.writes);
+    info_text(info, "io_threaded_reads_processed", "0");
+    info_text(info, "io_threaded_writes_processed", "0");
+    info_text(info, "io_threaded_total_prefetch_batches", "0");
+    info_text(info, "io_threaded_total_prefetch_entries", "0");
+    info_unsigned(info, "client_query_buffer_limit_disconnections",
+                  atomic_load(&node->clients_over_query));
+    info_unsigned(info, "client_output_buffer_limit_disconnections",
+                  atomic_load(&node->clients_over_output));
+    info_text(info, "reply_buffer_shrinks", "0");
+    info_text(info, "reply_buffer_expands", "0");
+    info_unsigned(info, "eventloop_cycles", sums.ticks);
+    info_unsigned(info, "eventloop_duration_sum", sums.busy_us);
+    info_unsigned(info, "eventloop_duration_cmd_sum", sums.command_duration_us);
+    info_unsigned(info, "instantaneous_eventloop_cycles_per_sec", ticks_per_second);
+    info_unsigned(info, "instantaneous_eventloop_duration_usec",
+                  ticks_per_second == 0 ? 0 : figures_rate(&samples->busy_us) / ticks_per_second);
+    info_unsigned(info, "acl_access_denied_auth", atomic_load(&node->denials.totals[DENIED_LOGIN]));
+    info_unsigned(info, "acl_access_denied_cmd",
+                  atomic_load(&node->denials.totals[DENIED_COMMAND]));
+    info_unsigned(info, "acl_access_denied_key", atomic_load(&node->denials.totals[DENIED_KEY]));
+    info_unsigned(info, "acl_access_denied_channel",
+                  atomic_load(&node->denials.totals[DENIED_CHANNEL]));
+    info_unsigned(info, "acl_access_denied_tls_cert",
+                  atomic_load(&node->denials.totals[DENIED_CERTIFICATE]));
+    info_unsigned(info, "acl_access_denied_db",
+                  atomic_load(&node->denials.totals[DENIED_DATABASE]));
+    info_unsigned(info, "quorum_timeouts", atomic_load(&node->quorum_timeouts));
+    info_unsigned(info, "quorum_messages_lost", atomic_load(&node->quorum_messages_lost));
+    info_unsigned(info, "tarn_stops", stop_count(&server->node.stop));
+}
+
+static double seconds_of(struct timeval time) {
+    return (double)time.tv_sec + (double)time.tv_usec / US_PER_SECOND;
+}
+
+void info_cpu(struct buffer *info, struct server *server) {
+    struct rusage own;
+    struct rusage children;
+    struct rusage thread;
+    (void)server;
+    getrusage(RUSAGE_SELF, &own);
+    getrusage(RUSAGE_CHILDREN, &children);
+    getrusage(RUSAGE_THREAD, &thread);
+    info_seconds(info, "used_cpu_sys", seconds_of(own.ru_stime));
+    info_seconds(info, "used_cpu_user", seconds_of(own.ru_utime));
+    info_seconds(info, "used_cpu_sys_children", seconds_of(children.ru_stime));
+    info_seconds(info, "used_cpu_user_children", seconds_of(children.ru_utime));
+    info_seconds(info, "used_cpu_sys_main_thread", seconds_of(thread.ru_stime));
+    info_seconds(info, "used_cpu_user_main_thread", seconds_of(thread.ru_utime));
+}
+
+/* Appends the bytes that moves of slots have sent and received, and the times of their holds. */
+static void info_moves(struct buffer *info, const struct server *server) {
+    struct move_totals totals;
+    move_totals_read(server, &totals);
+    info_unsigned(info, "tarn_move_sent_bytes", totals.sent_bytes);
+    info_unsigned(info, "tarn_move_received_bytes", totals.received_bytes);
+    info_unsigned(info, "tarn_move_slowdowns", totals.slowdowns);
+    info_unsigned(info, "tarn_move_holds", totals.holds_us.total);
+    info_unsigned(info, "tarn_move_hold_p50_usec", histogram_quantile(&totals.holds_us, 0.5));
+    info_unsigned(info, "tarn_move_hold_max_usec", totals.holds_us.max);
+}
+
+void info_cluster(struct buffer *info, struct server *server) {
+    struct cluster_figures cluster;
+    info_bool(info, "cluster_enabled", server->seat != NULL);
+    if (server->seat == NULL) {
+        return;
+    }
+    cluster_figures_read(server->seat, &cluster);
+    info_text(info, "tarn_cluster_leader", cluster.leader);
+    info_bool(info, "tarn_cluster_is_leader", cluster.is_leader);
+    info_bool(info, "tarn_cluster_is_voter", cluster.is_voter);
+    info_unsigned(info, "tarn_cluster_voters", cluster.voters);
+    info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
+    info_unsigned(info, "tarn_cluster_links", cluster.links);
+    info_unsigned(info, "tarn_cluster_messages_unknown", cluster.unknown_messages);
+    info_moves(info, server);
+    struct read_leases *leases = read_leases_of(&server->node);
+    if (leases != NULL) {
+        info_unsigned(info, "tarn_read_leases_granted", read_leases_granted(leases));
+        info_bool(info, "tarn_read_lease_held", read_leases_is_held(leases));
+    }
+    if (cluster.has_weakness) {
+        info_text(info, "tarn_cluster_weakness", cluster.weakness);
+    }
+    info_text(info, "tarn_cluster_weaknesses", cluster.weaknesses);
+}

@@ -1,0 +1,408 @@
+#include "node/server/info/tally.h"
+
+#include "base/memory.h"
+#include "core/store/slot_memory.h"
+#include "node/cluster/cluster.h"
+#include "node/config/parts.h"
+#include "node/server/info/memory_figures.h"
+#include "node/worker/connection/client_info.h"
+#include "node/worker/slots/slot_load.h"
+
+#include <stdlib.h>
+
+/* Of one database, in all stores together. */
+#define KEYS_SAMPLED_FOR_TTL 32
+/* Sampling a key takes about as long as looking at so many tables. */
+#define TABLES_PER_SAMPLE 8
+
+static uint64_t larger(uint64_t a, uint64_t b) {
+    return a > b ? a : b;
+}
+
+void tally_free(struct tally *tally) {
+    for (size_t i = 0; i < tally->commands_count; i++) {
+        if (tally->commands[i] != NULL) {
+            memory_free(tally->commands[i]->durations_ns);
+            memory_free(tally->commands[i]);
+        }
+    }
+    memory_free(tally->commands);
+    buffer_free(&tally->errors);
+    buffer_free(&tally->databases);
+    *tally = (struct tally){.commands = NULL};
+}
+
+/* ---- commands ---- */
+
+uint64_t tally_command_duration_us(const struct command_statistics *statistics) {
+    return statistics->timed_calls == 0
+               ? 0
+               : (uint64_t)((double)statistics->duration_us * (double)statistics->calls /
+                            (double)statistics->timed_calls);
+}
+
+void tally_add_statistics(struct command_statistics *sum, const struct command_statistics *one) {
+    sum->calls += one->calls;
+    sum->duration_us += one->duration_us;
+    sum->timed_calls += one->timed_calls;
+    sum->rejected += one->rejected;
+    sum->failed += one->failed;
+    sum->waits += one->waits;
+    for (int cause = 0; cause < WAIT_CAUSES; cause++) {
+        sum->wait_us[cause] += one->wait_us[cause];
+    }
+    if (one->durations_ns != NULL) {
+        histogram_merge(sum->durations_ns, one->durations_ns);
+    }
+}
+
+static void begin_commands(struct tally *tally, size_t count) {
+    if (tally->commands == NULL && count != 0) {
+        tally->commands = memory_alloc_zeroed(count * sizeof(struct command_statistics *));
+        tally->commands_count = count;
+    }
+}
+
+static void add_command(struct tally *tally, size_t number, const struct command_statistics *one) {
+    if (one == NULL || one->calls + one->rejected + one->failed + one->waits == 0) {
+        return;
+    }
+    if (tally->commands[number] == NULL) {
+        tally->commands[number] = memory_alloc_zeroed(sizeof(*one));
+        tally->commands[number]->durations_ns = memory_alloc_zeroed(sizeof(struct histogram));
+    }
+    tally_add_statistics(tally->commands[number], one);
+}
+
+static void add_waits(struct tally *tally, const struct wait_statistics waits[WAIT_CAUSES]) {
+    for (int cause = 0; cause < WAIT_CAUSES; cause++) {
+        if (waits[cause].durations_us.total != 0) {
+            tally->waits[cause].total_us += waits[cause].total_us;
+            histogram_merge(&tally->waits[cause].durations_us, &waits[cause].durations_us);
+        }
+    }
+}
+
+static void add_commands(struct tally *tally, const struct executor *executor) {
+    begin_commands(tally, executor->statistics_count);
+    for (size_t i = 0; i < executor->statistics_count; i++) {
+        add_command(tally, i, &executor->statistics[i]);
+    }
+    add_waits(tally, executor->waits);
+}
+
+static void add_errors(struct tally *tally, const struct executor *executor) {
+    buffer_append(&tally->errors, executor->errors,
+                  executor->errors_count * sizeof(executor->errors[0]));
+}
+
+/* ---- a worker and its store ---- */
+
+static void add_store(struct tally *tally, const struct store *store) {
+    const struct store_statistics *statistics = &store->statistics;
+    struct tally_sums *sums = &tally->sums;
+    sums->expired_keys += statistics->expired_keys;
+    sums->expired_fields += statistics->expired_fields;
+    sums->evicted_keys += statistics->evicted_keys;
+    sums->lazyfreed += statistics->lazyfreed_objects;
+    sums->lazyfree_pending += store->graveyard_count;
+    sums->shaped_hashes += store->shapes.hashes;
+    sums->shapes += store->shapes.count;
+    sums->shapes_bytes += store->shapes.size_bytes;
+    sums->expired_time_cap_reached += statistics->expired_time_cap_reached;
+    sums->watched_keys += store->watches.watched_keys;
+    sums->waited_keys += store->watches.queues;
+    sums->waited_keys_removal += store->watches.removal_queues;
+    if (statistics->expired_stale_percent > tally->expired_stale_percent) {
+        tally->expired_stale_percent = statistics->expired_stale_percent;
+    }
+}
+
+static void add_counters(struct tally *tally, const struct worker *worker) {
+    const struct executor *executor = &worker->executor;
+    struct tally_sums *sums = &tally->sums;
+    sums->commands += executor->commands_processed;
+    sums->changes += executor->changes;
+    sums->error_replies += executor->error_replies;
+    sums->hits += executor->environment.hits;
+    sums->misses += executor->environment.misses;
+    sums->read_bytes += worker->read_bytes + worker->work.read_bytes;
+    sums->written_bytes += worker->written_bytes + worker->work.written_bytes;
+    sums->reads += worker->reads;
+    sums->writes += worker->writes;
+    sums->writes_held += worker->writes_held;
+    sums->ticks += worker->ticks;
+    sums->busy_us += worker->busy_ns / 1000;
+    sums->expire_us += worker->expire_us;
+    for (size_t i = 0; i < executor->statistics_count; i++) {
+        sums->command_duration_us += tally_command_duration_us(&executor->statistics[i]);
+    }
+    add_store(tally, worker->store);
+    if (worker->index == 0) {
+        tally->lru_clock = worker->store->lru_clock;
+        tally->samples = *worker->node->server->samples;
+    }
+}
+
+static void add_connection(struct tally *tally, const struct connection *connection) {
+    tally->sums.clients_bytes += connection_memory_bytes(connection);
+    tally->sums.subscribers += pubsub_subscriptions(connection) > 0;
+    tally->sums.watching_clients += client_info_watched_keys(connection) > 0;
+    tally->input_max = larger(tally->input_max, connection->input_capacity);
+    tally->output_max = larger(tally->output_max, connection_output_bytes(connection));
+}
+
+/* Adds a row for the database, if the worker's store has keys of it. Returns the number of keys
+ * that it has sampled. */
+static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_t number) {
+    const struct store *store = worker->store;
+    struct tally_database row = {.number = number, .keys = store_keys(store, number)};
+    if (row.keys == 0) {
+        return 0;
+    }
+    row.volatile_keys = store->databases[number]->volatile_keys;
+    row.expiring_hashes = store->databases[number]->expiring_hashes;
+    const uint32_t stores = worker->node->worker_count;
+    const uint32_t samples = row.volatile_keys == 0 ? 0 : (KEYS_SAMPLED_FOR_TTL - 1) / stores + 1;
+    for (uint32_t i = 0; i < samples; i++) {
+        uint16_t slot = 0;
+        const struct entry *entry = store_random(store, number, &worker->random, &slot);
+        const int64_t expiry = entry == NULL ? ENTRY_NO_EXPIRY : entry_expiry(entry);
+        if (expiry > store->now_ms) {
+            row.sampled_ttl_ms += expiry - store->now_ms;
+            row.sampled_keys++;
+        }
+    }
+    buffer_append(&tally->databases, &row, sizeof(row));
+    return samples;
+}
+
+/* ---- under a stop ---- */
+
+/* Comes first, so that the tally's own allocations are not in the figure. */
+static void measure_memory(struct server *server) {
+    struct node *node = &server->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        worker_publish_heap(node->workers[i]);
+    }
+    node_measure_memory(node);
+    figures_note_memory(server->samples, node_used_memory(node));
+}
+
+static void take_worker(struct tally *tally, struct worker *worker, unsigned parts) {
+    add_counters(tally, worker);
+    if ((parts & TALLY_COMMANDS) != 0) {
+        add_commands(tally, &worker->executor);
+    }
+    if ((parts & TALLY_ERRORS) != 0) {
+        add_errors(tally, &worker->executor);
+    }
+    if ((parts & TALLY_CONNECTIONS) != 0) {
+        LIST_FOR_EACH(link, &worker->connections) {
+            add_connection(tally, LIST_ENTRY(link, struct connection, link));
+        }
+    }
+    const uint32_t databases = worker->node->keyspace->database_count;
+    for (uint32_t i = 0; (parts & TALLY_DATABASES) != 0 && i < databases; i++) {
+        add_database(tally, worker, i);
+    }
+    for (uint32_t i = 0; (parts & TALLY_MEMORY) != 0 && i < databases; i++) {
+        tally->sums.keys += store_keys(worker->store, i);
+        tally->sums.table_bytes += memory_figures_tables(worker->store, i);
+    }
+}
+
+void tally_take(struct tally *tally, struct server *server, unsigned parts) {
+    struct node *node = &server->node;
+    if ((parts & TALLY_MEMORY) != 0) {
+        measure_memory(server);
+        scripts_read_figures(node->workers[0], &tally->scripts);
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        take_worker(tally, node->workers[i], parts);
+    }
+    if ((parts & TALLY_TOPICS) != 0) {
+        for (enum pubsub_kind kind = 0; kind < PUBSUB_KINDS; kind++) {
+            tally->sums.topics[kind] = pubsub_topics(node, kind);
+        }
+    }
+    if ((parts & TALLY_SCRIPTS) != 0) {
+        tally->evicted_scripts = atomic_load(&node->scripts->store.evicted);
+    }
+    if ((parts & TALLY_TRACKING) != 0) {
+        tally->tracking = trackers_figures(node);
+    }
+    tally_settle(tally);
+}
+
+/* ---- step by step ---- */
+
+/* Moves each connection that it has counted to the end of the list, as the housekeeping's sweep
+ * does. So the cursor needs no pointer to a connection that may close. True: some are left. */
+static bool step_connections(struct tally *tally, struct worker *worker,
+                             struct tally_cursor *cursor) {
+    for (uint32_t i = 0; cursor->connections < worker->connections_count; i++) {
+        if (i == TALLY_STEP_CONNECTIONS_MAX) {
+            return true;
+        }
+        struct list *link = list_pop_front(&worker->connections);
+        list_push_back(&worker->connections, link);
+        const struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        if (!connection->is_away) { /* Otherwise another worker is using its buffers. */
+            add_connection(tally, connection);
+        }
+        cursor->connections++;
+    }
+    cursor->connections = UINT32_MAX;
+    return false;
+}
+
+/* True: some tables are left. */
+static bool step_databases(struct tally *tally, struct worker *worker,
+                           struct tally_cursor *cursor) {
+    const struct store *store = worker->store;
+    for (uint32_t work = 0; cursor->database < worker->node->keyspace->database_count; work++) {
+        if (work >= TALLY_STEP_TABLES_MAX) {
+            return true;
+        }
+        const uint32_t slot = store_next_slot(store, cursor->database, cursor->slot);
+        if (slot < SLOTS) {
+            tally->sums.table_bytes +=
+                table_bytes(store_table(store, cursor->database, (uint16_t)slot));
+            cursor->slot = slot + 1;
+            continue;
+        }
+        tally->sums.keys += store_keys(store, cursor->database);
+        tally->sums.table_bytes += memory_figures_headers(store, cursor->database);
+        work += TABLES_PER_SAMPLE * add_database(tally, worker, cursor->database);
+        cursor->database++;
+        cursor->slot = 0;
+    }
+    return false;
+}
+
+/* True: some slots are left. */
+static bool step_groups(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
+    const struct node *node = worker->node;
+    struct store *store = worker->store;
+    for (uint32_t i = 0; node->cluster != NULL && cursor->grouped_slots < store->slot_count; i++) {
+        if (i == TALLY_STEP_SLOTS_MAX) {
+            return true;
+        }
+        const struct map *map = node->cluster->map;
+        const uint16_t slot = (uint16_t)(store->slot_first + cursor->grouped_slots++);
+        if (map->slots[slot].owner == map->nodes[node->cluster->myself].shard) {
+            const struct slot_load load = slot_load_read(node, slot);
+            struct tally_slots *group = &tally->groups[slot / TALLY_GROUP_SLOTS];
+            group->keys += cluster_slot_keys(node->server, slot);
+            group->bytes += store_slot_bytes(store, slot);
+            group->operations += load.operations;
+            group->cpu_us += load.cpu_us;
+        }
+    }
+    return false;
+}
+
+bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
+    if (step_connections(tally, worker, cursor) || step_databases(tally, worker, cursor) ||
+        step_groups(tally, worker, cursor)) {
+        return true;
+    }
+    add_counters(tally, worker);
+    add_commands(tally, &worker->executor);
+    add_errors(tally, &worker->executor);
+    for (enum pubsub_kind kind = 0; kind < PUBSUB_KINDS; kind++) {
+        tally->sums.topics[kind] += pubsub_own_topics(worker, kind);
+    }
+    worker_publish_heap(worker);
+    return false;
+}
+
+/* ---- several tallies ---- */
+
+static void add_sums(struct tally_sums *sums, const struct tally_sums *other) {
+    uint64_t own[sizeof(*sums) / sizeof(uint64_t)];
+    uint64_t more[sizeof(*sums) / sizeof(uint64_t)];
+    memcpy(own, sums, sizeof(own));
+    memcpy(more, other, sizeof(more));
+    for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
+        own[i] += more[i];
+    }
+    memcpy(sums, own, sizeof(own));
+}
+
+void tally_merge(struct tally *tally, const struct tally *other) {
+    add_sums(&tally->sums, &other->sums);
+    if (other->expired_stale_percent > tally->expired_stale_percent) {
+        tally->expired_stale_percent = other->expired_stale_percent;
+    }
+    tally->input_max = larger(tally->input_max, other->input_max);
+    tally->output_max = larger(tally->output_max, other->output_max);
+    if (other->samples.last_us != 0) {
+        tally->lru_clock = other->lru_clock;
+        tally->samples = other->samples;
+    }
+    for (size_t i = 0; i < TALLY_GROUPS; i++) {
+        tally->groups[i].keys += other->groups[i].keys;
+        tally->groups[i].bytes += other->groups[i].bytes;
+        tally->groups[i].operations += other->groups[i].operations;
+        tally->groups[i].cpu_us += other->groups[i].cpu_us;
+    }
+    begin_commands(tally, other->commands_count);
+    for (size_t i = 0; i < other->commands_count; i++) {
+        add_command(tally, i, other->commands[i]);
+    }
+    add_waits(tally, other->waits);
+    buffer_append_span(&tally->errors, buffer_span(&other->errors));
+    buffer_append_span(&tally->databases, buffer_span(&other->databases));
+}
+
+static int compare_errors(const void *a, const void *b) {
+    return strcmp(((const struct error_statistics *)a)->code,
+                  ((const struct error_statistics *)b)->code);
+}
+
+static void join_errors(void *row, const void *other) {
+    ((struct error_statistics *)row)->count += ((const struct error_statistics *)other)->count;
+}
+
+static int compare_databases(const void *a, const void *b) {
+    return (int)((const struct tally_database *)a)->number -
+           (int)((const struct tally_database *)b)->number;
+}
+
+static void join_databases(void *row, const void *other) {
+    struct tally_database *sum = row;
+    const struct tally_database *one = other;
+    sum->keys += one->keys;
+    sum->volatile_keys += one->volatile_keys;
+    sum->expiring_hashes += one->expiring_hashes;
+    sum->sampled_ttl_ms += one->sampled_ttl_ms;
+    sum->sampled_keys += one->sampled_keys;
+}
+
+/* Sorts the rows, and joins equal ones. */
+static void settle_rows(struct buffer *rows, size_t row_bytes,
+                        int (*compare)(const void *a, const void *b),
+                        void (*join)(void *row, const void *other)) {
+    if (rows->length == 0) {
+        return;
+    }
+    qsort(rows->bytes, rows->length / row_bytes, row_bytes, compare);
+    size_t last = 0;
+    for (size_t at = row_bytes; at < rows->length; at += row_bytes) {
+        if (compare(rows->bytes + last, rows->bytes + at) == 0) {
+            join(rows->bytes + last, rows->bytes + at);
+        } else {
+            last += row_bytes;
+            memmove(rows->bytes + last, rows->bytes + at, row_bytes);
+        }
+    }
+    rows->length = last + row_bytes;
+}
+
+void tally_settle(struct tally *tally) {
+    settle_rows(&tally->errors, sizeof(struct error_statistics), compare_errors, join_errors);
+    settle_rows(&tally->databases, sizeof(struct tally_database), compare_databases,
+                join_databases);
+}

@@ -1,0 +1,152 @@
+/* tarn-server: reads its configuration, starts, serves until told to stop, stops. */
+#include "base/io/files.h"
+#include "base/io/signals.h"
+#include "base/logger.h"
+#include "core/commands/redis_version.h"
+#include "node/config/process.h"
+#include "node/server/metrics/metric_documents.h"
+#include "node/server/server.h"
+#include "node/server/start_check.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+static void print(int fd, const struct buffer *text) {
+    for (size_t at = 0; at < text->length;) {
+        ssize_t written = write(fd, text->bytes + at, text->length - at);
+        if (written <= 0) {
+            break;
+        }
+        at += (size_t)written;
+    }
+}
+
+/* Answers what was asked for instead of running. */
+static int answer(enum config_request request, const struct config *config, const char *program,
+                  const struct buffer *notes) {
+    struct buffer text = BUFFER_EMPTY;
+    switch (request) {
+    case CONFIG_REQUEST_HELP:
+        config_print_help(program, &text);
+        break;
+    case CONFIG_REQUEST_VERSION:
+        config_print_version(program, &text);
+        break;
+    case CONFIG_REQUEST_CHECK:
+        buffer_append_span(&text, buffer_span(notes));
+        buffer_append_string(&text, "The configuration is valid.\n");
+        break;
+    case CONFIG_REQUEST_PRINT_CONFIG:
+        config_print_file(config, &text);
+        break;
+    case CONFIG_REQUEST_PRINT_MAN:
+        config_print_man(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_METRICS:
+        metrics_print_manual(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_ALERTS:
+        metrics_print_alerts(&text);
+        break;
+    case CONFIG_REQUEST_PRINT_DASHBOARD:
+        metrics_print_dashboard(&text);
+        break;
+    case CONFIG_REQUEST_RUN:
+    case CONFIG_REQUEST_FAIL:
+        break;
+    }
+    print(STDOUT_FILENO, &text);
+    buffer_free(&text);
+    return EX_OK;
+}
+
+/* A service manager takes what is printed: there the log goes if its file cannot be written, which
+ * a file from another server may name. `notes` tells of it. */
+static bool open_log(struct server_options *options, bool is_supervised, struct buffer *notes) {
+    options->logs_without_file = false;
+    if (server_configure_logger(options)) {
+        return true;
+    }
+    if (is_supervised) {
+        buffer_format(notes, "Can't open the log file %s: %s. The log goes to standard output.\n",
+                      options->logfile, strerror(errno));
+        options->logs_without_file = true;
+        return server_configure_logger(options);
+    }
+    fprintf(stderr, "Can't open the log file %s: %s\n", options->logfile, strerror(errno));
+    return false;
+}
+
+static int serve(struct config *config, struct options *options, struct buffer *notes,
+                 const struct process_title *title) {
+    /* First of all: the log file may be named relative to it. */
+    if (chdir(options->server.dir) != 0) {
+        fprintf(stderr, "Can't chdir to '%s': %s\n", options->server.dir, strerror(errno));
+        return EX_CONFIG;
+    }
+    bool is_supervised = process_is_supervised(options->server.supervised);
+    if (!open_log(&options->server, is_supervised, notes)) {
+        return EX_CANTCREAT;
+    }
+    if (options->server.daemonize && is_supervised) {
+        buffer_append_string(notes,
+                             "daemonize has no effect: who started the server waits for this "
+                             "process\n");
+    } else if (options->server.daemonize && process_daemonize() != 0) {
+        fprintf(stderr, "Can't go to the background: %s\n", strerror(errno));
+        return EX_OSERR;
+    }
+    if (options->server.disable_thp) {
+        process_refuse_huge_pages();
+    }
+    signals_init();
+    signals_report_crashes("tarn-server " SERVER_VERSION);
+    log_notice("oO0OoO0OoO0Oo Tarn is starting oO0OoO0OoO0Oo");
+    log_notice("Tarn version=%s, behaves as Redis version=%s, bits=64, pid=%d, just started",
+               SERVER_VERSION, REDIS_VERSION, (int)getpid());
+    if (config_file(config)[0] == '\0') {
+        log_notice("No config file is named, the defaults and the command line hold.");
+    }
+    server_log_lines(LOG_NOTICE, notes);
+    struct server *server = server_new(config, options, title);
+    int code = server_start(server);
+    if (code == EX_OK) {
+        server_wait(server);
+        code = server_stop(server);
+    }
+    server_free(server);
+    return code == SERVER_ENDED ? EX_OK : code;
+}
+
+int main(int argc, char **argv) {
+    files_keep_standard_numbers();
+    struct options options;
+    struct buffer notes = BUFFER_EMPTY;
+    struct buffer error = BUFFER_EMPTY;
+    struct config *config =
+        config_new(&options, server_command_families, server_command_families_count);
+    enum config_request request = config_load_arguments(config, argc, argv, &notes, &error);
+    if (request == CONFIG_REQUEST_CHECK && !start_check(config, &options, &notes, &error)) {
+        request = CONFIG_REQUEST_FAIL;
+    }
+    int code = EX_OK;
+    if (request == CONFIG_REQUEST_FAIL) {
+        fputs("\n*** FATAL CONFIG FILE ERROR (Tarn " SERVER_VERSION ") ***\n", stderr);
+        print(STDERR_FILENO, &error);
+        code = EX_CONFIG;
+    } else if (request == CONFIG_REQUEST_RUN) {
+        struct process_title title;
+        process_title_init(&title, argc, argv);
+        code = serve(config, &options, &notes, &title);
+        process_title_free(&title);
+    } else {
+        code = answer(request, config, argv[0], &notes);
+    }
+    buffer_free(&notes);
+    buffer_free(&error);
+    config_free(config);
+    return code;
+}

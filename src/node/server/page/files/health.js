@@ -1,0 +1,173 @@
+// The verdict at the top: what is wrong now, and what the data would not survive.
+
+import { element } from "./dom.js";
+import * as format from "./format.js";
+import { SLOTS, slotCount, sum } from "./model.js";
+import { icon } from "./parts.js";
+
+/** @typedef {{level: Level, title: string, text: string}} Finding */
+
+export const LAG_WARNING_MS = 1000;
+const MEMORY_WARNING_SHARE = 0.9;
+const NAMES_MAX = 8;
+const LEVELS = ["danger", "warning", "note", "good"];
+
+// The weaknesses of core/cluster/member/weakness.h that harm clients already.
+const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quorum", "disk_full", "disk_fails"];
+
+/**
+ * What can be wrong with a single node.
+ * @type {(Finding & {applies: (info: Record<string, string | undefined>, report: NodeReport) => unknown})[]}
+ */
+const CHECKS = [{
+    applies: (_, report) => report.stuck_ms,
+    level: "danger",
+    title: "A worker does not answer",
+    text: "A long command or script holds it, and its clients wait.",
+}, {
+    applies: (info) => info.tarn_log_is_at_max === "1",
+    level: "danger",
+    title: "Writes are refused",
+    text: "Make room on the disk, or raise log-size-max.",
+}, {
+    applies: (info) => info.aof_last_write_status === "err",
+    level: "danger",
+    title: "The log cannot be written",
+    text: "The server's log file has the error.",
+}, {
+    applies: (info) => info.rdb_last_bgsave_status === "err",
+    level: "danger",
+    title: "The last snapshot failed",
+    text: "The server's log file has the error.",
+}, {
+    applies: (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
+        Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0) >=
+            MEMORY_WARNING_SHARE * Number(info.maxmemory),
+    level: "warning",
+    title: "Memory is nearly full",
+    text: "Writes are refused at maxmemory, because the policy is noeviction.",
+}, {
+    applies: (info) => info.master_link_status === "down",
+    level: "warning",
+    title: "A replica does not follow its primary",
+    text: "It connects, or copies the data.",
+}, {
+    applies: (_, report) => report.replicas?.some((replica) => replica.follows && replica.lag_ms >= LAG_WARNING_MS),
+    level: "warning",
+    title: "A replica of this primary lags",
+    text: "A failover could lose the writes that the replica lacks.",
+}, {
+    applies: (info) => info.loading === "1",
+    level: "note",
+    title: "The data is being loaded",
+    text: "Clients get LOADING meanwhile.",
+}, {
+    applies: (info, report) => report.id === "" && info.role === "master" && report.replicas?.length === 0,
+    level: "note",
+    title: "The data has a single copy",
+    text: "No replica is connected, so the data is lost with this machine.",
+}, {
+    applies: (info, report) => report.id === "" && info.aof_enabled === "0",
+    level: "note",
+    title: "The log is off",
+    text: "A crash loses the writes since the last snapshot. With appendonly yes it does not.",
+}];
+
+/**
+ * @param {Finding} finding
+ * @param {Member[]} members Those that it concerns.
+ * @returns {Finding[]}
+ */
+function about(finding, members) {
+    const names = members.slice(0, NAMES_MAX).map((member) => member.address).join(", ");
+    const more = members.length > NAMES_MAX ? ` and ${members.length - NAMES_MAX} more` : "";
+    return members.length === 0 ? [] : [{ ...finding, title: `${finding.title} (${names}${more})` }];
+}
+
+/**
+ * The last sentences belong to the kinds that are counted, in their order. A sentence before them
+ * tells that the node cannot write the cluster's own log.
+ * @param {ClusterReport} cluster
+ * @returns {Finding[]}
+ */
+function weaknesses(cluster) {
+    const kinds = cluster.weaknesses.split(",").filter((pair) => !pair.endsWith("=0")).map((pair) => pair.split("=")[0]);
+    const sentences = format.readable(cluster.weakness).split(" | ").filter(Boolean);
+    return sentences.map((sentence, i) => {
+        const kind = kinds[i - sentences.length + kinds.length];
+        const [title, ...rest] = sentence.split(": ");
+        const text = rest.join(": ");
+        const level = kind === undefined || DANGERS.includes(kind) ? "danger" : "warning";
+        return { level, title, text: text.charAt(0).toUpperCase() + text.slice(1) };
+    });
+}
+
+/**
+ * @param {Model} model
+ * @param {ClusterReport} cluster
+ */
+function clusterFindings(model, cluster) {
+    const others = model.members.filter((member) => member !== model.self);
+    const findings = [
+        ...about({ level: "warning", title: "A node has failed", text: "Start it again, or remove it with tarn-cluster." },
+            others.filter(({ facts }) => facts?.has_failed)),
+        ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed so far." },
+            others.filter(({ facts }) => !facts?.has_failed && !facts?.is_reached)),
+        ...weaknesses(cluster),
+        ...about({
+            level: "note",
+            title: "A node sends no figures",
+            text: "It has no metrics-port, or runs an earlier version. The sums on this page leave it out.",
+        }, others.filter(({ facts, report }) => facts?.is_reached && !facts.has_failed && !report)),
+        ...about({
+            level: "note",
+            title: "A node does not accept your login",
+            text: "Your user needs the same password there, and the right to run INFO. The sums leave it out.",
+        }, others.filter(({ report }) => report && !report.info)),
+    ];
+    const unowned = SLOTS - sum(model.shards.map((shard) => slotCount(shard.ranges)));
+    if (cluster.owners !== undefined && unowned > 0) {
+        const title = `No shard owns ${format.several(unowned, "slot")}`;
+        findings.unshift({ level: "danger", title, text: "Assign them with tarn-cluster, or with CLUSTER ADDSLOTS." });
+    }
+    return findings;
+}
+
+/**
+ * Returns the verdict and its reasons, the worst first.
+ * @param {Model} model
+ * @returns {{level: Level, title: string, findings: Finding[]}}
+ */
+export function judge(model) {
+    const findings = model.cluster === undefined ? [] : clusterFindings(model, model.cluster);
+    for (const check of CHECKS) {
+        const members = model.members.filter(({ report }) => report?.info && check.applies(report.info, report));
+        findings.push(...(model.members.length === 1 ? members.map(() => check) : about(check, members)));
+    }
+    findings.sort((one, other) => LEVELS.indexOf(one.level) - LEVELS.indexOf(other.level));
+    const subject = model.cluster === undefined ? "The server" : "The cluster";
+    if (model.cluster?.is_ok === false) {
+        return { level: "danger", title: "The cluster is down", findings };
+    }
+    if (findings[0]?.level === "danger") {
+        return { level: "danger", title: `${subject} needs help now`, findings };
+    }
+    if (findings[0]?.level === "warning") {
+        return { level: "warning", title: `${subject} serves, but is at risk`, findings };
+    }
+    return { level: "good", title: `${subject} is healthy`, findings };
+}
+
+/** @param {Model} model */
+export function healthSection(model) {
+    const { level, title, findings } = judge(model);
+    const size = model.shards.length === 0
+        ? model.self.address
+        : `${format.several(model.members.length, "node")} in ${format.several(model.shards.length, "shard")}, ` +
+            `as ${model.self.address} sees them`;
+    return element(`section.card.verdict.${level}`, { id: "health" },
+        element("div.heading", {}, element("h1", { "aria-live": "polite" }, icon(level), title),
+            element("span.quiet", {}, size)),
+        findings.length > 0 && element("ul", {}, findings.map((finding) => element("li", {}, icon(finding.level),
+            element("div", {}, element("strong", {}, finding.title), " ", element("span.quiet", {}, finding.text))))));
+}

@@ -1,0 +1,245 @@
+#include "node/server/page/page.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "base/numbers.h"
+#include "node/cluster/cluster.h"
+#include "node/server/page/page_message.h"
+#include "node/server/page/page_report.h"
+#include "node/server/web/web.h"
+#include "node/server/web/web_login.h"
+
+#define SAMPLES_QUERY "samples="
+
+/* A request that waits for the reports of other nodes. */
+struct gathering {
+    struct list link;
+    struct page *page;
+    struct web_request *request;
+    uint64_t ticket;
+    struct loop_timer timer;
+    struct buffer reports;
+    struct map *map;                /* borrowed */
+    bool is_awaited[MAP_NODES_MAX]; /* by the nodes of that map */
+    uint32_t awaited_count;
+};
+
+struct page {
+    struct server *server;
+    struct loop *loop;
+    const struct survey *survey; /* NULL: none has ended yet */
+    struct page_history *history;
+    struct list gatherings; /* no more than the listener has connections */
+    uint64_t tickets;
+    /* By the nodes of the map. If a node leaves the map, marks are wrong for one request. */
+    bool is_silent[MAP_NODES_MAX];
+};
+
+static void send_message(const struct page *page, const struct raft_id *target,
+                         const struct page_message *message) {
+    struct buffer body = BUFFER_EMPTY;
+    page_message_write(message, &body);
+    if (body.length <= BUS_BODY_BYTES_MAX) {
+        cluster_send_page(page->server->seat, target, buffer_span(&body));
+    }
+    buffer_free(&body);
+}
+
+/* ---- requests ---- */
+
+static void gathering_end(struct gathering *gathering) {
+    web_answer(gathering->request, &(struct web_answer){.status = HTTP_OK,
+                                                        .type = "application/x-ndjson",
+                                                        .body = buffer_span(&gathering->reports)});
+    loop_timer_stop(gathering->page->loop, &gathering->timer);
+    list_remove(&gathering->link);
+    map_return(gathering->map);
+    buffer_free(&gathering->reports);
+    memory_free(gathering);
+}
+
+static void gathering_is_due(void *context) {
+    struct gathering *gathering = context;
+    for (size_t i = 0; i < MAP_NODES_MAX; i++) {
+        gathering->page->is_silent[i] |= gathering->is_awaited[i];
+    }
+    gathering_end(gathering);
+}
+
+/* Asks all other nodes, and notes which of them are worth waiting for. */
+static void gathering_ask(struct gathering *gathering, const struct user *user, uint32_t samples) {
+    struct page *page = gathering->page;
+    const struct survey *survey = page->survey;
+    gathering->map = map_borrow(survey->map);
+    for (uint16_t i = 0; i < survey->map->nodes_count; i++) {
+        const struct map_peer *peer = &survey->peers[i];
+        gathering->is_awaited[i] =
+            i != survey->myself && peer->is_connected && !peer->is_suspected && !page->is_silent[i];
+        gathering->awaited_count += gathering->is_awaited[i];
+    }
+    struct page_message message = {
+        .kind = PAGE_QUESTION,
+        .ticket = gathering->ticket,
+        .question = {.user = span_of_string(user->name), .samples = (uint16_t)samples},
+    };
+    sha256_bytes(gathering->request->password, message.question.password_hash);
+    send_message(page, NULL, &message);
+}
+
+/* Reads how many samples of each node the request wants. False: the query is not understood. */
+static bool read_query(struct span query, const struct map *map, uint32_t *samples) {
+    const size_t skipped = strlen(SAMPLES_QUERY);
+    uint64_t wanted = PAGE_SAMPLES_MAX;
+    if (query.length > 0 &&
+        (!span_starts_with(query, span_of_string(SAMPLES_QUERY)) ||
+         !number_parse_unsigned(span_of(query.bytes + skipped, query.length - skipped), &wanted))) {
+        return false;
+    }
+    const uint32_t most = PAGE_RESPONSE_SAMPLES_MAX / (map == NULL ? 1U : map->nodes_count);
+    *samples = wanted < most ? (uint32_t)wanted : most;
+    return true;
+}
+
+void page_serve_data(struct web_request *request) {
+    struct page *page = web_page(request->server->web);
+    const struct page_viewer viewer = {page->server, page->survey, request->user};
+    uint32_t samples = 0;
+    if (page->survey == NULL) {
+        web_refuse(request, HTTP_UNAVAILABLE, "The node has no figures yet.");
+        return;
+    }
+    if (!read_query(request->query, page->survey->map, &samples)) {
+        web_refuse(request, HTTP_BAD_REQUEST, "The only parameter is " SAMPLES_QUERY "NUMBER.");
+        return;
+    }
+    struct gathering *gathering = memory_alloc_zeroed(sizeof(*gathering));
+    gathering->page = page;
+    gathering->request = request;
+    gathering->ticket = ++page->tickets;
+    list_init(&gathering->link);
+    list_push_back(&page->gatherings, &gathering->link);
+    page_report_node(&viewer, page->history, samples, &gathering->reports);
+    if (page->survey->map != NULL) {
+        page_report_cluster(&viewer, &gathering->reports);
+        if (page_viewer_may(&viewer, "cluster|nodes")) {
+            gathering_ask(gathering, request->user, samples);
+        }
+    }
+    if (gathering->awaited_count == 0) {
+        gathering_end(gathering);
+    } else {
+        loop_timer_start(page->loop, &gathering->timer, PAGE_PATIENCE_MS, 0, gathering_is_due,
+                         gathering);
+    }
+}
+
+/* ---- messages of other nodes ---- */
+
+static void answer_question(const struct page *page, const struct raft_id *source,
+                            const struct page_message *message) {
+    const struct page_question *question = &message->question;
+    struct user *user = web_copy_user(page->server, question->user);
+    const bool fits = user != NULL && user_password_hash_fits(user, question->password_hash);
+    if (!fits) {
+        char id[MAP_ID_TEXT_BYTES];
+        web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
+    }
+    const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL};
+    struct buffer report = BUFFER_EMPTY;
+    page_report_node(&viewer, page->history, question->samples, &report);
+    send_message(page, source,
+                 &(struct page_message){.kind = PAGE_ANSWER,
+                                        .ticket = message->ticket,
+                                        .report = buffer_span(&report)});
+    buffer_free(&report);
+    if (user != NULL) {
+        user_free(user);
+    }
+}
+
+/* An answer that comes too late still shows that the next request should wait for this node. */
+static void take_answer(struct page *page, const struct raft_id *source,
+                        const struct page_message *message) {
+    uint16_t index = map_find(page->survey->map, source->bytes);
+    if (index != MAP_NOBODY) {
+        page->is_silent[index] = false;
+    }
+    for (struct list *link = page->gatherings.next; link != &page->gatherings; link = link->next) {
+        struct gathering *gathering = LIST_ENTRY(link, struct gathering, link);
+        index = map_find(gathering->map, source->bytes);
+        if (gathering->ticket == message->ticket && index != MAP_NOBODY) {
+            buffer_append_span(&gathering->reports, message->report);
+            gathering->awaited_count -= gathering->is_awaited[index];
+            gathering->is_awaited[index] = false;
+            if (gathering->awaited_count == 0) {
+                gathering_end(gathering);
+            }
+            return;
+        }
+    }
+}
+
+struct arrival {
+    struct raft_id source;
+    size_t length;
+    char body[];
+};
+
+static void arrival_run(void *owner, void *argument) {
+    const struct server *server = owner;
+    const struct arrival *arrival = argument;
+    struct page *page = web_page(server->web);
+    struct page_message message;
+    atomic_fetch_sub(&server->seat->page_inbox_bytes, sizeof(*arrival) + arrival->length);
+    if (!web_has_port(server->web) || page->survey == NULL || page->survey->map == NULL ||
+        !page_message_read(span_of(arrival->body, arrival->length), &message)) {
+        return;
+    }
+    if (message.kind == PAGE_QUESTION) {
+        answer_question(page, &arrival->source, &message);
+    } else {
+        take_answer(page, &arrival->source, &message);
+    }
+}
+
+void page_receive(struct server *server, const struct raft_id *source, struct span body) {
+    atomic_size_t *inbox_bytes = &server->seat->page_inbox_bytes;
+    const size_t size_bytes = sizeof(struct arrival) + body.length;
+    if (body.length == 0 || atomic_load(inbox_bytes) + size_bytes > PAGE_INBOX_BYTES_MAX) {
+        return;
+    }
+    atomic_fetch_add(inbox_bytes, size_bytes);
+    struct arrival *arrival = memory_alloc(size_bytes);
+    *arrival = (struct arrival){.source = *source, .length = body.length};
+    memcpy(arrival->body, body.bytes, body.length);
+    if (!web_send(server->web, arrival_run, arrival, size_bytes)) {
+        atomic_fetch_sub(inbox_bytes, size_bytes);
+    }
+    memory_free(arrival);
+}
+
+/* ---- lifecycle ---- */
+
+void page_take_survey(struct page *page, const struct survey *survey) {
+    if (survey->taken_us != 0) {
+        page->survey = survey;
+        page_history_add(page->history, survey, clock_wall_ms());
+    }
+}
+
+struct page *page_new(struct server *server, struct loop *loop) {
+    struct page *page = memory_alloc_zeroed(sizeof(*page));
+    page->server = server;
+    page->loop = loop;
+    page->history = page_history_new(server);
+    list_init(&page->gatherings);
+    return page;
+}
+
+void page_free(struct page *page) {
+    for (struct list *link; (link = list_pop_front(&page->gatherings)) != NULL;) {
+        gathering_end(LIST_ENTRY(link, struct gathering, link));
+    }
+    page_history_free(page->history);
+    memory_free(page);
+}

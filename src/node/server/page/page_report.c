@@ -1,0 +1,148 @@
+#include "node/server/page/page_report.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "core/cluster/map/map.h"
+#include "node/server/page/json.h"
+#include "node/server/web/web_login.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/session/slow_commands.h"
+
+#include <math.h>
+
+#define PER_MILLE 1000
+
+/* The fields of INFO that the page shows, or judges. */
+static const char *const info_names[] = {
+    "aof_enabled",
+    "aof_last_write_status",
+    "evicted_keys",
+    "loading",
+    "master_host",
+    "master_link_status",
+    "master_port",
+    "maxmemory",
+    "maxmemory_policy",
+    "mem_not_counted_for_evict",
+    "rdb_last_bgsave_status",
+    "role",
+    "tarn_disk_log_bytes",
+    "tarn_log_is_at_max",
+    "tarn_version",
+    "tcp_port",
+    "uptime_in_seconds",
+    "used_memory",
+};
+
+bool page_viewer_may(const struct page_viewer *viewer, const char *full_name) {
+    const struct command_entry *command =
+        command_table_named(viewer->server->node.commands, span_of_string(full_name));
+    const struct command_entry *top = command->parent == NULL ? command : command->parent;
+    return !top->is_off && top->new_name == NULL &&
+           web_may_run(viewer->server, viewer->user, full_name);
+}
+
+static void write_info(const struct page_viewer *viewer, struct buffer *out) {
+    json_open(out, "info", '{');
+    for (size_t i = 0; i < sizeof(info_names) / sizeof(info_names[0]); i++) {
+        const struct span value = survey_field(viewer->survey, info_names[i]);
+        if (value.bytes != NULL) {
+            json_bytes(out, info_names[i], value);
+        }
+    }
+    json_close(out, '}');
+    int64_t stuck_ms = 0;
+    for (uint32_t i = 0; i < viewer->server->node.worker_count; i++) {
+        const int64_t silent_ms = viewer->survey->silent_ms[i];
+        stuck_ms = silent_ms > stuck_ms ? silent_ms : stuck_ms;
+    }
+    json_number(out, "stuck_ms", (uint64_t)stuck_ms);
+}
+
+static void write_replicas(struct replication *replication, struct buffer *out) {
+    struct replication_link *links = memory_alloc(REPLICATION_LINKS_MAX * sizeof(*links));
+    const uint32_t count = replication_links_read(replication, links);
+    const uint64_t end = replication_log_end(replication);
+    json_open(out, "replicas", '[');
+    for (uint32_t i = 0; i < count; i++) {
+        const struct feed_figures *feed = &links[i].figures;
+        char id[MAP_ID_TEXT_BYTES];
+        json_open(out, NULL, '{');
+        json_text(out, "id", map_id_format(id, feed->node_id));
+        json_text(out, "host", links[i].address);
+        json_number(out, "port", links[i].port);
+        json_bool(out, "follows", feed->follows);
+        json_number(out, "lag_bytes", end > feed->applied ? end - feed->applied : 0);
+        json_number(out, "lag_ms", page_lag_ms(feed));
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+    memory_free(links);
+}
+
+static void write_hot_keys(const struct page_viewer *viewer, struct buffer *out) {
+    json_open(out, "hot_keys", '[');
+    for (size_t i = 0; i < viewer->survey->hot_keys_count; i++) {
+        const struct hot_key *key = &viewer->survey->hot_keys[i];
+        json_open(out, NULL, '{');
+        if (hot_key_is_readable(key, viewer->user)) {
+            json_bytes(out, "name", span_of(key->name, key->length));
+        }
+        json_bool(out, "is_cut", key->is_cut);
+        json_number(out, "database", key->database);
+        json_number(out, "slot", key->slot);
+        json_number(out, "per_second", (uint64_t)llround(key->per_second));
+        json_number(out, "per_mille", (uint64_t)llround(key->share * PER_MILLE));
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
+static void write_slow_command(void *context, const struct slow_command *command) {
+    struct buffer *out = context;
+    json_open(out, NULL, '{');
+    json_number(out, "time_s", (uint64_t)command->time_s);
+    json_number(out, "duration_us", (uint64_t)command->duration_us);
+    json_open(out, "arguments", '[');
+    for (uint32_t i = 0; i < command->args_count && i < PAGE_SLOW_ARGUMENTS_MAX; i++) {
+        json_bytes(out, NULL, command->args[i]);
+    }
+    json_close(out, ']');
+    json_bool(out, "is_cut", command->args_count > PAGE_SLOW_ARGUMENTS_MAX);
+    json_bytes(out, "client", command->client);
+    const struct span name = command->client_name;
+    json_bytes(
+        out, "client_name",
+        span_of(name.bytes, name.length < PAGE_NAME_BYTES_MAX ? name.length : PAGE_NAME_BYTES_MAX));
+    json_close(out, '}');
+}
+
+void page_report_node(const struct page_viewer *viewer, const struct page_history *history,
+                      uint32_t samples, struct buffer *out) {
+    const struct survey *survey = viewer->survey;
+    char id[MAP_ID_TEXT_BYTES] = "";
+    if (survey->map != NULL) {
+        map_id_format(id, survey->map->nodes[survey->myself].id);
+    }
+    json_open(out, NULL, '{');
+    json_text(out, "kind", "node");
+    json_text(out, "id", id);
+    json_number(out, "now_ms", (uint64_t)clock_wall_ms());
+    if (web_may_run(viewer->server, viewer->user, "info")) { /* As for /metrics. */
+        write_info(viewer, out);
+        page_history_write_samples(history, samples, out);
+        write_replicas(viewer->server->replication, out);
+        write_hot_keys(viewer, out);
+    }
+    if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
+        page_history_write_slots(history, out);
+    }
+    if (page_viewer_may(viewer, "slowlog|get")) {
+        json_open(out, "slow", '[');
+        slow_log_visit(&viewer->server->node.slow_log, PAGE_SLOW_COMMANDS_MAX, write_slow_command,
+                       out);
+        json_close(out, ']');
+    }
+    json_close(out, '}');
+    buffer_append_byte(out, '\n');
+}

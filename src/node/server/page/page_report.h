@@ -1,0 +1,41 @@
+/* Page report: what a node tells the page. A report is one line of JSON; files/types.d.ts has the
+ * fields.
+ *
+ * A user gets a part of a report only if the user may run the command that shows the same:
+ *
+ *   figures, replicas, weaknesses   INFO
+ *   names of hot keys               INFO, and the right to read the key
+ *   slow commands                   SLOWLOG GET
+ *   nodes and owners of slots       CLUSTER NODES
+ *   load of slots                   CLUSTER SLOT-STATS
+ *   moves                           CLUSTER GETSLOTMIGRATIONS
+ *
+ * Thread: the listener's.
+ */
+#ifndef TARN_SERVER_PAGE_REPORT_H
+#define TARN_SERVER_PAGE_REPORT_H
+
+#include "node/server/page/page_history.h"
+
+#define PAGE_SLOW_COMMANDS_MAX 10
+#define PAGE_SLOW_ARGUMENTS_MAX 8
+#define PAGE_NAME_BYTES_MAX 128 /* of a client */
+
+struct page_viewer {
+    struct server *server;
+    const struct survey *survey;
+    const struct user *user; /* NULL: this node does not know the user, or the password */
+};
+
+/* Tells whether the viewer may run the command with this full name, such as "slowlog|get". A
+ * command that rename-command has hidden is allowed to nobody. */
+bool page_viewer_may(const struct page_viewer *viewer, const char *full_name);
+
+/* Appends the node's report of itself, with the newest `samples` of its history. */
+void page_report_node(const struct page_viewer *viewer, const struct page_history *history,
+                      uint32_t samples, struct buffer *out);
+/* Appends the node's report of its cluster: the map, its moves and its weaknesses. The viewer
+ * must have the right to run INFO. */
+void page_report_cluster(const struct page_viewer *viewer, struct buffer *out);
+
+#endif

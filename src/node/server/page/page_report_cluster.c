@@ -1,0 +1,132 @@
+/* The report of the cluster, as this node sees it. */
+#include "node/server/page/page_report.h"
+
+#include "core/cluster/map/map_moves.h"
+#include "node/server/page/json.h"
+
+static void write_id(struct buffer *out, const char *name, const unsigned char id[MAP_ID_BYTES]) {
+    char text[MAP_ID_TEXT_BYTES];
+    json_text(out, name, map_id_format(text, id));
+}
+
+static void write_node(const struct map *map, uint16_t index, const struct map_peer *peer,
+                       struct buffer *out) {
+    const struct map_node *node = &map->nodes[index];
+    const char *name = node->facts.human_name;
+    json_open(out, NULL, '{');
+    write_id(out, "id", node->id);
+    json_text(out, "host", map_facts_host(&node->facts));
+    json_number(out, "port", map_facts_port(&node->facts, false));
+    json_text(out, "name", name[0] == MAP_NAMED_MARK ? name + 1 : name);
+    json_text(out, "zone", node->facts.zone);
+    json_number(out, "shard", node->shard);
+    json_bool(out, "is_primary", map_is_primary(map, index));
+    json_bool(out, "is_in_sync", node->is_in_sync);
+    json_bool(out, "has_failed", node->has_failed);
+    json_bool(out, "is_reached", peer->is_connected && !peer->is_suspected);
+    json_bool(out, "is_loading", peer->is_loading);
+    json_close(out, '}');
+}
+
+static void write_nodes(const struct survey *survey, struct buffer *out) {
+    json_open(out, "nodes", '[');
+    for (uint16_t i = 0; i < survey->map->nodes_count; i++) {
+        write_node(survey->map, i, &survey->peers[i], out);
+    }
+    json_close(out, ']');
+}
+
+/* Writes [first, last, shard] for each run of slots with one owner. */
+static void write_owners(const struct map *map, struct buffer *out) {
+    json_open(out, "owners", '[');
+    for (uint32_t first = 0, end = 0; first < SLOTS; first = end) {
+        const uint16_t owner = map->slots[first].owner;
+        while (end < SLOTS && map->slots[end].owner == owner) {
+            end++;
+        }
+        if (owner != MAP_NOBODY) {
+            json_open(out, NULL, '[');
+            json_number(out, NULL, first);
+            json_number(out, NULL, end - 1);
+            json_number(out, NULL, owner);
+            json_close(out, ']');
+        }
+    }
+    json_close(out, ']');
+}
+
+static void write_ranges(struct buffer *out, const char *name, const struct slot_set *slots) {
+    json_open(out, name, '[');
+    for (uint32_t first = 0; (first = slot_set_next(slots, first)) < SLOTS;) {
+        const uint32_t end = slot_set_next_missing(slots, first);
+        json_open(out, NULL, '[');
+        json_number(out, NULL, first);
+        json_number(out, NULL, end - 1);
+        json_close(out, ']');
+        first = end;
+    }
+    json_close(out, ']');
+}
+
+/* Writes the slots that a tool moves key by key, with CLUSTER SETSLOT and MIGRATE. */
+static void write_marked(const struct map *map, struct buffer *out) {
+    struct slot_set marked = {.bits = {0}};
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (map->slots[slot].migrating_to != MAP_NOBODY ||
+            map->slots[slot].importer != MAP_NOBODY) {
+            slot_set_add(&marked, slot);
+        }
+    }
+    write_ranges(out, "marked", &marked);
+}
+
+static void write_move(const struct map_move *move, struct buffer *out) {
+    static const char *const states[] = {
+        [MAP_MOVE_RUNNING] = "running",
+        [MAP_MOVE_COMPLETED] = "completed",
+        [MAP_MOVE_FAILED] = "failed",
+        [MAP_MOVE_CANCELLED] = "cancelled",
+    };
+    json_open(out, NULL, '{');
+    write_id(out, "source", move->source_node);
+    write_id(out, "target", move->target_node);
+    json_text(out, "state", states[move->state]);
+    json_bool(out, "is_balancing", move->is_balancing);
+    json_number(out, "slots", slot_set_count(&move->slots));
+    json_number(out, "slots_left", slot_set_count(&move->left));
+    if (move->state == MAP_MOVE_RUNNING) {
+        write_ranges(out, "left", &move->left);
+    }
+    json_number(out, "bytes", move->bytes);
+    json_number(out, "updated_ms", move->updated_ms);
+    json_text(out, "error", move->state == MAP_MOVE_COMPLETED ? "" : move->error);
+    json_close(out, '}');
+}
+
+static void write_health(const struct survey *survey, struct buffer *out) {
+    json_bool(out, "is_ok", span_is(survey_field(survey, "cluster_state"), "ok"));
+    json_bytes(out, "leader", survey_field(survey, "tarn_cluster_leader"));
+    json_bytes(out, "weakness", survey_field(survey, "tarn_cluster_weakness"));
+    json_bytes(out, "weaknesses", survey_field(survey, "tarn_cluster_weaknesses"));
+}
+
+void page_report_cluster(const struct page_viewer *viewer, struct buffer *out) {
+    const struct map *map = viewer->survey->map;
+    json_open(out, NULL, '{');
+    json_text(out, "kind", "cluster");
+    write_health(viewer->survey, out);
+    if (page_viewer_may(viewer, "cluster|nodes")) {
+        write_nodes(viewer->survey, out);
+        write_owners(map, out);
+        write_marked(map, out);
+    }
+    if (page_viewer_may(viewer, "cluster|getslotmigrations")) {
+        json_open(out, "moves", '[');
+        for (uint16_t i = map->moves_count; i > 0; i--) {
+            write_move(&map->moves[i - 1], out);
+        }
+        json_close(out, ']');
+    }
+    json_close(out, '}');
+    buffer_append_byte(out, '\n');
+}

@@ -1,0 +1,822 @@
+#include "node/server/persistence.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/io/memory_disk.h"
+#include "base/io/own_file.h"
+#include "base/io/signals.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "base/numbers.h"
+#include "core/oplog/recovery.h"
+#include "core/oplog/segments.h"
+#include "node/replication/following/replica.h"
+#include "node/replication/replicator.h"
+#include "node/server/first_import.h"
+#include "node/server/start_step.h"
+#include "node/snapshot/log_folder.h"
+#include "node/snapshot/log_place.h"
+#include "node/snapshot/rdb_known.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/loading.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#define PROGRESS_US (2 * INT64_C(1000000)) /* between two lines about it */
+#define MIB (UINT64_C(1024) * 1024)
+#define BASE_LOOK_MS 10
+
+struct persistence {
+    struct disk folder; /* dir */
+    bool has_folder;
+    struct disk *log_folder; /* NULL: the log is not used, or saving owns it */
+    struct snapshot_reader *snapshot;
+    struct loading *loading; /* NULL: the log is being checked, or cannot be loaded */
+    pthread_t checker;       /* reads the log once, before anything is loaded */
+    bool has_checker;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    bool is_checked; /* with the mutex; then code and what follows are the main thread's again */
+    int code;        /* why it cannot be loaded */
+    atomic_bool is_given_up;
+    atomic_uint_least64_t checked_bytes; /* of the log */
+    uint64_t to_check_bytes;
+    struct first_import *import; /* NULL: none is running. Set under a stop */
+    bool has_looked_for_import;
+    bool has_imported;
+    struct import_result imported;
+    uint64_t imported_bytes;
+    int64_t began_us;
+    int64_t told_us;        /* when progress was logged, or the start */
+    struct history history; /* recovered */
+    uint64_t end;
+    struct lineage lineage;                     /* up to that history */
+    unsigned char node_id[OPLOG_NODE_ID_BYTES]; /* zeros: none was recovered */
+    bool is_partial; /* the log could not be read: others are to have what it held */
+    uint64_t snapshot_bytes;
+    bool is_found;             /* a snapshot or a log */
+    enum rdb_known rdb;        /* the RDB file beside them */
+    uint64_t unreachable_keys; /* loaded, in databases that a cluster does not have */
+};
+
+/* The exit code: what cannot be read is another thing than what makes no sense. */
+static int complain(const char *what, const struct buffer *report, bool is_unreadable) {
+    log_warning("%s: %.*s", what, (int)report->length, report->bytes);
+    return is_unreadable ? EX_IOERR : EX_SOFTWARE;
+}
+
+/* ---- what there is ---- */
+
+/* The log behind it is going to be trimmed. If the server before could not sync its name, a loss of
+ * power would take it then. */
+static int settle_snapshot(const struct persistence *persistence) {
+    int error = persistence->folder.sync_names(persistence->folder.context);
+    if (error != 0) {
+        log_warning("Cannot sync the folder of the snapshot: %s", strerror(-error));
+    }
+    return error == 0 ? 0 : EX_IOERR;
+}
+
+static int find_snapshot(const struct server *server, struct persistence *persistence) {
+    char name[DISK_NAME_BYTES_MAX];
+    saving_file_name(server->options->server.dbfilename, name);
+    if (file_is_absent(name)) {
+        return 0;
+    }
+    struct buffer report = BUFFER_EMPTY;
+    enum snapshot_read_status status =
+        snapshot_reader_open(&persistence->folder, name, &persistence->snapshot, &report);
+    int code = status == SNAPSHOT_READ_DONE
+                   ? 0
+                   : complain("Cannot load the snapshot", &report, status == SNAPSHOT_READ_FAILED);
+    buffer_free(&report);
+    if (code != 0 && own_file_check(&persistence->folder, name, OWN_FILE_MAGIC) == 0) {
+        log_warning("%s is no snapshot of a Tarn server: move it away, or set another dbfilename.",
+                    name);
+    }
+    if (code == 0) {
+        code = settle_snapshot(persistence);
+    }
+    if (code == 0) {
+        const struct snapshot_reader *snapshot = persistence->snapshot;
+        persistence->history = snapshot->header.history;
+        memcpy(persistence->node_id, snapshot->header.node_id, sizeof(persistence->node_id));
+        persistence->end = snapshot->end.end;
+        persistence->is_found = true;
+        persistence->snapshot_bytes = snapshot->end.size_bytes;
+    }
+    return code;
+}
+
+/* Makes it where there is none. */
+static int claim_log(const struct server *server, struct persistence *persistence) {
+    struct disk *folder = memory_alloc_zeroed(sizeof(*folder));
+    int error = disk_make_inside(folder, &persistence->folder, SAVING_LOG);
+    if (error != 0) {
+        memory_free(folder);
+        log_warning("Cannot open the folder " SAVING_LOG ": %s", strerror(-error));
+        return EX_CANTCREAT;
+    }
+    persistence->log_folder = folder;
+    error = folder->lock(folder->context);
+    if (error != 0) {
+        log_warning("The folder " SAVING_LOG " in %s belongs to another server: %s",
+                    server->options->server.dir, strerror(-error));
+        return EX_UNAVAILABLE;
+    }
+    return 0;
+}
+
+static bool take_frame(void *context, const struct oplog_frame *frame) {
+    struct persistence *persistence = context;
+    atomic_fetch_add_explicit(&persistence->checked_bytes, frame->content.length,
+                              memory_order_relaxed);
+    return !atomic_load_explicit(&persistence->is_given_up, memory_order_relaxed);
+}
+
+/* What the log knows of where its data comes from. */
+static void lineage_recovered(struct persistence *persistence,
+                              const struct oplog_recovery *recovery) {
+    persistence->lineage.count = 0;
+    for (size_t i = 0; i < recovery->histories_count && !recovery->is_behind; i++) {
+        const struct oplog_recovery_history *found = &recovery->histories[i];
+        if (found->is_unrelated) {
+            persistence->lineage.count = 0;
+        }
+        lineage_add(&persistence->lineage, &found->history, found->begin);
+    }
+}
+
+/* A replica gets from its primary what it cannot read: a log without the snapshot that it goes on
+ * from is that of a sync that did not come to its end. The snapshot stands for itself. */
+static int begin_without_log(struct persistence *persistence, const struct buffer *found) {
+    struct buffer report = BUFFER_EMPTY;
+    persistence->is_partial = true;
+    log_warning("The log is put away as " SAVING_LOG_OLD ", and the primary asked: %.*s",
+                (int)found->length, found->bytes);
+    disk_close(persistence->log_folder);
+    int error = log_folder_put_away(&persistence->folder, false, &report) ? 0 : -EIO;
+    error = error != 0
+                ? error
+                : disk_make_inside(persistence->log_folder, &persistence->folder, SAVING_LOG);
+    if (error != 0) {
+        memory_free(persistence->log_folder);
+        persistence->log_folder = NULL;
+        log_warning("Cannot begin another log: %.*s%s", (int)report.length, report.bytes,
+                    report.length == 0 ? strerror(-error) : "");
+    }
+    buffer_free(&report);
+    return error == 0 ? 0 : EX_IOERR;
+}
+
+/* Others may be where the snapshot ends, and go on from there. */
+static bool has_shared_history(const struct persistence *persistence) {
+    return persistence->snapshot != NULL && persistence->snapshot->header.is_shared;
+}
+
+/* As far as it is known. */
+static struct start_found found_of(const struct server *server) {
+    const struct persistence *persistence = server->persistence;
+    return (struct start_found){
+        .is_replica = server->options->server.replicaof.count > 0,
+        .is_clustered = server->options->cluster.enabled,
+        .has_history = !history_is_none(&persistence->history),
+        .has_log = persistence->log_folder != NULL,
+        .is_shared = has_shared_history(persistence),
+        .is_imported = persistence->has_imported,
+        .lacks_log = persistence->is_partial,
+    };
+}
+
+/* Reads the whole log and cuts a torn tail, before anything is loaded. */
+static int check_log(const struct server *server, struct persistence *persistence) {
+    struct oplog_recovery_plan plan = {
+        .disk = persistence->log_folder,
+        .from = persistence->end,
+        .history = persistence->snapshot == NULL ? NULL : &persistence->history,
+        .is_torn_refused = !server->options->server.aof_load_truncated,
+        .apply = take_frame,
+        .context = persistence,
+    };
+    struct oplog_recovery recovery;
+    enum oplog_status status = oplog_recover(&plan, &recovery);
+    const struct start_found found = found_of(server);
+    int code = 0;
+    if (status == OPLOG_STOPPED) {
+        code = EX_TEMPFAIL;
+    } else if (status == OPLOG_DAMAGED && start_may_lack_log(&found)) {
+        code = begin_without_log(persistence, &recovery.report);
+    } else if (status != OPLOG_DONE) {
+        code = complain("Cannot load the log", &recovery.report, status == OPLOG_FAILED);
+        if (!server->options->server.appendonly) {
+            log_warning(
+                "appendonly is no: to begin without what the log holds beyond the snapshot, "
+                "rename the folder " SAVING_LOG);
+        }
+    } else {
+        if (recovery.report.length > 0) {
+            log_warning("The log: %.*s", (int)recovery.report.length, recovery.report.bytes);
+        }
+        persistence->history = recovery.history;
+        lineage_recovered(persistence, &recovery);
+        if (recovery.is_found && !recovery.is_behind) {
+            memcpy(persistence->node_id, recovery.node_id, sizeof(persistence->node_id));
+        }
+        persistence->end = recovery.end;
+        persistence->is_found = persistence->is_found || recovery.is_found;
+    }
+    oplog_recovery_free(&recovery);
+    return code;
+}
+
+static void *check(void *context) {
+    const struct server *server = context;
+    struct persistence *persistence = server->persistence;
+    persistence->code = check_log(server, persistence);
+    pthread_mutex_lock(&persistence->mutex);
+    persistence->is_checked = true;
+    pthread_cond_signal(&persistence->changed);
+    pthread_mutex_unlock(&persistence->mutex);
+    return NULL;
+}
+
+/* What is going to be checked: as good as exact, since what a crash left may have room set
+ * aside. */
+static uint64_t bytes_to_check(const struct persistence *persistence) {
+    struct segments segments = SEGMENTS_EMPTY;
+    uint64_t bytes = 0;
+    if (segments_read(&segments, persistence->log_folder) == 0 && segments.count > 0) {
+        const struct segment_found *last = &segments.found[segments.count - 1];
+        uint64_t end = last->name.first + last->size;
+        bytes = end > persistence->end ? end - persistence->end : 0;
+    }
+    segments_free(&segments);
+    return bytes;
+}
+
+/* A snapshot, or any of a log. */
+static bool has_own_data(const struct persistence *persistence) {
+    struct segments segments = SEGMENTS_EMPTY;
+    bool has_log = persistence->log_folder != NULL &&
+                   (segments_read(&segments, persistence->log_folder) != 0 || segments.count > 0);
+    segments_free(&segments);
+    return has_log || persistence->snapshot != NULL;
+}
+
+/* Who replaces the RDB file wants it to be loaded, though there is newer data: they are to say
+ * which counts. A replica's comes from its primary. */
+static int check_rdb(const struct server *server, struct persistence *persistence) {
+    const struct server_options *options = &server->options->server;
+    const char *name = options->dbfilename;
+    bool is_first = !has_own_data(persistence);
+    persistence->rdb = rdb_known_look(&persistence->folder, name);
+    if (is_first || persistence->rdb == RDB_KNOWN_YES) {
+        int error = rdb_known_accept(&persistence->folder, name);
+        if (error != 0) {
+            log_warning("Cannot write beside %s which file it is: %s", name, strerror(-error));
+        }
+        return 0;
+    }
+    if (persistence->rdb != RDB_KNOWN_REPLACED || options->replicaof.count > 0) {
+        return 0;
+    }
+    char snapshot[DISK_NAME_BYTES_MAX];
+    saving_file_name(name, snapshot);
+    log_warning("%s in %s has been replaced since this server wrote or loaded it last, and the "
+                "folder has newer data of the server's own. To load %s, move " SAVING_LOG
+                " and %s away, and start again. To go on with the server's own data, move %s away.",
+                name, options->dir, name, snapshot, name);
+    return EX_SOFTWARE;
+}
+
+static int start_check(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    persistence->to_check_bytes = bytes_to_check(persistence);
+    int error = pthread_create(&persistence->checker, NULL, check, server);
+    if (error != 0) {
+        log_warning("Cannot start the thread that checks the log: %s", strerror(error));
+        return EX_OSERR;
+    }
+    persistence->has_checker = true;
+    return 0;
+}
+
+static bool wait_for_check(struct persistence *persistence, int64_t timeout_ms) {
+    if (!persistence->has_checker) {
+        return true;
+    }
+    int64_t until_us = clock_monotonic_us() + timeout_ms * 1000;
+    pthread_mutex_lock(&persistence->mutex);
+    while (!persistence->is_checked &&
+           clock_condition_wait(&persistence->changed, &persistence->mutex, until_us)) {
+    }
+    bool is_checked = persistence->is_checked;
+    pthread_mutex_unlock(&persistence->mutex);
+    return is_checked;
+}
+
+static void join_check(struct persistence *persistence) {
+    if (persistence->has_checker) {
+        pthread_join(persistence->checker, NULL);
+        persistence->has_checker = false;
+    }
+}
+
+static uint64_t snapshot_end(const struct persistence *persistence) {
+    return persistence->snapshot == NULL ? 0 : persistence->snapshot->end.end;
+}
+
+/* Whether the folders are this server's, before anything is done in them. */
+static int check_folders(const struct server *server, struct log_folder *log) {
+    const struct server_options *options = &server->options->server;
+    struct buffer report = BUFFER_EMPTY;
+    int code =
+        log_folder_check_all(&server->persistence->folder, !options->appendonly, log, &report);
+    if (code != 0) {
+        log_warning("In %s: %.*s. Nothing was changed.", options->dir, (int)report.length,
+                    report.bytes);
+    }
+    if (code == EX_CANTCREAT) {
+        log_warning("Give the server a folder of its own (the option dir), or move what is not its "
+                    "own away.");
+    }
+    buffer_free(&report);
+    return code;
+}
+
+int persistence_claim(struct server *server) {
+    struct persistence *persistence = memory_alloc_zeroed(sizeof(*persistence));
+    server->persistence = persistence;
+    pthread_mutex_init(&persistence->mutex, NULL);
+    clock_condition_init(&persistence->changed);
+    int error = disk_open(&persistence->folder, ".");
+    if (error != 0) {
+        log_warning("Cannot open the folder %s: %s", server->options->server.dir, strerror(-error));
+        return EX_CANTCREAT;
+    }
+    persistence->has_folder = true;
+    struct log_folder log;
+    int code = check_folders(server, &log);
+    return code == 0 && log.is_there ? claim_log(server, persistence) : code;
+}
+
+int persistence_prepare(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    persistence->began_us = clock_monotonic_us();
+    persistence->told_us = persistence->began_us;
+    if (persistence->log_folder != NULL) {
+        saving_reserve_make_way(persistence->log_folder);
+    }
+    loading_announce(&server->node);
+    int error = saving_remove_unfinished(&persistence->folder);
+    if (error != 0) {
+        log_warning("Cannot read the folder %s: %s", server->options->server.dir, strerror(-error));
+        return EX_IOERR;
+    }
+    random_seed_bytes(server->replication->node_id, sizeof(server->replication->node_id));
+    int code = find_snapshot(server, persistence);
+    if (code == 0 && persistence->log_folder == NULL && server->options->server.appendonly) {
+        code = claim_log(server, persistence);
+    }
+    if (code == 0) {
+        code = check_rdb(server, persistence);
+    }
+    /* Where none is wanted any more, what it has acknowledged is loaded all the same. */
+    if (code == 0 && persistence->log_folder != NULL) {
+        code = start_check(server);
+    }
+    return code;
+}
+
+/* Under a stop. */
+static void begin_loading(void *context) {
+    struct server *server = context;
+    struct persistence *persistence = server->persistence;
+    uint64_t log_bytes = persistence->end - snapshot_end(persistence);
+    persistence->loading = loading_begin(&(struct loading_plan){
+        .node = &server->node,
+        .snapshot = persistence->snapshot,
+        .log = persistence->log_folder,
+        .log_from = snapshot_end(persistence),
+        .log_to = persistence->end,
+        .bytes = persistence->snapshot_bytes + log_bytes,
+    });
+}
+
+/* Read twice, once to be checked and once to be loaded, the log counts twice. */
+void persistence_progress(const struct server *server, struct persistence_progress *progress) {
+    const struct persistence *persistence = server->persistence;
+    const struct loading *loading = persistence->loading;
+    *progress = (struct persistence_progress){
+        .began_us = persistence->began_us,
+        .total_bytes = persistence->snapshot_bytes + 2 * persistence->to_check_bytes,
+        .done_bytes = atomic_load(&persistence->checked_bytes),
+    };
+    if (persistence->has_imported) {
+        /* A snapshot of it is being written. */
+        progress->total_bytes = persistence->imported_bytes;
+        progress->done_bytes = persistence->imported_bytes;
+    } else if (persistence->import != NULL) {
+        progress->total_bytes = first_import_bytes(persistence->import);
+        progress->done_bytes = first_import_bytes_done(persistence->import);
+    } else if (loading != NULL) {
+        progress->total_bytes = progress->done_bytes + loading->plan.bytes;
+        progress->done_bytes += atomic_load(&loading->bytes_done);
+    }
+    if (progress->done_bytes > progress->total_bytes) {
+        progress->done_bytes = progress->total_bytes;
+    }
+}
+
+static void tell_progress(struct persistence *persistence) {
+    int64_t now_us = clock_monotonic_us();
+    if (now_us - persistence->told_us < PROGRESS_US) {
+        return;
+    }
+    persistence->told_us = now_us;
+    const struct loading *loading = persistence->loading;
+    const struct first_import *import = persistence->import;
+    if (import != NULL) {
+        log_notice("Importing: %llu of %llu MiB",
+                   (unsigned long long)(first_import_bytes_done(import) / MIB),
+                   (unsigned long long)(first_import_bytes(import) / MIB));
+        return;
+    }
+    if (loading == NULL) {
+        log_notice("Checking the log: %llu of %llu MiB",
+                   (unsigned long long)(atomic_load(&persistence->checked_bytes) / MIB),
+                   (unsigned long long)(persistence->to_check_bytes / MIB));
+        return;
+    }
+    uint64_t done = atomic_load(&loading->bytes_done);
+    log_notice("Loading: %llu of %llu MiB, %llu keys of images, %llu effects of the log",
+               (unsigned long long)(done / MIB), (unsigned long long)(loading->plan.bytes / MIB),
+               (unsigned long long)atomic_load(&loading->keys),
+               (unsigned long long)atomic_load(&loading->effects));
+}
+
+/* Under a stop. */
+static void begin_import(void *context) {
+    struct server *server = context;
+    struct persistence *persistence = server->persistence;
+    persistence->import = first_import_begin(server, &persistence->code);
+}
+
+/* Under a stop. */
+static void end_import(void *context) {
+    struct persistence *persistence = ((struct server *)context)->persistence;
+    persistence->imported_bytes = first_import_bytes(persistence->import);
+    persistence->has_imported = true;
+    persistence->import = NULL;
+}
+
+/* Where nothing was found that could be loaded. True: there is nothing more to wait for. */
+static bool is_imported(struct server *server, int64_t timeout_ms) {
+    struct persistence *persistence = server->persistence;
+    const struct start_found found = found_of(server);
+    bool is_wanted = !persistence->is_found && start_may_import(&found) &&
+                     !atomic_load(&persistence->loading->has_failed);
+    if (is_wanted && !persistence->has_looked_for_import) {
+        persistence->has_looked_for_import = true;
+        stop_visit(&server->node, begin_import, server);
+    }
+    struct first_import *import = persistence->import;
+    if (import == NULL) {
+        return true;
+    }
+    if (!first_import_wait(import, timeout_ms)) {
+        return false;
+    }
+    stop_visit(&server->node, end_import, server);
+    persistence->code = first_import_end(import, &persistence->imported);
+    return true;
+}
+
+bool persistence_wait(struct server *server, int64_t timeout_ms) {
+    struct persistence *persistence = server->persistence;
+    tell_progress(persistence);
+    if (persistence->loading == NULL) {
+        if (!wait_for_check(persistence, timeout_ms)) {
+            return false;
+        }
+        join_check(persistence);
+        if (persistence->code != 0) {
+            return true;
+        }
+        stop_visit(&server->node, begin_loading, server);
+    }
+    return loading_wait(persistence->loading, timeout_ms) && is_imported(server, timeout_ms);
+}
+
+/* ---- from loaded to running ---- */
+
+static int open_log(struct server *server, struct saving_plan *plan) {
+    struct persistence *persistence = server->persistence;
+    const struct start_found found = found_of(server);
+    bool goes_on = start_goes_on(&found);
+    struct oplog_plan log = {
+        .disk = persistence->log_folder,
+        .sync = saving_sync(&server->options->server),
+        .segment_bytes = saving_segment_bytes(&server->options->server),
+        .progress = gate_progress,
+        .context = &server->node,
+    };
+    memcpy(log.node_id, plan->node_id, sizeof(log.node_id));
+    struct log_place place = log_place_recovered(&persistence->lineage, persistence->end, goes_on);
+    log_place_set(&place, &log);
+    /* Earlier versions converted files of Redis to snapshots at position 0. A log that goes on from
+     * one must not look like the log of a node that began empty (core/undo/bases.h). */
+    const struct snapshot_reader *snapshot = persistence->snapshot;
+    log.is_unrelated = log.begin == 0 && history_is_none(&log.parent) && snapshot != NULL &&
+                       snapshot->end.raw_bytes > 0;
+    int error = 0;
+    plan->log = oplog_open(&log, &error);
+    if (plan->log == NULL) {
+        log_warning("Cannot begin the log in " SAVING_LOG ": %s", strerror(-error));
+        return EX_IOERR;
+    }
+    plan->log_folder = persistence->log_folder;
+    persistence->log_folder = NULL;
+    plan->history = log.history;
+    if (!goes_on) {
+        replication_lineage_turn(server->replication, &log.history, log.begin);
+    }
+    return 0;
+}
+
+/* Who has others, or a primary, has a log where it keeps none, too: in memory, from the snapshot
+ * on. */
+static int open_memory_log(struct server *server, struct saving_plan *plan) {
+    struct persistence *persistence = server->persistence;
+    persistence->log_folder = memory_alloc_zeroed(sizeof(struct disk));
+    memory_disk_open(persistence->log_folder);
+    plan->log_is_memory = true;
+    return open_log(server, plan);
+}
+
+struct beginning {
+    struct server *server;
+    struct oplog *log;
+    const struct disk *memory; /* of the log, or NULL */
+};
+
+static void attach_log(void *context) {
+    const struct beginning *beginning = context;
+    struct node *node = &beginning->server->node;
+    node->log = beginning->log;
+    replication_set_log(beginning->server->replication, beginning->log);
+    node->log_memory = beginning->memory;
+    node->log_gates = beginning->log != NULL && beginning->memory == NULL;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        gate_configure(node->workers[i]);
+        gate_follow(node->workers[i]);
+    }
+}
+
+/* Under a stop. */
+static void begin_role(void *context) {
+    struct server *server = context;
+    const struct option_list *replicaof = &server->options->server.replicaof;
+    const struct start_found found = found_of(server);
+    enum start_role role = start_role(&found);
+    int64_t port = 0;
+    if (role == START_AS_PRIMARY) {
+        return;
+    }
+    if (role != START_AS_REPLICA) {
+        replica_wait(server->replica);
+        if (role == START_AND_WAIT_LACKING) {
+            replica_lacks(server->replica);
+        }
+        return;
+    }
+    number_parse(span_of_string(replicaof->items[1]), &port);
+    replica_follow(server->replica, replicaof->items[0], (uint16_t)port);
+}
+
+/* Under a stop: whoever is asked may have looked at the loading until now. */
+static void serve(void *context) {
+    struct server *server = context;
+    struct node *node = &server->node;
+    loading_end(server->persistence->loading);
+    server->persistence->loading = NULL;
+    atomic_store(&node->is_loading, false);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        loop_wake(node->workers[i]->loop);
+    }
+}
+
+static void log_folder_close(struct persistence *persistence) {
+    if (persistence->log_folder != NULL) {
+        disk_close(persistence->log_folder);
+        memory_free(persistence->log_folder);
+        persistence->log_folder = NULL;
+    }
+}
+
+/* A file of redis-server that was put beside data of this server's own. */
+static void tell_of_ignored(const struct server *server) {
+    enum rdb_known rdb = server->persistence->rdb;
+    if (server->persistence->is_found && (rdb == RDB_KNOWN_UNSAID || rdb == RDB_KNOWN_REPLACED)) {
+        log_warning("%s of a redis-server is not loaded: the folder has data of this server's own",
+                    server->options->server.dbfilename);
+    }
+}
+
+/* What was loaded, and how long it took. */
+static int end_loading(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    struct loading *loading = persistence->loading;
+    int code = 0;
+    if (atomic_load(&loading->has_failed)) {
+        code = complain("Cannot load the data", &loading->report, loading->is_unreadable);
+    } else if (loading->plan.bytes > 0) {
+        log_notice("DB loaded from %s: %.3f seconds",
+                   persistence->snapshot == NULL ? "append only file" : "disk",
+                   (double)(clock_monotonic_us() - loading->started_us) / 1e6);
+    }
+    tell_of_ignored(server);
+    server->loaded_keys = atomic_load(&loading->keys) + persistence->imported.keys;
+    server->loaded_keys_expired = persistence->imported.expired_keys;
+    return code;
+}
+
+/* Other nodes know this one by its id, so it outlives it as its data does. */
+static void begin_id(struct server *server) {
+    static const unsigned char none[OPLOG_NODE_ID_BYTES];
+    const struct persistence *persistence = server->persistence;
+    if (memcmp(persistence->node_id, none, sizeof(none)) != 0) {
+        pthread_mutex_lock(&server->replication->mutex);
+        memcpy(server->replication->node_id, persistence->node_id, sizeof(none));
+        pthread_mutex_unlock(&server->replication->mutex);
+    }
+}
+
+/* The data is that of the recovered history at its end; where a history began that only a snapshot
+ * names is of no use to know. */
+static void begin_lineage(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    struct lineage *lineage = &persistence->lineage;
+    if (lineage->count == 0 && !history_is_none(&persistence->history)) {
+        lineage_add(lineage, &persistence->history, 0);
+    }
+    replication_lineage_set(server->replication, lineage);
+}
+
+/* What the log goes on from, after an import: clients wait until it is durable. SIGTERM ends it. */
+static int save_base(struct saving *saving) {
+    uint64_t number = saving_request(saving, SAVING_LOG_ON);
+    bool has_failed = false;
+    while (!saving_is_done(saving, number, &has_failed)) {
+        if (signals_wait_end(BASE_LOOK_MS) != 0) {
+            log_warning("Asked to end while what was imported is saved.");
+            return SERVER_ENDED;
+        }
+    }
+    return has_failed ? EX_IOERR : 0;
+}
+
+/* The log begins: on what was loaded, or on a snapshot of what was imported. */
+static int begin_saving(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    const struct start_found found = found_of(server);
+    enum start_log log = start_log(&found);
+    struct saving_plan plan = {
+        .server = server,
+        .links = replicator_saving_links(server->replicator),
+        .history = persistence->history,
+        .end = persistence->end,
+        .base_end = snapshot_end(persistence),
+        .raw_bytes = persistence->snapshot == NULL ? 0 : persistence->snapshot->end.raw_bytes,
+    };
+    begin_id(server);
+    memcpy(plan.node_id, server->replication->node_id, sizeof(plan.node_id));
+    begin_lineage(server);
+    int code = 0;
+    if (log == START_LOG_ON_DISK) {
+        code = open_log(server, &plan);
+    } else if (log == START_LOG_IN_MEMORY) {
+        code = open_memory_log(server, &plan);
+    }
+    if (code != 0) {
+        return code;
+    }
+    log_folder_close(persistence);
+    struct beginning beginning = {
+        .server = server,
+        .log = plan.log,
+        .memory = plan.log_is_memory ? plan.log_folder : NULL,
+    };
+    stop_visit(&server->node, attach_log, &beginning);
+    replicator_set_log(server->replicator, &(struct served_log){
+                                               .log = plan.log,
+                                               .folder = plan.log_folder,
+                                               .is_memory = plan.log_is_memory,
+                                           });
+    plan.home = persistence->folder;
+    persistence->has_folder = false;
+    struct saving *saving = saving_new(&plan);
+    atomic_store(&server->saving, saving);
+    return log == START_LOG_BEHIND_IMPORT ? save_base(saving) : 0;
+}
+
+/* Under a stop. */
+static void count_unreachable(void *context) {
+    struct server *server = context;
+    const struct keyspace *keyspace = server->node.keyspace;
+    uint64_t keys = 0;
+    for (uint32_t i = 1; i < keyspace->database_count; i++) {
+        keys += keyspace_keys(keyspace, i);
+    }
+    server->persistence->unreachable_keys = keys;
+}
+
+/* A cluster has one database: keys of others would be there, and nobody could see them. */
+static int check_databases(struct server *server) {
+    if (!server->options->cluster.enabled) {
+        return 0;
+    }
+    stop_visit(&server->node, count_unreachable, server);
+    uint64_t keys = server->persistence->unreachable_keys;
+    if (keys > 0) {
+        log_warning("You can't have keys in a DB different than DB 0 when in Cluster mode: there "
+                    "are %llu. Start with cluster-enabled no to move or delete them.",
+                    (unsigned long long)keys);
+    }
+    return keys > 0 ? EX_CONFIG : 0;
+}
+
+int persistence_start(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    int code = persistence->code != 0 ? persistence->code : end_loading(server);
+    if (code == 0) {
+        code = check_databases(server);
+    }
+    if (code == 0) {
+        code = begin_saving(server);
+    }
+    if (code != 0) {
+        return code;
+    }
+    stop_visit(&server->node, begin_role, server);
+    stop_visit(&server->node, serve, server);
+    if (persistence->snapshot != NULL) {
+        snapshot_reader_close(persistence->snapshot);
+        persistence->snapshot = NULL;
+    }
+    return 0;
+}
+
+/* ---- the end ---- */
+
+void persistence_end_saving(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    if (persistence->import != NULL) {
+        struct first_import *import = persistence->import;
+        first_import_give_up(import);
+        stop_visit(&server->node, end_import, server);
+        first_import_end(import, &persistence->imported);
+    }
+    struct saving *saving = atomic_load(&server->saving);
+    if (saving != NULL) {
+        saving_end(saving);
+    }
+}
+
+void persistence_stop(struct server *server) {
+    struct persistence *persistence = server->persistence;
+    if (persistence == NULL) {
+        return;
+    }
+    atomic_store(&persistence->is_given_up, true);
+    join_check(persistence);
+    struct saving *saving = atomic_exchange(&server->saving, NULL);
+    server->node.log = NULL;
+    replication_set_log(server->replication, NULL);
+    server->node.log_memory = NULL;
+    if (saving != NULL) {
+        int error = saving_free(saving);
+        if (error != 0) {
+            log_warning("The log is not whole on disk: %s", strerror(-error));
+        }
+    }
+    if (persistence->loading != NULL) {
+        loading_end(persistence->loading);
+    }
+    if (persistence->snapshot != NULL) {
+        snapshot_reader_close(persistence->snapshot);
+    }
+    log_folder_close(persistence);
+    if (persistence->has_folder) {
+        disk_close(&persistence->folder);
+    }
+    pthread_mutex_destroy(&persistence->mutex);
+    pthread_cond_destroy(&persistence->changed);
+    memory_free(persistence);
+    server->persistence = NULL;
+}

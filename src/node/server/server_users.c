@@ -1,0 +1,71 @@
+#include "node/server/server_users.h"
+
+#include "base/memory.h"
+#include "node/config/config_users.h"
+#include "node/worker/access/login.h"
+
+/* Sets *KEPT to a copy of TEXT. True if that is a change. */
+static bool remember(char **kept, const char *text) {
+    if (*kept != NULL && strcmp(*kept, text) == 0) {
+        return false;
+    }
+    memory_free(*kept);
+    *kept = memory_copy_string(text);
+    return true;
+}
+
+static void remember_options(struct server *server) {
+    remember(&server->followed_requirepass, server->options->server.requirepass);
+    remember(&server->followed_user_lines, server->options->server.user);
+}
+
+bool server_users_load(struct server *server, struct connection *running, struct buffer *error) {
+    struct users fresh;
+    users_init(&fresh);
+    bool is_done = config_users_load(server->config, &fresh, error);
+    if (is_done) {
+        pthread_mutex_lock(&server->users_mutex);
+        users_replace(&server->node.users, &fresh);
+        pthread_mutex_unlock(&server->users_mutex);
+        login_review_all(&server->node, running);
+        remember_options(server);
+    }
+    users_free(&fresh);
+    return is_done;
+}
+
+void server_users_follow_set(struct server *server) {
+    const char *password = server->options->server.requirepass;
+    if (remember(&server->followed_requirepass, password)) {
+        pthread_mutex_lock(&server->users_mutex);
+        user_set_password(server->node.users.default_user, span_of_string(password));
+        pthread_mutex_unlock(&server->users_mutex);
+    }
+}
+
+/* Gives the default user the passwords that a start would give it. */
+static void reload_passwords(struct server *server, struct buffer *error) {
+    struct users fresh;
+    users_init(&fresh);
+    if (config_users_load(server->config, &fresh, error)) {
+        pthread_mutex_lock(&server->users_mutex);
+        user_copy_passwords(server->node.users.default_user, fresh.default_user);
+        pthread_mutex_unlock(&server->users_mutex);
+        remember_options(server);
+    }
+    users_free(&fresh);
+}
+
+void server_users_follow_reload(struct server *server, struct buffer *error) {
+    const struct server_options *options = &server->options->server;
+    if (options->aclfile[0] == '\0' && strcmp(server->followed_user_lines, options->user) != 0) {
+        server_users_load(server, NULL, error);
+    } else if (strcmp(server->followed_requirepass, options->requirepass) != 0) {
+        reload_passwords(server, error);
+    }
+}
+
+void server_users_update_options(struct server *server) {
+    config_users_adopt(server->config, &server->node.users);
+    remember_options(server);
+}

@@ -1,0 +1,26 @@
+/* The server's users: they come from the configuration (node/config/config_users.h), and follow it
+ * when it changes.
+ *
+ * Thread: the main one before the workers start, and afterwards any under a stop of all workers.
+ */
+#ifndef TARN_SERVER_SERVER_USERS_H
+#define TARN_SERVER_SERVER_USERS_H
+
+#include "node/config/parts.h"
+
+/* Replaces all users by the configured ones: at the start, and for ACL LOAD. The workers must
+ * exist. RUNNING is the connection that asks for it, or NULL. False: ERROR says why, and nothing
+ * has changed. */
+bool server_users_load(struct server *server, struct connection *running, struct buffer *error);
+
+/* After CONFIG SET: a new requirepass replaces the default user's passwords. This is no
+ * config_change function, because a CONFIG SET that fails could not bring them back. */
+void server_users_follow_set(struct server *server);
+/* After SIGHUP: changed lines `user` replace all users. A changed requirepass counts as it would at
+ * a start. ERROR says why if that fails. */
+void server_users_follow_reload(struct server *server, struct buffer *error);
+
+/* Before CONFIG REWRITE: the options take over what ACL commands have changed. */
+void server_users_update_options(struct server *server);
+
+#endif

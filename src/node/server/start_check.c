@@ -1,0 +1,176 @@
+#include "node/server/start_check.h"
+
+#include "base/io/network.h"
+#include "base/io/tls/tls_contexts.h"
+#include "base/logger.h"
+#include "node/cluster/cluster.h"
+#include "node/config/config_users.h"
+#include "node/snapshot/log_folder.h"
+#include "node/snapshot/saving.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+/* Whether a file can be made in the folder of this path: 0 or an errno. */
+static int folder_refusal(const char *path) {
+    char folder[PATH_MAX] = ".";
+    const char *slash = strrchr(path, '/');
+    size_t length = slash == NULL ? 0 : slash == path ? 1 : (size_t)(slash - path);
+    if (length >= sizeof(folder)) {
+        return ENAMETOOLONG;
+    }
+    if (length != 0) {
+        memcpy(folder, path, length);
+        folder[length] = '\0';
+    }
+    return access(folder, W_OK | X_OK) == 0 ? 0 : errno;
+}
+
+/* Whether the file can be written, or made: 0 or an errno. */
+static int file_refusal(const char *path) {
+    struct stat status;
+    if (stat(path, &status) != 0) {
+        return errno == ENOENT ? folder_refusal(path) : errno;
+    }
+    return S_ISDIR(status.st_mode) ? EISDIR : access(path, W_OK) == 0 ? 0 : errno;
+}
+
+static int socket_refusal(const char *path) {
+    struct stat status;
+    if (strlen(path) >= sizeof(((struct sockaddr_un *)NULL)->sun_path)) {
+        return ENAMETOOLONG;
+    }
+    bool is_there = lstat(path, &status) == 0;
+    return is_there && !S_ISSOCK(status.st_mode) ? EEXIST : folder_refusal(path);
+}
+
+static void path_check(const char *option, const char *path, int refusal, struct buffer *text) {
+    if (path[0] != '\0' && refusal != 0) {
+        buffer_format(text, "%s: '%s' cannot be made or written: %s\n", option, path,
+                      strerror(refusal));
+    }
+}
+
+static void paths_check(const struct server_options *options, struct buffer *notes,
+                        struct buffer *error) {
+    bool has_log = access(SAVING_LOG, F_OK) == 0;
+    if (options->appendonly && access(has_log ? SAVING_LOG : ".", W_OK | X_OK) != 0) {
+        buffer_format(error, "dir: the log cannot be written in '%s': %s\n", options->dir,
+                      strerror(errno));
+    } else if (options->save.count != 0 && access(".", W_OK | X_OK) != 0) {
+        buffer_format(notes, "dir: no snapshot can be written in '%s': %s\n", options->dir,
+                      strerror(errno));
+    }
+    path_check("logfile", options->logfile, file_refusal(options->logfile), error);
+    path_check("unixsocket", options->unixsocket, socket_refusal(options->unixsocket), error);
+    gid_t group;
+    if (options->unixsocket[0] != '\0' && options->unixsocketgroup[0] != '\0' &&
+        !options_find_group(options->unixsocketgroup, &group)) {
+        buffer_format(error, "unixsocketgroup '%s' is no group of this system\n",
+                      options->unixsocketgroup);
+    }
+    path_check("pidfile", options->pidfile, file_refusal(options->pidfile), notes);
+}
+
+/* Answers whether the address can be listened on; `error` says why not, unless it may be absent. */
+static bool address_check(const char *address, struct buffer *error) {
+    int fds[NETWORK_LISTENERS_MAX];
+    int count = network_listen_tcp(
+        &(struct network_listen_options){.bind = address, .port = 0, .is_trial = true}, fds);
+    if (count < 0) {
+        buffer_format(error, "bind: cannot listen on '%s': %s\n", address,
+                      errno == EINVAL ? "the name is not known" : strerror(errno));
+    }
+    for (int i = 0; i < count; i++) {
+        network_close(fds[i]);
+    }
+    return count > 0;
+}
+
+/* Checks that the server can listen where the options say, and somewhere at all. */
+static void network_check(const struct options *all, struct buffer *error) {
+    const struct server_options *options = &all->server;
+    size_t before = error->length;
+    size_t listening = options->unixsocket[0] != '\0';
+    for (size_t i = 0; options_main_port(all) != 0 && i < options->bind.count; i++) {
+        listening += address_check(options->bind.items[i], error);
+    }
+    if (listening == 0 && error->length == before) {
+        buffer_append_string(error, "port, bind and unixsocket leave nothing to listen on\n");
+    }
+    if (options->port != 0 && options->port == all->tls.port) {
+        buffer_format(error, "tls-port: %lld is the plain port, too\n", (long long)options->port);
+    }
+}
+
+static void tls_check(const struct tls_options *options, struct buffer *error) {
+    struct tls_contexts contexts = {0};
+    if (tls_options_are_on(options) && !tls_contexts_load(&contexts, options, error)) {
+        buffer_append_byte(error, '\n');
+    }
+    tls_contexts_free(&contexts);
+}
+
+static void cluster_check(const struct options *options, struct buffer *notes,
+                          struct buffer *error) {
+    if (!options->cluster.enabled) {
+        return;
+    }
+    int64_t port = options_main_port(options);
+    int64_t bus_port = cluster_bus_port(options);
+    if (bus_port > UINT16_MAX) {
+        buffer_format(error,
+                      "port: %lld is too high in a cluster: other nodes speak on the port %d above "
+                      "it, or on cluster-port\n",
+                      (long long)port, CLUSTER_BUS_PORT_DISTANCE);
+    } else if (bus_port == port || bus_port == options->tls.port) {
+        buffer_format(error, "cluster-port: %lld is the port for clients\n", (long long)bus_port);
+    }
+    if (options->server.replicaof.count != 0) {
+        buffer_append_string(notes, "replicaof has no effect in a cluster\n");
+    }
+}
+
+static void folders_check(const struct server_options *options, struct buffer *error) {
+    struct disk home;
+    struct log_folder log;
+    struct buffer report = BUFFER_EMPTY;
+    if (disk_open(&home, ".") != 0) {
+        return;
+    }
+    if (log_folder_check_all(&home, !options->appendonly, &log, &report) != 0) {
+        buffer_format(error, "dir: in %s %.*s\n", options->dir, (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+    disk_close(&home);
+}
+
+static void users_check(const struct config *config, struct buffer *error) {
+    struct users users;
+    users_init(&users);
+    if (!config_users_load(config, &users, error)) {
+        buffer_append_byte(error, '\n');
+    }
+    users_free(&users);
+}
+
+bool start_check(const struct config *config, const struct options *options, struct buffer *notes,
+                 struct buffer *error) {
+    const char *dir = options->server.dir;
+    /* What the network says of an address that fails is said by `error`. */
+    logger_configure(&(struct logger_options){.level = LOG_NOTHING});
+    if (chdir(dir) != 0) {
+        buffer_format(error, "dir: cannot go to '%s': %s\n", dir, strerror(errno));
+        return false;
+    }
+    users_check(config, error);
+    folders_check(&options->server, error);
+    paths_check(&options->server, notes, error);
+    network_check(options, error);
+    tls_check(&options->tls, error);
+    cluster_check(options, notes, error);
+    return error->length == 0;
+}

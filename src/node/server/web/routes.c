@@ -1,0 +1,40 @@
+#include "node/server/web/routes.h"
+
+#include "base/protocol/http.h"
+#include "node/config/parts.h"
+#include "node/server/metrics/exposition.h"
+#include "node/server/page/page.h"
+#include "node/server/web/web.h"
+
+static void serve_metrics(struct web_request *request) {
+    struct buffer text = BUFFER_EMPTY;
+    exposition_write(
+        &(struct metric_input){
+            .node = &request->server->node,
+            .survey = request->survey,
+            .user = request->user,
+            .disk_trend = web_disk_trend(request->server->web),
+        },
+        &text);
+    web_answer(request, &(struct web_answer){
+                            .status = HTTP_OK,
+                            .type = EXPOSITION_TYPE,
+                            .body = buffer_span(&text),
+                        });
+    buffer_free(&text);
+}
+
+/* The last row has no path. */
+static const struct web_route routes[] = {
+    {.path = "/metrics", .needs_survey = true, .serve = serve_metrics},
+    {.path = "/data", .serve = page_serve_data},
+    {.path = NULL, .serve = page_serve_file},
+};
+
+const struct web_route *web_route_find(struct span path) {
+    const struct web_route *route = routes;
+    while (route->path != NULL && !span_equal(path, span_of_string(route->path))) {
+        route++;
+    }
+    return route;
+}

@@ -1,0 +1,357 @@
+#include "node/server/web/web.h"
+
+#include "base/io/address_range.h"
+#include "base/io/clock.h"
+#include "base/io/signals.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/server/metrics/disk_trend.h"
+#include "node/server/page/page.h"
+#include "node/server/web/exchanges.h"
+#include "node/server/web/web_login.h"
+#include "node/snapshot/saving.h"
+
+#include <errno.h>
+#include <sys/prctl.h>
+
+#define US_PER_MS 1000
+
+struct web_listener {
+    struct web *web;
+    int fd;
+    struct loop_watch watch;
+};
+
+struct web {
+    struct inbox inbox;
+    struct server *server;
+    pthread_mutex_t control_mutex; /* held while the thread is ended or started */
+    pthread_mutex_t inbox_mutex;   /* of takes_messages */
+    bool takes_messages;
+    bool has_ended;
+    bool is_running;
+    atomic_bool is_stopping;
+    pthread_t thread;
+
+    /* The thread's, while it runs. */
+    struct loop *loop; /* NULL until an option asks for HTTP; then the next three exist */
+    struct surveyor *surveyor;
+    struct exchanges *exchanges;
+    struct page *page;
+    struct web_listener listeners[NETWORK_LISTENERS_MAX];
+    int listeners_count;
+    int64_t port;        /* of the listeners */
+    struct buffer bind;  /* likewise */
+    int64_t denials_max; /* acllog-max-len */
+    bool takes_any_host; /* neither protected mode nor metrics-hosts limits the header Host */
+    bool has_advised;    /* the log has told of that, and no password was set since */
+    struct loop_timer period;
+    bool is_survey_due;
+    int64_t survey_began_ms;
+    struct disk_trend disk_trend;
+};
+
+/* ---- the thread ---- */
+
+static void acceptable(void *context, unsigned events) {
+    struct web_listener *listener = context;
+    int fd = -1;
+    (void)events;
+    const enum network_accept_status status = network_accept(listener->fd, &fd);
+    if (status == NETWORK_ACCEPTED) {
+        exchanges_accept(listener->web->exchanges, fd);
+    } else if (status != NETWORK_ACCEPT_NONE) {
+        log_warning("Accepting a connection at metrics-port: %s", strerror(errno));
+        loop_watch_change(listener->web->loop, &listener->watch, 0); /* Until the next period. */
+    }
+}
+
+/* Logs a warning when the page becomes open to DNS rebinding. ACL SETUSER may cause that, too. */
+static void advise_on_hosts(struct web *web) {
+    const bool is_exposed = web->port != 0 && web->takes_any_host && web_is_open(web->server);
+    if (is_exposed && !web->has_advised) {
+        log_warning("The page at metrics-port needs no password, and answers under any host name. "
+                    "So a web site can read keys and values through the browser of a visitor who "
+                    "reaches this port (DNS rebinding). Set metrics-hosts to the names that you "
+                    "use, or set a password.");
+    }
+    web->has_advised = is_exposed;
+}
+
+/* Listens again, asks for a survey, samples the room on the disk, and looks at the password. */
+static void period_is_over(void *context) {
+    struct web *web = context;
+    for (int i = 0; i < web->listeners_count; i++) {
+        loop_watch_change(web->loop, &web->listeners[i].watch, LOOP_READ);
+    }
+    web->is_survey_due |= web->port != 0;
+    advise_on_hosts(web);
+    disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
+                   saving_free_bytes(atomic_load(&web->server->saving)));
+}
+
+static void survey_ended(struct web *web) {
+    page_take_survey(web->page, surveyor_newest(web->surveyor));
+    exchanges_survey_ended(web->exchanges);
+}
+
+/* Begins a survey if one is wanted. Returns how long the loop may wait. */
+static uint64_t begin_survey(struct web *web) {
+    if (!surveyor_is_idle(web->surveyor) ||
+        (!web->is_survey_due && !exchanges_want_survey(web->exchanges))) {
+        return LOOP_WAIT_FOREVER;
+    }
+    const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    if (now_ms < web->survey_began_ms + WEB_SURVEY_GAP_MS) {
+        return (uint64_t)(web->survey_began_ms + WEB_SURVEY_GAP_MS - now_ms);
+    }
+    web->survey_began_ms = now_ms;
+    web->is_survey_due = false;
+    exchanges_survey_begins(web->exchanges);
+    surveyor_begin(web->surveyor);
+    return 0;
+}
+
+static void *thread_main(void *context) {
+    struct web *web = context;
+    prctl(PR_SET_NAME, "web");
+    memory_allocate_apart();
+    while (!atomic_load(&web->is_stopping)) {
+        inbox_run(&web->inbox);
+        if (surveyor_step(web->surveyor)) {
+            survey_ended(web);
+        }
+        loop_run(web->loop, begin_survey(web));
+    }
+    return NULL;
+}
+
+struct loop *web_loop(const struct web *web) {
+    return web->loop;
+}
+
+struct page *web_page(const struct web *web) {
+    return web->page;
+}
+
+const struct disk_trend *web_disk_trend(const struct web *web) {
+    return &web->disk_trend;
+}
+
+bool web_has_port(const struct web *web) {
+    return web->port != 0;
+}
+
+void web_note_failed_login(const struct web *web, struct span user, const char *address) {
+    denial_log_add_http(&web->server->node.denials, user, address, web->denials_max);
+}
+
+/* ---- from other threads ---- */
+
+bool web_send(struct web *web, inbox_function function, const void *argument, size_t size_bytes) {
+    pthread_mutex_lock(&web->inbox_mutex);
+    const bool is_taken = web->takes_messages;
+    if (is_taken) {
+        inbox_send(&web->inbox, function, argument, size_bytes);
+    }
+    pthread_mutex_unlock(&web->inbox_mutex);
+    return is_taken;
+}
+
+static void set_takes_messages(struct web *web, bool takes_messages) {
+    pthread_mutex_lock(&web->inbox_mutex);
+    web->takes_messages = takes_messages;
+    pthread_mutex_unlock(&web->inbox_mutex);
+}
+
+struct scrape {
+    struct transport transport;
+    struct buffer input;
+};
+
+static void adopt_scrape(void *owner, void *argument) {
+    struct scrape *scrape = argument;
+    exchanges_adopt(((struct server *)owner)->web->exchanges, &scrape->transport,
+                    buffer_span(&scrape->input));
+    buffer_free(&scrape->input);
+}
+
+static bool is_allowed(const struct option_list *ranges, int fd) {
+    char host[NETWORK_ADDRESS_BYTES];
+    uint16_t port = 0;
+    network_peer_host(fd, host, &port);
+    for (size_t i = 0; i < ranges->count; i++) {
+        struct address_range range;
+        if (address_range_parse(ranges->items[i], &range) && address_range_has(&range, host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool web_take_scrape(struct node *node, struct transport *transport, struct span input) {
+    if (!is_allowed(&node->server->options->server.metrics_allow, transport->fd)) {
+        return false;
+    }
+    struct scrape scrape = {.transport = transport_take(transport), .input = BUFFER_EMPTY};
+    buffer_append_span(&scrape.input, input);
+    if (!web_send(node->server->web, adopt_scrape, &scrape, sizeof(scrape))) {
+        transport_close(&scrape.transport);
+        buffer_free(&scrape.input);
+    }
+    return true;
+}
+
+/* ---- while the thread does not run ---- */
+
+static void close_listeners(struct web *web) {
+    while (web->listeners_count > 0) {
+        struct web_listener *listener = &web->listeners[--web->listeners_count];
+        loop_watch_stop(web->loop, &listener->watch);
+        network_close(listener->fd);
+    }
+    web->port = 0;
+}
+
+static bool open_listeners(struct web *web, const struct server_options *options) {
+    int fds[NETWORK_LISTENERS_MAX];
+    const int count = network_listen_tcp(
+        &(struct network_listen_options){
+            .bind = web->bind.bytes,
+            .port = (uint16_t)options->metrics_port,
+            .backlog = (int)options->tcp_backlog,
+        },
+        fds);
+    if (count < 0) {
+        log_warning("Failed listening on port %lld (metrics-port)",
+                    (long long)options->metrics_port);
+        return false;
+    }
+    for (int i = 0; i < count; i++) {
+        struct web_listener *listener = &web->listeners[web->listeners_count++];
+        *listener = (struct web_listener){.web = web, .fd = fds[i]};
+        loop_watch_start(web->loop, &listener->watch, fds[i], LOOP_READ, acceptable, listener);
+    }
+    web->port = options->metrics_port;
+    log_notice("Serving HTTP at port %lld", (long long)web->port);
+    return true;
+}
+
+/* The old sockets are closed first: the new ones may be at the same addresses. */
+static bool follow_listeners(struct web *web, const struct server_options *options) {
+    struct buffer bind = BUFFER_EMPTY;
+    options_bind_addresses(options, &bind);
+    const bool is_same = web->port == options->metrics_port &&
+                         span_equal(buffer_span(&bind), buffer_span(&web->bind));
+    buffer_free(&web->bind);
+    web->bind = bind;
+    if (is_same) {
+        return true;
+    }
+    close_listeners(web);
+    return options->metrics_port == 0 || open_listeners(web, options);
+}
+
+static bool open_loop(struct web *web) {
+    web->loop = loop_new();
+    if (web->loop == NULL) {
+        log_warning("Cannot make the event loop for HTTP: %s", strerror(errno));
+        return false;
+    }
+    inbox_init(&web->inbox, web->loop, web->server);
+    web->surveyor = surveyor_new(web->server, web->loop);
+    web->exchanges = exchanges_new(web->server, web->loop, surveyor_newest(web->surveyor));
+    web->page = page_new(web->server, web->loop);
+    web->is_survey_due = true; /* So there are figures even if the first request finds no worker. */
+    loop_timer_start(web->loop, &web->period, 0, WEB_SURVEY_PERIOD_MS, period_is_over, web);
+    set_takes_messages(web, true);
+    return true;
+}
+
+static bool start_thread(struct web *web) {
+    atomic_store(&web->is_stopping, false);
+    const int error = signals_start_thread(&web->thread, thread_main, web);
+    if (error != 0) {
+        log_warning("Cannot start the thread for HTTP: %s", strerror(error));
+    }
+    web->is_running = error == 0;
+    return web->is_running;
+}
+
+static void end_thread(struct web *web) {
+    if (web->is_running) {
+        atomic_store(&web->is_stopping, true);
+        loop_wake(web->loop);
+        pthread_join(web->thread, NULL);
+        web->is_running = false;
+    }
+}
+
+static bool is_wanted(const struct server_options *options) {
+    return options->metrics_port != 0 || options->metrics_allow.count != 0;
+}
+
+/* Ends the thread, gives it the options and their sockets, and starts it again. */
+static bool configure(struct web *web, const struct options *options) {
+    if (web->has_ended || (web->loop == NULL && !is_wanted(&options->server))) {
+        return true;
+    }
+    if (web->loop == NULL && !open_loop(web)) {
+        return false;
+    }
+    end_thread(web);
+    web->denials_max = options->worker.acllog_max_len;
+    exchanges_configure(web->exchanges, options);
+    const bool listens = follow_listeners(web, &options->server);
+    web->takes_any_host =
+        !options->server.protected_mode && options->server.metrics_hosts.count == 0;
+    advise_on_hosts(web);
+    return start_thread(web) && listens;
+}
+
+bool web_configure(struct web *web) {
+    pthread_mutex_lock(&web->control_mutex);
+    const bool is_done = configure(web, web->server->options);
+    pthread_mutex_unlock(&web->control_mutex);
+    return is_done;
+}
+
+uint64_t web_descriptors(const struct options *options) {
+    return is_wanted(&options->server) ? EXCHANGES_MAX + NETWORK_LISTENERS_MAX : 0;
+}
+
+struct web *web_new(struct server *server) {
+    struct web *web = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*web));
+    memset(web, 0, sizeof(*web));
+    web->server = server;
+    pthread_mutex_init(&web->control_mutex, NULL);
+    pthread_mutex_init(&web->inbox_mutex, NULL);
+    return web;
+}
+
+void web_end(struct web *web) {
+    pthread_mutex_lock(&web->control_mutex);
+    if (web->loop != NULL && !web->has_ended) {
+        end_thread(web);
+        set_takes_messages(web, false);
+        inbox_run(&web->inbox);
+        close_listeners(web);
+        loop_timer_stop(web->loop, &web->period);
+        page_free(web->page);
+        exchanges_free(web->exchanges);
+        surveyor_end(web->surveyor);
+    }
+    web->has_ended = true;
+    pthread_mutex_unlock(&web->control_mutex);
+}
+
+void web_free(struct web *web) {
+    if (web->loop != NULL) {
+        surveyor_free(web->surveyor);
+        loop_free(web->loop);
+    }
+    buffer_free(&web->bind);
+    pthread_mutex_destroy(&web->inbox_mutex);
+    pthread_mutex_destroy(&web->control_mutex);
+    memory_free(web);
+}

@@ -1,0 +1,183 @@
+#include "node/server/web/web_login.h"
+
+#include "base/io/address_range.h"
+#include "base/io/tls/tls_transport.h"
+#include "core/access/permit.h"
+#include "node/server/web/web.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+struct web_policy web_policy_of(struct server *server, const struct options *options) {
+    struct web_policy policy = {
+        .server = server,
+        .is_protected = options->server.protected_mode,
+        .has_tls = tls_options_are_on(&options->tls),
+        .needs_tls = options->tls.port != 0 && options->server.port == 0,
+        .user_field = options->tls.auth_clients_user,
+    };
+    for (size_t i = 0; i < options->server.metrics_hosts.count; i++) {
+        buffer_format(&policy.hosts, "%s ", options->server.metrics_hosts.items[i]);
+    }
+    return policy;
+}
+
+void web_policy_free(struct web_policy *policy) {
+    buffer_free(&policy->hosts);
+}
+
+bool web_is_open(struct server *server) {
+    pthread_mutex_lock(&server->users_mutex);
+    const bool needs_login = users_need_login(&server->node.users);
+    pthread_mutex_unlock(&server->users_mutex);
+    return !needs_login;
+}
+
+struct user *web_copy_user(struct server *server, struct span name) {
+    pthread_mutex_lock(&server->users_mutex);
+    const struct user *user = users_find(&server->node.users, name);
+    struct user *copy = user != NULL && user->is_enabled ? user_copy(user) : NULL;
+    pthread_mutex_unlock(&server->users_mutex);
+    return copy;
+}
+
+bool web_may_run(const struct server *server, const struct user *user, const char *full_name) {
+    const struct command_entry *command =
+        command_table_named(server->node.commands, span_of_string(full_name));
+    const struct command_entry *top = command->parent == NULL ? command : command->parent;
+    const struct span args[] = {span_of_string(top->command->name),
+                                span_of_string(command->command->name)};
+    const struct command_attempt attempt = {
+        .command = command, .args = args, .args_count = top == command ? 1 : 2};
+    return user != NULL && permit_command(user, &attempt).reason == DENIED_NOTHING;
+}
+
+void web_login_free(struct web_login *login) {
+    buffer_free(&login->credentials.decoded);
+    if (login->user != NULL) {
+        user_free(login->user);
+    }
+}
+
+/* Whether the header Host names this machine in a way that no stranger controls. A web page could
+ * otherwise give its own name the address 127.0.0.1, and read the answers (DNS rebinding). */
+static bool names_this_machine(struct span host) {
+    char text[HOST_NAME_MAX + 1] = "";
+    if (host.length == 0 || span_is(host, "localhost") ||
+        (gethostname(text, sizeof(text) - 1) == 0 && span_is(host, text))) {
+        return true;
+    }
+    if (host.length >= sizeof(text)) {
+        return false;
+    }
+    struct address_range address;
+    memcpy(text, host.bytes, host.length);
+    text[host.length] = '\0';
+    return address_range_parse(text, &address);
+}
+
+/* A name means the same with and without a dot at its end. */
+static struct span without_last_dot(struct span name) {
+    name.length -= name.length > 1 && name.bytes[name.length - 1] == '.';
+    return name;
+}
+
+/* Whether metrics-hosts has the name. "*.example.com" stands for all names below example.com. */
+static bool is_listed(const struct web_policy *policy, struct span host) {
+    struct span rest = buffer_span(&policy->hosts);
+    host = without_last_dot(host);
+    for (struct span name; rest.length != 0 && span_take_until(&rest, ' ', &name);) {
+        struct span compared = host;
+        name = without_last_dot(name);
+        if (span_starts_with(name, span_of_string("*.")) && host.length >= name.length) {
+            name = span_of(name.bytes + 1, name.length - 1);
+            compared = span_of(host.bytes + host.length - name.length, name.length);
+        }
+        if (span_equal_nocase(name, compared)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Why protected mode or metrics-hosts refuses the request, or NULL. */
+static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
+    const bool is_protected = policy->is_protected && web_is_open(policy->server);
+    if (is_protected && !network_peer_is_local(fd)) {
+        return "Protected mode: no password is set, so only this machine may ask. Set a password "
+               "(requirepass), or switch protected-mode off.";
+    }
+    if (names_this_machine(host) || is_listed(policy, host)) {
+        return NULL;
+    }
+    if (policy->hosts.length != 0) {
+        return "The host name of this URL is not in the option metrics-hosts. Add it there, or use "
+               "an IP address.";
+    }
+    if (is_protected) {
+        return "Protected mode: no password is set, so the URL must have an IP address, localhost "
+               "or this machine's name. Set a password (requirepass), or add the name to "
+               "metrics-hosts.";
+    }
+    return NULL;
+}
+
+struct certificate_search {
+    struct server *server;
+    struct user *user;
+};
+
+static bool try_name(void *context, struct span name) {
+    struct certificate_search *search = context;
+    search->user = web_copy_user(search->server, name);
+    return search->user != NULL;
+}
+
+/* Sets login->user. False: the client has not proved to be that user. */
+static bool find_user(struct web_login *login, const struct web_policy *policy,
+                      const struct transport *transport, struct span authorization) {
+    const struct span default_name = span_of_string(USER_DEFAULT_NAME);
+    struct server *server = policy->server;
+    if (authorization.bytes == NULL) {
+        struct certificate_search search = {.server = server};
+        if (transport_is_tls(transport) &&
+            tls_transport_find_name(transport, policy->user_field, try_name, &search)) {
+            login->user = search.user;
+            return true;
+        }
+        login->user = web_copy_user(server, default_name);
+        return login->user != NULL && login->user->has_no_password;
+    }
+    const struct http_credentials *given = &login->credentials;
+    const bool is_read = http_read_credentials(authorization, &login->credentials);
+    const struct span name = is_read && given->name.length != 0 ? given->name : default_name;
+    login->user = is_read ? web_copy_user(server, name) : NULL;
+    if (login->user == NULL || !user_password_fits(login->user, given->password)) {
+        char address[NETWORK_ADDRESS_BYTES] = "";
+        network_peer_address(transport->fd, address);
+        web_note_failed_login(server->web, name, address);
+        return false;
+    }
+    return true;
+}
+
+enum http_status web_login(struct web_login *login, const struct web_policy *policy,
+                           const struct transport *transport, struct http_request *request) {
+    request->error = policy->needs_tls && !transport_is_tls(transport)
+                         ? "This server's clients must use TLS, so HTTP needs it, too: use https."
+                         : protection_against(policy, transport->fd, request->host);
+    if (request->error != NULL) {
+        return HTTP_FORBIDDEN;
+    }
+    if (!find_user(login, policy, transport, request->authorization)) {
+        request->error = "Log in with the name and password of a user (HTTP Basic). For "
+                         "requirepass the name is \"default\".";
+        return HTTP_UNAUTHORIZED;
+    }
+    if (!web_may_run(policy->server, login->user, "info")) {
+        /* Not 403: a browser would not ask for another user then. */
+        request->error = "This user may not run INFO. Log in as a user with the rule +info.";
+        return HTTP_UNAUTHORIZED;
+    }
+    return HTTP_OK;
+}

@@ -1,0 +1,623 @@
+#include "node/snapshot/saving_parts.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/io/own_file.h"
+#include "base/io/signals.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/snapshot/rdb_format.h"
+#include "node/snapshot/log_folder.h"
+#include "node/snapshot/saving_rules.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* A snapshot without keys, and the log that it may need, take less. */
+#define SNAPSHOT_BYTES_LEAST ((uint64_t)1024 * 1024)
+
+enum oplog_sync saving_sync(const struct server_options *options) {
+    switch (options->appendfsync) {
+    case APPEND_FSYNC_ALWAYS:
+        return OPLOG_SYNC_ALWAYS;
+    case APPEND_FSYNC_NO:
+        return OPLOG_SYNC_NO;
+    case APPEND_FSYNC_EVERYSEC:
+        break;
+    }
+    return OPLOG_SYNC_EVERYSEC;
+}
+
+uint64_t saving_changes(const struct node *node) {
+    uint64_t changes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        changes += node->workers[i]->executor.changes;
+    }
+    return changes;
+}
+
+static const char *const temporary_ends[SAVING_TEMPORARIES] = {
+    [SAVING_TEMPORARY_SNAPSHOT] = SAVING_FILE_SUFFIX,
+    [SAVING_TEMPORARY_RELOAD] = "-reload" SAVING_FILE_SUFFIX,
+    [SAVING_TEMPORARY_RELOAD_PART] = "-reload.part",
+    [SAVING_TEMPORARY_COPY] = "-copy" SAVING_FILE_SUFFIX,
+    [SAVING_TEMPORARY_RDB] = "-save.rdb",
+    [SAVING_TEMPORARY_REPLICAS] = "-replicas.rdb",
+    [SAVING_TEMPORARY_PRIMARY] = "-primary.rdb",
+    [SAVING_TEMPORARY_UNDO] = "-undo",
+    [SAVING_TEMPORARY_UNDO_PART] = "-undo.part",
+    [SAVING_TEMPORARY_UNDO_EXPORT] = "-undo-export",
+};
+
+void saving_temporary_name(const struct server *server, enum saving_temporary kind, char *name) {
+    snprintf(name, DISK_NAME_BYTES_MAX, SAVING_TEMPORARY_PREFIX "%d-%lld%s", (int)getpid(),
+             (long long)server->started_ms, temporary_ends[kind]);
+}
+
+/* The kind of a temporary file, by its name; SAVING_TEMPORARIES: it is none. */
+static enum saving_temporary temporary_kind(const char *name) {
+    static const char digits[] = "0123456789";
+    size_t start = strlen(SAVING_TEMPORARY_PREFIX);
+    size_t kind = 0;
+    if (strncmp(name, SAVING_TEMPORARY_PREFIX, start) != 0 || strspn(name + start, digits) == 0) {
+        return SAVING_TEMPORARIES;
+    }
+    const char *end = name + start + strspn(name + start, digits);
+    if (end[0] == '-' && strspn(end + 1, digits) > 0) {
+        end += 1 + strspn(end + 1, digits);
+    }
+    const char *undo = temporary_ends[SAVING_TEMPORARY_UNDO];
+    if (strncmp(end, undo, strlen(undo)) == 0) {
+        return SAVING_TEMPORARY_UNDO;
+    }
+    while (kind < SAVING_TEMPORARIES && strcmp(end, temporary_ends[kind]) != 0) {
+        kind++;
+    }
+    return (enum saving_temporary)kind;
+}
+
+static void remove_unfinished(void *context, const char *name) {
+    const struct disk *folder = context;
+    enum saving_temporary kind = temporary_kind(name);
+    if (kind == SAVING_TEMPORARIES || file_is_in_use(name)) {
+        return;
+    }
+    bool is_rdb = strstr(temporary_ends[kind], ".rdb") != NULL;
+    if (kind == SAVING_TEMPORARY_UNDO) { /* An export has either format. */
+        is_rdb = own_file_check(folder, name, RDB_MAGIC) > 0;
+    }
+    if (own_file_remove(folder, name, is_rdb ? RDB_MAGIC : OWN_FILE_MAGIC) == 0) {
+        log_notice("Removed %s, which a server did not finish", name);
+    }
+}
+
+int saving_remove_unfinished(const struct disk *home) {
+    int status = home->list(home->context, remove_unfinished, (void *)(uintptr_t)home);
+    struct buffer report = BUFFER_EMPTY;
+    /* Another server may be at work there. */
+    if (status == 0 && !log_folder_remove(home, SAVING_LOG_TEMPORARY, &report)) {
+        log_notice("Not removed: %.*s", (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+    return status;
+}
+
+/* ---- what the actions of saving_step.h do: false, and the report says why ---- */
+
+struct snapshot_write {
+    struct saving *saving;
+    struct buffer *report;
+    int error;
+    bool is_done; /* with the mutex */
+};
+
+static void *write_main(void *context) {
+    struct snapshot_write *write = context;
+    prctl(PR_SET_NAME, "snapshot");
+    memory_allocate_apart();
+    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
+    write->error = saving_write_snapshot(write->saving, write->report);
+    pthread_mutex_lock(&write->saving->mutex);
+    write->is_done = true;
+    pthread_cond_broadcast(&write->saving->changed);
+    pthread_mutex_unlock(&write->saving->mutex);
+    return NULL;
+}
+
+/* Waits for the thread that writes a snapshot. Trims the undo window meanwhile, so that it cannot
+ * fill the disk during a long save. */
+static void wait_for_write(struct saving *saving, const struct snapshot_write *write) {
+    pthread_mutex_lock(&saving->mutex);
+    while (!write->is_done) {
+        if (saving->undo.is_due && saving->undo.has_log) {
+            pthread_mutex_unlock(&saving->mutex);
+            saving_log_trim(saving);
+            pthread_mutex_lock(&saving->mutex);
+        } else {
+            pthread_cond_wait(&saving->changed, &saving->mutex);
+        }
+    }
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+/* On a thread of its own, which is nice: where processors are few, requests come first. The threads
+ * of the logs that this one opens must not be. */
+static int write_snapshot(struct saving *saving, struct buffer *report) {
+    struct snapshot_write write = {.saving = saving, .report = report};
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, write_main, &write) != 0) {
+        return saving_write_snapshot(saving, report);
+    }
+    wait_for_write(saving, &write);
+    pthread_join(thread, NULL);
+    return write.error;
+}
+
+static bool look(struct saving *saving, enum saving_job job, struct buffer *report) {
+    saving->job = job;
+    saving_reserve_lend(saving);
+    if (job == SAVING_SNAPSHOT) {
+        saving_rdb_give_up(saving); /* Who waits for that one gets the newer one. */
+    }
+    if (!saving->links.is_whole(saving->links.context)) {
+        buffer_append_string(report, "the data is not whole: it is being copied");
+        return false;
+    }
+    int error = disk_open(&saving->place, job == SAVING_REWRITE ? saving->start_dir : ".");
+    if (error != 0) {
+        buffer_format(report, "cannot open the folder: %s", strerror(-error));
+        return false;
+    }
+    saving->has_place = true;
+    return true;
+}
+
+/* A snapshot that lacks room is taken once more when the undo window has given way. */
+static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
+                          struct buffer *report) {
+    bool may_get_room =
+        saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
+    int error = write_snapshot(saving, report);
+    if (may_get_room && file_lacks_room(-error)) {
+        saving_undo_give_way(saving);
+        saving_log_trim(saving);
+        buffer_clear(report);
+        if (saving->job == SAVING_SNAPSHOT) {
+            saving_rdb_give_up(saving); /* The next try prepares its own. */
+        }
+        error = write_snapshot(saving, report);
+    }
+    outcome->lacked_room = file_lacks_room(-error);
+    if (error != 0) {
+        buffer_format(report, "%s%s", report->length == 0 ? "" : ": ", strerror(-error));
+    }
+    return error == 0;
+}
+
+static void trim_log(struct saving *saving, enum saving_job job) {
+    if (job != SAVING_JOBS && saving->log_kind == SAVING_LOG_KEPT) {
+        oplog_sync_wait(saving->log); /* A segment may go once the next one is durable. */
+    }
+    saving_log_trim(saving);
+    if (job == SAVING_JOBS) {
+        saving_disk_fit(saving);
+    }
+}
+
+static void end_log(struct saving *saving, enum saving_log_kind next) {
+    bool was_kept = saving->log_kind == SAVING_LOG_KEPT;
+    if (was_kept) {
+        saving_reserve_drop(saving);
+    }
+    int error = saving_log_end(saving, next);
+    if (error != 0 && was_kept) {
+        log_warning("The log was not whole on disk when it was switched off: %s", strerror(-error));
+    }
+}
+
+static void change_log(struct saving *saving, struct saving_outcome *outcome) {
+    struct saving_change *change = saving->change;
+    saving->change = NULL;
+    outcome->is_done = saving_change_log(saving, change, &outcome->base_end);
+    outcome->end = saving->end;
+    outcome->leaves_log = saving->log == NULL && saving->log_kind == SAVING_LOG_KEPT;
+    saving->links.log_changed(saving->links.context);
+}
+
+static void wake_workers(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        loop_wake(node->workers[i]->loop);
+    }
+}
+
+static void tell_of_success(void) {
+    log_notice("DB saved on disk");
+    log_notice("Background saving terminated with success");
+}
+
+/* A job has ended. */
+static void tell(struct saving *saving, const struct saving_action *action) {
+    if (saving->has_place) {
+        disk_close(&saving->place);
+        saving->has_place = false;
+    }
+    if (action->has_saved && action->job == SAVING_SNAPSHOT) {
+        saving_rdb_begin(saving);
+    } else if (action->has_saved) {
+        tell_of_success();
+    }
+    wake_workers(&saving->server->node);
+}
+
+static bool run(struct saving *saving, const struct saving_action *action,
+                struct saving_outcome *outcome, struct buffer *report) {
+    switch (action->kind) {
+    case SAVING_CHANGE_LOG:
+        change_log(saving, outcome);
+        return outcome->is_done;
+    case SAVING_LOOK:
+        return look(saving, action->job, report);
+    case SAVING_BEGIN_LOG:
+        return saving_log_begin(saving, action->log, NULL, report);
+    case SAVING_TAKE_SNAPSHOT:
+        return take_snapshot(saving, outcome, report);
+    case SAVING_TRIM_LOG:
+        trim_log(saving, action->job);
+        return true;
+    case SAVING_KEEP_LOG:
+        return saving_log_keep(saving, &outcome->leaves_log, report);
+    case SAVING_END_LOG:
+        end_log(saving, action->log);
+        return true;
+    case SAVING_PUT_LOG_AWAY:
+        return log_folder_put_away(&saving->home, true, report);
+    case SAVING_TELL:
+        tell(saving, action);
+        return true;
+    case SAVING_REST:
+    case SAVING_END:
+        break;
+    }
+    return true;
+}
+
+/* Whether the action may close the kept log, or open one. */
+static bool moves_log(const struct saving_action *action) {
+    return action->kind == SAVING_CHANGE_LOG || action->kind == SAVING_KEEP_LOG ||
+           action->kind == SAVING_END_LOG;
+}
+
+/* Runs an action, lets the undo window follow it, and logs a failure. */
+static void carry_out(struct saving *saving, const struct saving_action *action,
+                      struct saving_outcome *outcome) {
+    struct buffer report = BUFFER_EMPTY;
+    if (action->kind == SAVING_LOOK && action->job != SAVING_COPY) {
+        log_notice("Background saving started");
+    }
+    bool had_log = saving->log_kind == SAVING_LOG_KEPT;
+    if (moves_log(action)) {
+        saving_undo_pause(saving);
+    }
+    outcome->is_done = run(saving, action, outcome, &report);
+    if ((moves_log(action) || action->kind == SAVING_TAKE_SNAPSHOT) &&
+        (had_log || saving->log_kind == SAVING_LOG_KEPT)) {
+        saving_undo_follow(saving);
+    }
+    outcome->is_for_start = saving->new_is_for_start;
+    if (action->kind != SAVING_CHANGE_LOG) {
+        outcome->end = saving->new_end;
+        outcome->raw_bytes = saving->new_raw_bytes;
+    }
+    if (!outcome->is_done && action->job != SAVING_JOBS) {
+        log_warning("Background saving error: %.*s", (int)report.length, report.bytes);
+        outcome->lacked_room |= file_system_free(".") < SNAPSHOT_BYTES_LEAST;
+    } else if (report.length > 0) {
+        log_warning("No log for replicas: %.*s", (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+}
+
+static struct saving_facts facts_read(const struct saving *saving) {
+    return (struct saving_facts){
+        .log = saving->log == NULL ? SAVING_LOG_NONE : saving->log_kind,
+        .is_replica = saving->server->node.is_replica,
+        .is_at_home = saving->dir != NULL && strcmp(saving->dir, saving->start_dir) == 0,
+        .now_ms = clock_boot_ms(),
+        .store_bytes = node_heap_bytes(&saving->server->node),
+    };
+}
+
+static void *thread_main(void *context) {
+    struct saving *saving = context;
+    prctl(PR_SET_NAME, "saving");
+    memory_allocate_apart();
+    signals_block_all();
+    pthread_mutex_lock(&saving->mutex);
+    for (;;) {
+        struct saving_facts facts = facts_read(saving);
+        struct saving_action action = saving_step_next(&saving->step, &facts);
+        if (action.kind == SAVING_END) {
+            break;
+        }
+        if (action.kind == SAVING_REST) {
+            pthread_cond_wait(&saving->changed, &saving->mutex);
+            continue;
+        }
+        struct saving_outcome outcome = {.is_done = false};
+        pthread_mutex_unlock(&saving->mutex);
+        carry_out(saving, &action, &outcome);
+        pthread_mutex_lock(&saving->mutex);
+        if (action.kind != SAVING_TELL) {
+            saving_step_done(&saving->step, &action, &outcome);
+        }
+    }
+    pthread_mutex_unlock(&saving->mutex);
+    return NULL;
+}
+
+void saving_rdb_done(struct saving *saving, bool is_done) {
+    pthread_mutex_lock(&saving->mutex);
+    if (is_done) {
+        saving->last_saved_s = clock_wall_ms() / 1000;
+        saving->changes_base = saving->rdb.changes_at_begin;
+        tell_of_success();
+    }
+    saving_step_rdb_done(&saving->step, is_done, clock_boot_ms());
+    pthread_mutex_unlock(&saving->mutex);
+    wake_workers(&saving->server->node);
+}
+
+/* ---- what others ask ---- */
+
+uint64_t saving_request(struct saving *saving, enum saving_job job) {
+    pthread_mutex_lock(&saving->mutex);
+    uint64_t number = saving_step_ask(&saving->step, job);
+    pthread_cond_broadcast(&saving->changed);
+    pthread_mutex_unlock(&saving->mutex);
+    return number;
+}
+
+void saving_give_up(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    saving_step_give_up(&saving->step);
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+bool saving_gives_up(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool gives_up = saving_step_gives_up(&saving->step);
+    pthread_mutex_unlock(&saving->mutex);
+    return gives_up;
+}
+
+void saving_request_change(struct saving *saving, struct saving_change *change) {
+    pthread_mutex_lock(&saving->mutex);
+    saving->change = change;
+    saving_step_change(&saving->step);
+    pthread_cond_broadcast(&saving->changed);
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+void saving_want_log(struct saving *saving, bool is_wanted) {
+    pthread_mutex_lock(&saving->mutex);
+    if (saving->step.is_log_wanted != is_wanted) {
+        saving->step.is_log_wanted = is_wanted;
+        pthread_cond_broadcast(&saving->changed);
+    }
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+void saving_want_trim(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    if (!saving->step.trim_is_due) {
+        saving->step.trim_is_due = true;
+        pthread_cond_broadcast(&saving->changed);
+    }
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+bool saving_is_done(struct saving *saving, uint64_t number, bool *has_failed) {
+    pthread_mutex_lock(&saving->mutex);
+    bool is_done = saving_step_is_done(&saving->step, number, has_failed);
+    pthread_mutex_unlock(&saving->mutex);
+    return is_done;
+}
+
+bool saving_is_saving(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool is_saving = saving_step_is_saving(&saving->step);
+    pthread_mutex_unlock(&saving->mutex);
+    return is_saving;
+}
+
+bool saving_lacks_only_rdb(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool is_safe = saving->step.snapshots.has_failed && !saving->step.is_missing;
+    pthread_mutex_unlock(&saving->mutex);
+    return is_safe;
+}
+
+bool saving_is_running(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool is_running = saving_step_is_busy(&saving->step);
+    pthread_mutex_unlock(&saving->mutex);
+    return is_running;
+}
+
+enum saving_job saving_running_job(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    enum saving_job job = saving_step_job(&saving->step);
+    pthread_mutex_unlock(&saving->mutex);
+    return job;
+}
+
+void saving_start_read(struct saving *saving, struct saving_start *start) {
+    *start = (struct saving_start){
+        .log = saving->log_folder, .dir = saving->start_dir, .name = saving->start_name};
+}
+
+int64_t saving_last_saved_s(struct saving *saving) {
+    if (saving == NULL) {
+        return 0;
+    }
+    pthread_mutex_lock(&saving->mutex);
+    int64_t last_saved_s = saving->last_saved_s;
+    pthread_mutex_unlock(&saving->mutex);
+    return last_saved_s;
+}
+
+bool saving_rests(const struct saving *saving, int64_t now_ms) {
+    return saving_step_rests(&saving->step, node_heap_bytes(&saving->server->node), now_ms);
+}
+
+/* Bytes of the log that the last snapshot does not hold. */
+static uint64_t log_grown(const struct saving *saving) {
+    const struct oplog *log = saving->server->node.log;
+    if (log == NULL || !saving->server->node.log_gates) {
+        return 0;
+    }
+    uint64_t end = oplog_end_position(log);
+    return end > saving->step.last_end ? end - saving->step.last_end : 0;
+}
+
+/* With the mutex. */
+static enum saving_job job_asked(const struct saving *saving, uint64_t changes, int64_t now_ms) {
+    const struct node *node = &saving->server->node;
+    uint64_t grown_bytes = log_grown(saving);
+    /* What is published may be older than the base. */
+    changes = changes > saving->changes_base ? changes - saving->changes_base : 0;
+    return saving_rules_ask(&saving->step, saving_options(saving),
+                            &(struct saving_figures){
+                                .now_ms = now_ms,
+                                .changes = changes,
+                                .store_bytes = node_heap_bytes(node),
+                                .grown_bytes = grown_bytes,
+                                .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
+                                .is_replica = node->is_replica,
+                                .has_log = node->log != NULL,
+                                .has_log_on = node->log != NULL && node->log_gates,
+                            });
+}
+
+void saving_cron(struct saving *saving) {
+    struct node *node = &saving->server->node;
+    uint64_t changes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        changes += atomic_load_explicit(&node->workers[i]->changes_seen, memory_order_relaxed);
+    }
+    int64_t now_ms = clock_boot_ms();
+    pthread_mutex_lock(&saving->mutex);
+    saving_disk_cron(saving, now_ms);
+    enum saving_job job = job_asked(saving, changes, now_ms);
+    atomic_store(&node->refuses_writes,
+                 atomic_load(&node->lacks_base) ||
+                     saving_rules_refuse_writes(&saving->step, saving_options(saving)));
+    atomic_store(&node->refuses_for_room, saving->step.failed_bytes != 0);
+    pthread_mutex_unlock(&saving->mutex);
+    if (job != SAVING_JOBS) {
+        saving_request(saving, job);
+    }
+}
+
+void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status) {
+    const struct node *node = &saving->server->node;
+    pthread_mutex_lock(&saving->mutex);
+    int64_t now_ms = clock_boot_ms();
+    struct saving_tally snapshots = saving_step_tally(&saving->step, true, now_ms);
+    struct saving_tally rewrites = saving_step_tally(&saving->step, false, now_ms);
+    *status = (struct saving_status){
+        .snapshots = snapshots,
+        .rewrites = rewrites,
+        .has_failed = saving->step.has_failed,
+        .last_saved_s = saving->last_saved_s,
+        .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
+        .keys_total = snapshots.is_running || rewrites.is_running ? saving->keys_total : 0,
+        .early_buckets = saving->early_buckets,
+        .writes_held = saving->writes_held,
+        .growth_base_bytes = saving->step.raw_bytes,
+        .grown_bytes = log_grown(saving),
+        .disk_log_bytes = saving->disk.log_bytes,
+        .disk_old_bytes = saving->disk.old_bytes,
+        .disk_divergence_bytes = saving->disk.divergence_bytes,
+        .disk_reserve_bytes = saving->disk.reserve_bytes,
+        .disk_max = saving->disk.max,
+        .undo = saving->undo.figures,
+        .has_log = node->log != NULL && node->log_gates,
+    };
+    pthread_mutex_unlock(&saving->mutex);
+    if (node->cutting != NULL) {
+        status->keys_done = atomic_load(&node->cutting->keys_done);
+        status->writes_held = atomic_load(&node->cutting->writes_held);
+    }
+    if (status->has_log) {
+        oplog_figures_read(node->log, &status->log);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+struct saving *saving_new(const struct saving_plan *plan) {
+    struct saving *saving = memory_alloc_zeroed(sizeof(*saving));
+    saving->server = plan->server;
+    saving->links = plan->links;
+    saving->home = plan->home;
+    saving->log = plan->log;
+    saving->log_folder = plan->log_folder;
+    saving->log_kind = plan->log == NULL     ? SAVING_LOG_NONE
+                       : plan->log_is_memory ? SAVING_LOG_MEMORY
+                                             : SAVING_LOG_KEPT;
+    saving->history = plan->history;
+    saving->end = plan->end;
+    saving_step_init(&saving->step, clock_boot_ms());
+    saving->step.kept_from = plan->base_end;
+    saving->step.last_end = plan->base_end;
+    saving->step.raw_bytes = plan->raw_bytes;
+    saving->step.is_log_wanted = plan->log_is_memory;
+    saving_file_name(saving_options(saving)->dbfilename, saving->start_name);
+    saving->start_dir = memory_copy_string(saving_options(saving)->dir);
+    memcpy(saving->node_id, plan->node_id, sizeof(saving->node_id));
+    saving->last_saved_s = clock_wall_ms() / 1000;
+    saving->disk.max = SAVING_DISK_NO_MAX;
+    store_options_init(&saving->rdb.terms.options);
+    int failed = pthread_mutex_init(&saving->mutex, NULL);
+    failed |= pthread_cond_init(&saving->changed, NULL);
+    ASSERT(failed == 0);
+    saving_disk_begin(saving);
+    saving->undo.began_ms = plan->server->started_ms;
+    saving_undo_follow(saving);
+    if (saving->log_kind == SAVING_LOG_KEPT) {
+        saving_absent_recall(saving);
+    }
+    failed = pthread_create(&saving->thread, NULL, thread_main, saving);
+    ASSERT(failed == 0);
+    return saving;
+}
+
+void saving_end(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    saving_step_stop(&saving->step);
+    pthread_cond_broadcast(&saving->changed);
+    pthread_mutex_unlock(&saving->mutex);
+    pthread_join(saving->thread, NULL);
+    saving_undo_pause(saving);
+    saving_rdb_give_up(saving);
+}
+
+int saving_free(struct saving *saving) {
+    int error = saving->log == NULL ? 0 : saving_log_close(saving);
+    disk_close(&saving->home);
+    pthread_mutex_destroy(&saving->mutex);
+    pthread_cond_destroy(&saving->changed);
+    store_options_clear(&saving->rdb.terms.options);
+    buffer_free(&saving->sizes);
+    bases_free(&saving->undo.bases);
+    memory_free(saving->rdb.dir);
+    memory_free(saving->dir);
+    memory_free(saving->start_dir);
+    buffer_free(&saving->absent_record);
+    memory_free(saving);
+    return error;
+}

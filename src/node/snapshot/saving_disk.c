@@ -1,0 +1,337 @@
+/* What the log, and what is kept beside it, take on disk, and how that is kept below log-size-max.
+ *
+ *   counted     segments and room set aside for them, a log that a snapshot needs, the old log, the
+ *               divergence files, the snapshots that the undo window keeps
+ *   a half      the undo window gives way; then a snapshot is taken, if it lets an eighth go
+ *   3 quarters  what is kept for others gives way: the log for replicas that are away, then the old
+ *               log, then the oldest divergence files
+ *   7 eighths   writes are refused, a replica reads no more of its primary's log
+ *
+ * The last eighth is for the segment that is made ahead: none is larger. Commands that delete go on
+ * for another eighth. Both bounds are positions of the log, so a worker looks at no clock and no
+ * file; worker 0 sets them anew with each cron. A full disk counts as the maximum
+ * (saving_reserve.c).
+ */
+#include "node/snapshot/saving_parts.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "core/oplog/divergence.h"
+#include "node/snapshot/log_folder.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <sysexits.h>
+
+/* How often what takes room is looked for, while there is too little. */
+#define DISK_LOOK_MS 1000
+/* And else: others may put files there, and take them away. */
+#define DISK_LOOK_IDLE_MS 10000
+/* A maximum below it counts as this one. */
+#define DISK_MAX_LEAST ((uint64_t)1024 * 1024)
+#define DISK_SEGMENT_LEAST ((uint64_t)4096)
+#define DISK_PARTS 8 /* of the maximum: the bounds above */
+#define PARTS_SNAPSHOT 4
+#define PARTS_SHORT 6
+#define PARTS_REFUSED 7
+
+static uint64_t part(uint64_t max, uint64_t parts) {
+    return max / DISK_PARTS * parts;
+}
+
+uint64_t saving_disk_limit(const struct saving_disk *disk, int64_t size) {
+    if (size == 0 || (size < 0 && disk->file_system_bytes == 0)) {
+        return SAVING_DISK_NO_MAX;
+    }
+    return size > 0 ? (uint64_t)size : disk->file_system_bytes / 100 * (uint64_t)-size;
+}
+
+/* log-size-max in bytes. */
+static uint64_t max_of(const struct server_options *options, uint64_t file_system_bytes) {
+    const struct saving_disk disk = {.file_system_bytes = file_system_bytes};
+    uint64_t max = saving_disk_limit(&disk, options->log_size_max);
+    return max > DISK_MAX_LEAST ? max : DISK_MAX_LEAST;
+}
+
+static uint64_t segment_bytes_for(const struct server_options *options, uint64_t max) {
+    uint64_t wanted = (uint64_t)options->log_segment_size;
+    uint64_t most = part(max, 1) > DISK_SEGMENT_LEAST ? part(max, 1) : DISK_SEGMENT_LEAST;
+    return max == SAVING_DISK_NO_MAX || wanted < most ? wanted : most;
+}
+
+uint64_t saving_segment_bytes(const struct server_options *options) {
+    return segment_bytes_for(options, max_of(options, file_system_size(".")));
+}
+
+static bool is_on_disk(const struct saving *saving) {
+    return saving->log != NULL && saving->log_kind != SAVING_LOG_MEMORY;
+}
+
+uint64_t saving_disk_beside_log(const struct saving_disk *disk) {
+    return disk->old_bytes + disk->divergence_bytes + disk->kept_bytes;
+}
+
+uint64_t saving_disk_half(const struct saving_disk *disk) {
+    return part(disk->max, PARTS_SNAPSHOT);
+}
+
+static uint64_t sum_of(const struct saving_disk *disk, uint64_t log_bytes) {
+    return log_bytes + saving_disk_beside_log(disk);
+}
+
+/* With the mutex. The undo window gives way first, so it is no reason for any other measure. */
+static uint64_t sum_without_window(const struct saving *saving, uint64_t log_bytes) {
+    uint64_t sum = sum_of(&saving->disk, log_bytes);
+    return sum > saving->undo.figures.bytes ? sum - saving->undo.figures.bytes : 0;
+}
+
+/* ---- by worker 0 ---- */
+
+/* Where writes begin to be refused, 0: nowhere. With the mutex. */
+static uint64_t log_end_max(const struct saving *saving, const struct oplog *log) {
+    const struct saving_disk *disk = &saving->disk;
+    uint64_t most = part(disk->max, PARTS_REFUSED);
+    /* Room that was set aside is there to be written to. */
+    uint64_t used = sum_without_window(saving, disk->log_bytes - disk->log_unwritten);
+    /* Until it is whole a replica must go on: nothing else would let its log go. */
+    if (atomic_load(&saving->server->node.is_incomplete)) {
+        return 0;
+    }
+    if (disk->is_full) {
+        return 1;
+    }
+    return disk->max == SAVING_DISK_NO_MAX
+               ? 0
+               : oplog_end_position(log) + (most > used ? most - used : 0);
+}
+
+bool saving_log_lacks_room(const struct node *node) {
+    return node->log != NULL && node->log_gates && file_lacks_room(oplog_error(node->log));
+}
+
+/* With the mutex. */
+static void bounds_set(struct saving *saving, const struct oplog *log) {
+    struct node *node = &saving->server->node;
+    struct saving_disk *disk = &saving->disk;
+    uint64_t end = log == NULL ? 0 : oplog_end_position(log);
+    uint64_t end_max = log == NULL ? 0 : log_end_max(saving, log);
+    atomic_store(&node->log_end_max, end_max);
+    bool was_short = disk->is_short;
+    disk->is_short = node_log_is_at_max(node);
+    if (!was_short) {
+        disk->short_end = (end_max > end ? end_max : end) + part(disk->max, 1);
+    }
+    uint64_t full_end = disk->is_used_up ? 0 : UINT64_MAX;
+    atomic_store(&node->deletions_end, disk->is_full ? full_end : disk->short_end);
+    bool lacks_room = disk->is_short || disk->is_full || saving_log_lacks_room(node);
+    if (disk->is_told != lacks_room) {
+        disk->is_told = lacks_room;
+        saving_shortage_tell(saving);
+    }
+}
+
+/* With the mutex. The log cannot be written for want of room. What a snapshot under way takes goes
+ * first, then the reserve. */
+static bool is_stuck(struct saving *saving, const struct oplog *log) {
+    bool is_stuck = log != NULL && file_lacks_room(oplog_error(log));
+    if (is_stuck && saving->step.running != SAVING_JOBS) {
+        saving_step_give_up(&saving->step);
+    }
+    return is_stuck;
+}
+
+static void log_bytes_read(struct saving_disk *disk, struct oplog *log) {
+    disk->log_bytes = 0;
+    disk->log_unwritten = 0;
+    if (log != NULL) {
+        uint64_t unwritten = oplog_unwritten_bytes(log);
+        uint64_t bytes = oplog_disk_bytes(log);
+        uint64_t written = oplog_written_position(log);
+        uint64_t end = oplog_end_position(log);
+        disk->log_bytes = bytes + (end > written ? end - written : 0);
+        disk->log_unwritten = unwritten < bytes ? unwritten : bytes;
+    }
+}
+
+uint64_t saving_disk_used(const struct saving *saving) {
+    struct node *node = &saving->server->node;
+    struct saving_disk now = saving->disk;
+    log_bytes_read(&now, node->log_memory == NULL ? node->log : NULL);
+    return sum_of(&now, now.log_bytes);
+}
+
+/* Whether the saving thread is to look for what takes room. */
+static bool wants_look(struct saving *saving, int64_t now_ms) {
+    struct saving_disk *disk = &saving->disk;
+    bool is_new = disk->max != disk->fitted_max;
+    bool is_short = disk->max != SAVING_DISK_NO_MAX &&
+                    sum_of(disk, disk->log_bytes) >= part(disk->max, PARTS_SHORT);
+    bool is_over = disk->divergence_max != 0 && disk->divergence_bytes > disk->divergence_max;
+    bool has_reserve = disk->reserve_bytes != 0 || !saving->server->node.log_gates;
+    bool is_soon = is_new || is_short || is_over || !has_reserve;
+    int64_t pause_ms = is_soon ? DISK_LOOK_MS : DISK_LOOK_IDLE_MS;
+    if (now_ms - disk->looked_ms < pause_ms) {
+        return false;
+    }
+    disk->looked_ms = now_ms;
+    return true;
+}
+
+void saving_disk_cron(struct saving *saving, int64_t now_ms) {
+    struct node *node = &saving->server->node;
+    struct saving_disk *disk = &saving->disk;
+    const struct server_options *options = saving_options(saving);
+    struct oplog *log = node->log_memory == NULL ? node->log : NULL;
+    bool was_at_max = node_log_is_at_max(node);
+    disk->max = max_of(options, disk->file_system_bytes);
+    disk->divergence_max = (uint64_t)options->divergence_size_max;
+    log_bytes_read(disk, log);
+    bounds_set(saving, log);
+    saving_undo_cron(saving, log, now_ms);
+    if (was_at_max && !node_log_is_at_max(node)) {
+        saving->links.wake(saving->links.context);
+    }
+    if (is_stuck(saving, log) || wants_look(saving, now_ms)) {
+        saving->step.trim_is_due = true;
+        pthread_cond_broadcast(&saving->changed);
+    }
+}
+
+bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_ms) {
+    const struct saving_disk *disk = &saving->disk;
+    uint64_t used = sum_without_window(saving, disk->log_bytes);
+    /* However little it lets go, it is all that can be done. */
+    bool is_last_resort = disk->is_full || used >= part(disk->max, PARTS_REFUSED);
+    if (is_last_resort && grown > 0 && !saving_rests(saving, now_ms)) {
+        return true;
+    }
+    return used >= part(disk->max, PARTS_SNAPSHOT) && grown >= part(disk->max, 1);
+}
+
+/* ---- by the saving thread ---- */
+
+static uint64_t used_now(struct saving *saving) {
+    uint64_t log_bytes = is_on_disk(saving) ? oplog_disk_bytes(saving->log) : 0;
+    pthread_mutex_lock(&saving->mutex);
+    uint64_t used = sum_without_window(saving, log_bytes);
+    pthread_mutex_unlock(&saving->mutex);
+    return used;
+}
+
+static uint64_t max_now(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    uint64_t max = saving->disk.max;
+    pthread_mutex_unlock(&saving->mutex);
+    return max;
+}
+
+uint64_t saving_disk_segment_bytes(struct saving *saving) {
+    return segment_bytes_for(saving_options(saving), max_now(saving));
+}
+
+bool saving_disk_is_short(struct saving *saving) {
+    return saving->disk.is_full || used_now(saving) >= part(max_now(saving), PARTS_SHORT);
+}
+
+/* Of a folder beside the log. What cannot be read counts as before. */
+static uint64_t size_of(const struct saving *saving, const char *name, uint64_t before) {
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/%s", saving->start_dir, name);
+    folder_size(path, &before);
+    return before;
+}
+
+/* A folder of that name that is not a log's stays, whatever it takes: it does not count. */
+static uint64_t old_size(const struct saving *saving) {
+    struct log_folder found;
+    struct buffer report = BUFFER_EMPTY;
+    int code = log_folder_check(&saving->home, SAVING_LOG_OLD, &found, &report);
+    buffer_free(&report);
+    return code == EX_CANTCREAT ? 0 : size_of(saving, SAVING_LOG_OLD, saving->disk.old_bytes);
+}
+
+/* The old log's, and that of the divergence files. */
+static void others_measure(struct saving *saving) {
+    const struct saving_disk *disk = &saving->disk;
+    uint64_t file_system_bytes = file_system_size(saving->start_dir);
+    uint64_t old_bytes = old_size(saving);
+    uint64_t divergence_bytes = size_of(saving, SAVING_DIVERGENCE, disk->divergence_bytes);
+    pthread_mutex_lock(&saving->mutex);
+    saving->disk.file_system_bytes = file_system_bytes;
+    saving->disk.old_bytes = old_bytes;
+    saving->disk.divergence_bytes = divergence_bytes;
+    saving->disk.fitted_max = saving->disk.max;
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+static void old_log_remove(struct saving *saving) {
+    if (saving->disk.old_bytes == 0) {
+        return;
+    }
+    struct buffer report = BUFFER_EMPTY;
+    if (log_folder_remove(&saving->home, SAVING_LOG_OLD, &report)) {
+        log_warning("Removed the folder " SAVING_LOG_OLD " (%llu bytes): the log and what is kept "
+                    "beside it come near log-size-max.",
+                    (unsigned long long)saving->disk.old_bytes);
+    } else {
+        log_warning("The log and what is kept beside it come near log-size-max, but %.*s",
+                    (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+    others_measure(saving);
+}
+
+/* The oldest go until the files take no more than so much. */
+static void divergence_fit(struct saving *saving, uint64_t bytes_max) {
+    struct disk kept;
+    if (saving->disk.divergence_bytes <= bytes_max ||
+        disk_open_inside(&kept, &saving->home, SAVING_DIVERGENCE) != 0) {
+        return;
+    }
+    struct divergence_trimmed trimmed = {.report = BUFFER_EMPTY};
+    int error = divergence_trim(&kept, bytes_max, &trimmed);
+    if (error != 0) {
+        log_warning("Divergence files cannot be removed: %s", strerror(-error));
+    }
+    if (trimmed.files_removed > 0) {
+        log_warning("Divergence: %.*s", (int)trimmed.report.length, trimmed.report.bytes);
+    }
+    buffer_free(&trimmed.report);
+    disk_close(&kept);
+    others_measure(saving);
+}
+
+void saving_disk_fit(struct saving *saving) {
+    saving_reserve_fit(saving);
+    others_measure(saving);
+    uint64_t max = max_now(saving);
+    bool is_fitting = is_on_disk(saving) &&
+                      oplog_set_segment_bytes(saving->log, saving_disk_segment_bytes(saving));
+    pthread_mutex_lock(&saving->mutex);
+    uint64_t divergence_max = saving->disk.divergence_max;
+    pthread_mutex_unlock(&saving->mutex);
+    if (divergence_max != 0) {
+        divergence_fit(saving, divergence_max);
+    }
+    if (is_fitting) {
+        return; /* That alone may be enough. */
+    }
+    uint64_t most = part(max, PARTS_SHORT);
+    if (saving_disk_is_short(saving)) {
+        old_log_remove(saving);
+    }
+    uint64_t used = used_now(saving);
+    if (used >= most) {
+        uint64_t kept = saving->disk.divergence_bytes;
+        uint64_t excess = used - most + 1;
+        divergence_fit(saving, kept > excess ? kept - excess : 0);
+    }
+}
+
+void saving_disk_begin(struct saving *saving) {
+    others_measure(saving);
+    pthread_mutex_lock(&saving->mutex);
+    saving_disk_cron(saving, clock_boot_ms());
+    pthread_mutex_unlock(&saving->mutex);
+}

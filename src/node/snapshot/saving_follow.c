@@ -1,0 +1,441 @@
+/* The log of a replica is changed as its primary's plan says: cut where the two part, or begun anew
+ * elsewhere. What it held beyond is kept in files before that.
+ *
+ *   the log is synced and let go -> what is to be cut is saved -> a snapshot that holds any of it
+ *   goes -> the log is cut, or removed -> it is opened again, in the primary's history
+ *
+ * A log that cannot be synced stays open, since its last frames may be in memory only: the change
+ * fails, and is tried again. It is let go only if all of it is to be removed, and others have it.
+ *
+ * A replica that came from another shard does not save its log while the primary there has it.
+ *
+ * A crash in between is one of two things at the next start: a base with its log, shorter or not,
+ * or a log without its base, which is put away, and all is copied again.
+ */
+#include "node/snapshot/saving_change.h"
+#include "node/snapshot/saving_parts.h"
+
+#include "base/hash/hash.h"
+#include "base/io/clock.h"
+#include "base/io/memory_disk.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/commands/effect_codec.h"
+#include "core/oplog/divergence.h"
+#include "core/oplog/segments.h"
+#include "node/snapshot/log_cut.h"
+#include "node/snapshot/log_folder.h"
+#include "node/snapshot/log_place.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/notes.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+void saving_change_clear(struct saving_change *change) {
+    memory_free(change->plan);
+    buffer_free(&change->report);
+    *change = (struct saving_change){.report = BUFFER_EMPTY};
+}
+
+void saving_change_set(struct saving_change *change, const struct message_plan *plan) {
+    saving_change_clear(change);
+    change->plan = memory_copy(plan, sizeof(*plan));
+}
+
+/* ---- what is cut off ---- */
+
+/* Of what is kept: how much it is, and of which keys. */
+struct loss {
+    struct saving_change *change;
+    uint64_t *keys; /* hashes */
+    size_t count;
+    size_t capacity;
+};
+
+static void loss_add_key(struct loss *loss, const struct effect_record *record) {
+    if (loss->count == loss->capacity) {
+        loss->capacity = loss->capacity * 2 + 1024;
+        loss->keys = memory_realloc(loss->keys, loss->capacity * sizeof(loss->keys[0]));
+    }
+    loss->keys[loss->count++] =
+        XXH3_64bits_withSeed(record->key.bytes, record->key.length, record->database);
+}
+
+static bool frame_is_lost(void *context, const struct history *history,
+                          const struct oplog_frame *frame) {
+    struct loss *loss = context;
+    struct saving_change *change = loss->change;
+    struct span content = frame->content;
+    struct effect_record record;
+    (void)history;
+    while (effect_read(&content, &record) == EFFECT_READ_DONE) {
+        if (!effect_changes_data(record.effect.kind)) {
+            continue;
+        }
+        change->effects++;
+        if (record.slot == EFFECT_NODE_SLOT) {
+            slot_set_fill(&change->touched);
+        } else {
+            slot_set_add(&change->touched, record.slot);
+            loss_add_key(loss, &record);
+        }
+    }
+    return true;
+}
+
+/* Whether the frame has more than digests and published messages. One that cannot be read may. */
+static bool frame_changes_data(const struct oplog_frame *frame) {
+    struct span content = frame->content;
+    struct effect_record record;
+    enum effect_read_status status;
+    while ((status = effect_read(&content, &record)) == EFFECT_READ_DONE) {
+        if (effect_changes_data(record.effect.kind)) {
+            return true;
+        }
+    }
+    return status != EFFECT_READ_END;
+}
+
+static int compare_keys(const void *a, const void *b) {
+    uint64_t one;
+    uint64_t other;
+    memcpy(&one, a, sizeof(one));
+    memcpy(&other, b, sizeof(other));
+    return (one > other) - (one < other);
+}
+
+/* Different ones; as good as never does one hide another behind its hash. */
+static uint64_t count_keys(struct loss *loss) {
+    uint64_t keys = 0;
+    if (loss->count > 0) {
+        qsort(loss->keys, loss->count, sizeof(loss->keys[0]), compare_keys);
+    }
+    for (size_t i = 0; i < loss->count; i++) {
+        keys += i == 0 || loss->keys[i] != loss->keys[i - 1];
+    }
+    return keys;
+}
+
+static void tell_loss(const struct saving_change *change, const struct divergence_saved *saved) {
+    if (saved->report.length > 0) {
+        log_warning("Divergence: %.*s", (int)saved->report.length, saved->report.bytes);
+    }
+    if (change->effects > 0) {
+        log_warning("Divergence: the log held %llu effects of %llu keys in %u slots (%llu bytes, "
+                    "from position %llu on) that the primary's does not: they are kept "
+                    "in " SAVING_DIVERGENCE,
+                    (unsigned long long)change->effects, (unsigned long long)change->keys,
+                    slot_set_count(&change->touched), (unsigned long long)change->bytes,
+                    (unsigned long long)saved->from);
+    }
+    if (change->is_unlisted) {
+        log_warning("Divergence: the log does not reach back to where it parts from the primary's: "
+                    "what it held before cannot be listed, and all slots are copied.");
+    }
+}
+
+/* Where the segment begins in which the last snapshot ends. Older log is there for the undo
+ * window. */
+static uint64_t start_without_window(struct saving *saving) {
+    struct segments segments = SEGMENTS_EMPTY;
+    uint64_t start = 0;
+    pthread_mutex_lock(&saving->mutex);
+    const uint64_t needed = saving->step.kept_from;
+    pthread_mutex_unlock(&saving->mutex);
+    segments_read(&segments, saving->log_folder);
+    for (size_t i = 0; i < segments.count && segments.found[i].name.first < needed; i++) {
+        start = segments.found[i].name.first;
+    }
+    segments_free(&segments);
+    return start;
+}
+
+/* Keeps what stands from the position on. Of a log that has nothing in common with the primary's,
+ * it leaves out the undo window, which may fill a large part of the disk. */
+static bool save_loss(struct saving *saving, struct saving_change *change, uint64_t position) {
+    struct disk kept;
+    int error = disk_make_inside(&kept, &saving->home, SAVING_DIVERGENCE);
+    if (error != 0) {
+        buffer_format(&change->report, "cannot open the folder " SAVING_DIVERGENCE ": %s",
+                      strerror(-error));
+        return false;
+    }
+    struct loss loss = {.change = change};
+    struct divergence_plan plan = {
+        .log = saving->log_folder,
+        .kept = &kept,
+        .position = position == 0 ? start_without_window(saving) : position,
+        .bytes_max = (uint64_t)saving_options(saving)->divergence_size_max,
+        .frame = frame_is_lost,
+        .context = &loss,
+        .changes_data = frame_changes_data,
+    };
+    struct divergence_saved saved;
+    bool is_done = divergence_save(&plan, &saved) == OPLOG_DONE;
+    if (is_done) {
+        change->bytes = saved.bytes;
+        change->keys = count_keys(&loss);
+        change->is_unlisted = saved.from > position && saving->end > position;
+        tell_loss(change, &saved);
+    } else {
+        buffer_append_span(&change->report, buffer_span(&saved.report));
+    }
+    memory_free(loss.keys);
+    divergence_saved_free(&saved);
+    disk_close(&kept);
+    return is_done;
+}
+
+/* ---- the log ---- */
+
+/* Under a stop, while no link appends: workers look at another log, or none. */
+static void attach(struct saving *saving, struct oplog *log) {
+    struct node *node = &saving->server->node;
+    pthread_mutex_lock(saving->links.appending);
+    node->log = log;
+    replication_set_log(saving->server->replication, log);
+    node->log_memory =
+        log != NULL && saving->log_kind == SAVING_LOG_MEMORY ? saving->log_folder : NULL;
+    node->log_gates = log != NULL && saving->log_kind == SAVING_LOG_KEPT;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        node->workers[i]->appended = 0;
+        gate_configure(node->workers[i]);
+        loop_wake(node->workers[i]->loop);
+    }
+    pthread_mutex_unlock(saving->links.appending);
+}
+
+/* Gives the workers the log that was changed. */
+static void attach_log(void *context) {
+    struct saving *saving = context;
+    struct oplog_figures figures;
+    attach(saving, saving->log);
+    oplog_figures_read(saving->log, &figures);
+    notes_trust_map(&saving->server->node, figures.start == figures.end);
+}
+
+struct detaching {
+    struct saving *saving;
+    struct saving_change *change;
+};
+
+/* A primary that was started again has another epoch: it may have lost the end of its log. */
+static void check_former(void *context) {
+    const struct detaching *detaching = context;
+    const struct cluster *cluster = detaching->saving->server->node.cluster;
+    struct saving_former *former = &detaching->change->former;
+    if (cluster == NULL || map_primary_epoch(cluster->map, former->id) != former->epoch) {
+        former->epoch = 0;
+    }
+}
+
+static void detach_old_log(void *context) {
+    const struct detaching *detaching = context;
+    check_former(context);
+    attach(detaching->saving, NULL);
+}
+
+static void let_go_of_log(struct saving *saving, struct saving_change *change) {
+    saving->links.set_log(saving->links.context, &(struct served_log){.log = NULL});
+    struct cutting_turn *turn = &saving->server->node.cutting_turn;
+    cutting_turn_take(turn);
+    struct detaching detaching = {.saving = saving, .change = change};
+    stop_visit(&saving->server->node, detach_old_log, &detaching);
+    cutting_turn_give(turn);
+    saving->end = oplog_end_position(saving->log);
+    int error = oplog_close(saving->log);
+    saving->log = NULL;
+    if (error != 0) {
+        log_warning("The log was not whole on disk when it was changed: %s", strerror(-error));
+    }
+}
+
+/* A replica that begins: its log is in memory where no disk is wanted. */
+static bool open_folder(struct saving *saving, struct buffer *report) {
+    if (saving->log_folder != NULL) {
+        return true;
+    }
+    struct disk *folder = memory_alloc_zeroed(sizeof(*folder));
+    if (!saving_options(saving)->appendonly) {
+        memory_disk_open(folder);
+        saving->log_kind = SAVING_LOG_MEMORY;
+    } else {
+        if (!log_folder_put_away(&saving->home, false, report)) {
+            memory_free(folder);
+            return false;
+        }
+        int error = disk_make_inside(folder, &saving->home, SAVING_LOG);
+        if (error != 0) {
+            buffer_format(report, "cannot open the folder " SAVING_LOG ": %s", strerror(-error));
+            memory_free(folder);
+            return false;
+        }
+        saving->log_kind = SAVING_LOG_KEPT;
+        saving->absent_is_recorded = false;
+    }
+    saving->log_folder = folder;
+    return true;
+}
+
+static bool open_log(struct saving *saving, const struct log_place *place, struct buffer *report) {
+    bool is_memory = saving->log_kind == SAVING_LOG_MEMORY;
+    struct oplog_plan plan = {
+        .disk = saving->log_folder,
+        .sync = is_memory ? OPLOG_SYNC_NO : saving_sync(saving_options(saving)),
+        .segment_bytes = saving_log_segment_bytes(saving, saving->log_kind),
+        .progress = gate_progress,
+        .context = &saving->server->node,
+    };
+    log_place_set(place, &plan);
+    memcpy(plan.node_id, saving->node_id, sizeof(plan.node_id));
+    int error = 0;
+    saving->log = oplog_open(&plan, &error);
+    if (saving->log == NULL) {
+        buffer_format(report, "cannot open the log: %s", strerror(-error));
+        return false;
+    }
+    saving->history = place->origin.history;
+    saving->end = place->begin;
+    stop_visit(&saving->server->node, attach_log, saving);
+    saving->links.set_log(saving->links.context, &(struct served_log){.log = saving->log,
+                                                                      .folder = saving->log_folder,
+                                                                      .is_memory = is_memory});
+    return true;
+}
+
+/* ---- the change ---- */
+
+/* From where on this log is not the primary's. */
+static uint64_t part_from(const struct saving *saving, const struct lineage *own,
+                          const struct message_plan *plan) {
+    struct lineage_log one = {.lineage = own, .end = saving->end};
+    struct lineage_log other = {.lineage = &plan->lineage, .end = plan->position};
+    struct lineage_part common;
+    return lineage_common(&one, &other, &common) ? common.position : 0;
+}
+
+/* The former primary lives, and the log has not changed since the replica left it. */
+static bool former_has_all(const struct saving *saving, const struct lineage *own,
+                           const struct saving_change *change) {
+    const struct saving_former *former = &change->former;
+    struct history history = lineage_current(own);
+    return change->plan->mode == PLAN_RESET && former->epoch != 0 &&
+           former->end.position == saving->end && history_equal(&former->end.history, &history);
+}
+
+static bool primary_has_all(const struct saving *saving, const struct lineage *own,
+                            const struct saving_change *change) {
+    struct lineage_log log = {.lineage = own, .end = saving->end};
+    return log_cut_replaces(change->plan, &log);
+}
+
+/* Puts the log on disk before replies that wait for that are let go. */
+static bool sync_log(struct saving *saving, const struct lineage *own,
+                     struct saving_change *change) {
+    int error = saving->log_kind == SAVING_LOG_KEPT ? oplog_sync_wait(saving->log) : 0;
+    saving->end = oplog_end_position(saving->log);
+    if (error == 0 || primary_has_all(saving, own, change)) {
+        return true;
+    }
+    struct detaching detaching = {.saving = saving, .change = change};
+    stop_visit(&saving->server->node, check_former, &detaching);
+    if (former_has_all(saving, own, change)) {
+        return true;
+    }
+    buffer_format(&change->report, "cannot sync the log: %s", strerror(-error));
+    return false;
+}
+
+static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
+                              struct saving_change *change) {
+    if (former_has_all(saving, own, change)) {
+        log_notice("The former primary has all of this log, so no copy of it is kept.");
+        return true;
+    }
+    if (primary_has_all(saving, own, change)) {
+        return true;
+    }
+    return save_loss(saving, change, part_from(saving, own, change->plan));
+}
+
+static void take_lineage(struct saving *saving, const struct lineage *own,
+                         const struct message_plan *plan) {
+    struct replication *replication = saving->server->replication;
+    bool is_known = false;
+    for (size_t i = 0; i < own->count; i++) {
+        is_known = is_known || history_equal(&own->parts[i].history, &plan->history);
+    }
+    if (plan->mode == PLAN_CUT && is_known) {
+        replication_lineage_cut(replication, &plan->history);
+    } else {
+        replication_lineage_begin(replication, &plan->history, plan->position);
+    }
+}
+
+static bool carry_out(struct saving *saving, struct saving_change *change,
+                      const struct lineage *own, uint64_t *base_end) {
+    const struct message_plan *plan = change->plan;
+    struct log_place place;
+    if (!log_place_planned(plan, &place)) {
+        buffer_append_string(&change->report, "the primary's plan makes no sense");
+        return false;
+    }
+    struct log_place old = {.is_continued = true};
+    bool had_log = saving->log != NULL;
+    if (had_log) {
+        old.origin = oplog_origin(saving->log);
+        if (!sync_log(saving, own, change)) {
+            return false;
+        }
+        let_go_of_log(saving, change);
+    }
+    old.begin = saving->end;
+    bool is_ready = open_folder(saving, &change->report) && save_what_is_lost(saving, own, change);
+    struct log_cut cut = {.needs_base = false};
+    int status = 0;
+    if (is_ready) {
+        status = log_cut(&(struct log_cut_plan){.primary = plan,
+                                                .home = &saving->home,
+                                                .snapshot = saving->start_name,
+                                                .log = saving->log_folder,
+                                                .is_memory = saving->log_kind == SAVING_LOG_MEMORY},
+                         &cut);
+        change->needs_base = cut.needs_base;
+        *base_end = cut.base_end;
+        if (plan->mode != PLAN_CUT || cut.needs_base) { /* The data is copied anew. */
+            saving->undo.began_ms = clock_wall_ms();
+        }
+    }
+    if (status != 0) {
+        buffer_format(&change->report, "cannot cut the log: %s", strerror(-status));
+    }
+    if (status == 0 && is_ready) {
+        take_lineage(saving, own, plan);
+        return open_log(saving, &place, &change->report);
+    }
+    /* As it was: the link begins again. */
+    if (had_log && !is_ready) {
+        open_log(saving, &old, &change->report);
+    }
+    return false;
+}
+
+bool saving_change_log(struct saving *saving, struct saving_change *change, uint64_t *base_end) {
+    struct lineage *own = memory_alloc_zeroed(sizeof(*own));
+    uint64_t changes = 0;
+    if (saving->log != NULL) {
+        replication_lineage_read(saving->server->replication, own, &changes);
+    }
+    change->is_done = carry_out(saving, change, own, base_end);
+    if (change->is_done && change->is_unlisted) {
+        slot_set_fill(&change->touched);
+    }
+    memory_free(own);
+    return change->is_done;
+}

@@ -1,0 +1,305 @@
+#include "node/snapshot/saving_parts.h"
+
+#include "base/io/memory_disk.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "core/oplog/retention.h"
+#include "node/snapshot/log_folder.h"
+#include "node/snapshot/log_place.h"
+#include "node/snapshot/replication.h"
+#include "node/worker/gate.h"
+
+#include <errno.h>
+
+/* Of a log in memory: so many to the backlog, of sizes between these. */
+#define SAVING_MEMORY_SEGMENTS 4
+#define SAVING_MEMORY_SEGMENT_MIN ((uint64_t)256 * 1024)
+#define SAVING_MEMORY_SEGMENT_MAX ((uint64_t)16 * 1024 * 1024)
+
+/* ---- a log's folder ---- */
+
+static struct disk *folder_open(const struct saving *saving, enum saving_log_kind kind,
+                                struct buffer *report) {
+    struct disk *folder = memory_alloc_zeroed(sizeof(*folder));
+    if (kind == SAVING_LOG_MEMORY) {
+        memory_disk_open(folder);
+    } else if (!log_folder_begin(&saving->place, folder, report)) {
+        memory_free(folder);
+        return NULL;
+    }
+    return folder;
+}
+
+static void folder_close(const struct saving *saving, struct disk *folder,
+                         enum saving_log_kind kind) {
+    if (kind == SAVING_LOG_MEMORY) {
+        memory_disk_close(folder);
+    } else {
+        disk_close(folder);
+    }
+    memory_free(folder);
+    struct buffer report = BUFFER_EMPTY;
+    if (kind == SAVING_LOG_OF_SNAPSHOT &&
+        !log_folder_remove(&saving->place, SAVING_LOG_TEMPORARY, &report)) {
+        log_warning("Behind a snapshot: %.*s", (int)report.length, report.bytes);
+    }
+    buffer_free(&report);
+}
+
+/* ---- on and off ---- */
+
+/* From one log to another, or none. */
+struct log_switch {
+    struct saving *saving;
+    struct disk *folder; /* of the new one */
+    enum saving_log_kind kind;
+    struct oplog *old;
+    struct disk *old_folder;
+    enum saving_log_kind old_kind;
+    int error;
+};
+
+/* A log in memory keeps few bytes, and lets go of whole segments. */
+uint64_t saving_log_segment_bytes(struct saving *saving, enum saving_log_kind kind) {
+    const struct server_options *options = saving_options(saving);
+    if (kind != SAVING_LOG_MEMORY) {
+        return saving_disk_segment_bytes(saving);
+    }
+    uint64_t bytes = (uint64_t)options->repl_backlog_size / SAVING_MEMORY_SEGMENTS;
+    bytes = bytes > SAVING_MEMORY_SEGMENT_MIN ? bytes : SAVING_MEMORY_SEGMENT_MIN;
+    return bytes < SAVING_MEMORY_SEGMENT_MAX ? bytes : SAVING_MEMORY_SEGMENT_MAX;
+}
+
+static struct log_place place_of_next(const struct log_switch *change) {
+    const struct saving *saving = change->saving;
+    struct log_before before = {.origin = {.history = saving->history}, .end = saving->end};
+    if (change->old != NULL) {
+        before = (struct log_before){.has_log = true,
+                                     .origin = oplog_origin(change->old),
+                                     .end = oplog_end_position(change->old)};
+    }
+    return log_place_next(&before, saving->server->node.is_replica);
+}
+
+static struct oplog *open_next(const struct log_switch *change, const struct log_place *place,
+                               int *error) {
+    struct saving *saving = change->saving;
+    struct oplog_plan plan = {
+        .disk = change->folder,
+        .sync = OPLOG_SYNC_NO,
+        .segment_bytes = saving_log_segment_bytes(saving, change->kind),
+        .progress = gate_progress,
+        .context = &saving->server->node,
+    };
+    log_place_set(place, &plan);
+    memcpy(plan.node_id, saving->node_id, sizeof(plan.node_id));
+    return oplog_open(&plan, error);
+}
+
+/* Under a stop. Positions go on where a log follows a log: what is known of slots stays. The old
+ * log's memory must not seem to be data until it is freed: that would evict keys. */
+static void attach(const struct log_switch *change, struct oplog *log) {
+    struct node *node = &change->saving->server->node;
+    atomic_store(&node->former_log_bytes, change->old == NULL ? 0 : node_log_memory_all(node));
+    bool goes_on = change->old != NULL && log != NULL;
+    node->log = log;
+    replication_set_log(change->saving->server->replication, log);
+    node->log_memory = change->kind == SAVING_LOG_MEMORY ? change->folder : NULL;
+    node->log_gates = false;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (!goes_on) {
+            node->workers[i]->appended = 0;
+            gate_configure(node->workers[i]);
+        }
+        loop_wake(node->workers[i]->loop);
+    }
+}
+
+/* Under a stop, while no link appends to node.log. */
+static void switch_locked(struct log_switch *change) {
+    struct saving *saving = change->saving;
+    struct node *node = &saving->server->node;
+    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+        gate_append(node->workers[i]);
+    }
+    struct oplog *next = NULL;
+    if (change->kind != SAVING_LOG_NONE) {
+        struct log_place place = place_of_next(change);
+        const struct history_origin origin = place.origin;
+        next = open_next(change, &place, &change->error);
+        if (next == NULL) {
+            return;
+        }
+        saving->history = origin.history;
+        if (change->old == NULL) {
+            replication_lineage_begin(saving->server->replication, &origin.history, origin.begin);
+        } else if (!place.is_continued) {
+            replication_lineage_turn(saving->server->replication, &origin.history, origin.begin);
+        }
+    }
+    attach(change, next);
+    saving->log = next;
+    saving->log_folder = change->folder;
+    saving->log_kind = change->kind;
+}
+
+/* Under a stop. */
+static void switch_log(void *context) {
+    struct log_switch *change = context;
+    pthread_mutex_t *mutex = change->saving->links.appending;
+    pthread_mutex_lock(mutex);
+    switch_locked(change);
+    pthread_mutex_unlock(mutex);
+}
+
+/* No image is being taken meanwhile: its positions are the log's. */
+static void switch_in_turn(struct log_switch *change) {
+    struct node *node = &change->saving->server->node;
+    cutting_turn_take(&node->cutting_turn);
+    stop_visit(node, switch_log, change);
+    cutting_turn_give(&node->cutting_turn);
+}
+
+static void tell_links(const struct saving *saving) {
+    saving->links.set_log(saving->links.context,
+                          &(struct served_log){
+                              .log = saving->log,
+                              .folder = saving->log_folder,
+                              .is_memory = saving->log_kind == SAVING_LOG_MEMORY,
+                          });
+}
+
+/* Nobody uses the old log any more. */
+static int close_old(const struct log_switch *change) {
+    change->saving->end = oplog_end_position(change->old);
+    change->saving->history = oplog_origin(change->old).history;
+    int error = oplog_close(change->old);
+    folder_close(change->saving, change->old_folder, change->old_kind);
+    atomic_store(&change->saving->server->node.former_log_bytes, 0);
+    return error;
+}
+
+static struct log_switch switch_of(struct saving *saving, enum saving_log_kind kind) {
+    return (struct log_switch){
+        .saving = saving,
+        .kind = kind,
+        .old = saving->log,
+        .old_folder = saving->log_folder,
+        .old_kind = saving->log_kind,
+    };
+}
+
+bool saving_log_begin(struct saving *saving, enum saving_log_kind kind, int *closing,
+                      struct buffer *report) {
+    struct log_switch change = switch_of(saving, kind);
+    change.folder = folder_open(saving, kind, report);
+    if (change.folder == NULL) {
+        return false;
+    }
+    switch_in_turn(&change);
+    if (change.error != 0) {
+        buffer_format(report, "cannot open a log%s: %s",
+                      kind == SAVING_LOG_MEMORY ? "" : " in " SAVING_LOG_TEMPORARY,
+                      strerror(-change.error));
+        folder_close(saving, change.folder, kind);
+        return false;
+    }
+    tell_links(saving);
+    int error = 0;
+    if (change.old != NULL) {
+        error = close_old(&change);
+    } else if (change.old_folder != NULL) {
+        folder_close(saving, change.old_folder, change.old_kind); /* A change of its log failed. */
+    }
+    if (closing != NULL) {
+        *closing = error;
+    }
+    return true;
+}
+
+int saving_log_end(struct saving *saving, enum saving_log_kind next) {
+    struct buffer report = BUFFER_EMPTY;
+    int error = 0;
+    if (next == SAVING_LOG_MEMORY && saving_log_begin(saving, next, &error, &report)) {
+        return error;
+    }
+    buffer_free(&report);
+    struct log_switch change = switch_of(saving, SAVING_LOG_NONE);
+    switch_in_turn(&change);
+    tell_links(saving);
+    return close_old(&change);
+}
+
+int saving_log_close(struct saving *saving) {
+    struct log_switch change = switch_of(saving, SAVING_LOG_NONE);
+    saving->log = NULL;
+    return close_old(&change);
+}
+
+/* ---- for replicas ---- */
+
+void saving_log_trim(struct saving *saving) {
+    if (saving->log == NULL || saving->log_kind == SAVING_LOG_OF_SNAPSHOT) {
+        return;
+    }
+    bool is_memory = saving->log_kind == SAVING_LOG_MEMORY;
+    struct retention retention = {
+        /* Whoever comes reads what is written, and begins there. */
+        .end = oplog_written_position(saving->log),
+        .snapshot = is_memory ? RETENTION_NOBODY : saving->step.kept_from,
+    };
+    struct oplog_segment *segments = oplog_segments(saving->log, &retention.segments_count);
+    retention.segments = segments;
+    retention.is_short = saving_disk_is_short(saving);
+    if (retention.is_short) {
+        oplog_renew(saving->log);
+    }
+    uint64_t position = replication_trim(saving->server->replication, &retention, is_memory);
+    if (is_memory) {
+        oplog_trim(saving->log, position);
+    } else {
+        saving_undo_trim(saving, &retention, position);
+        saving_absent_record(saving);
+    }
+    memory_free(segments);
+}
+
+/* ---- the log that is kept ---- */
+
+/* CONFIG SET appendfsync changes a log that gates. */
+static void let_log_gate(void *context) {
+    struct saving *saving = context;
+    oplog_set_sync(saving->log, saving_sync(saving_options(saving)));
+    saving->server->node.log_gates = true;
+    for (uint32_t i = 0; i < saving->server->node.worker_count; i++) {
+        gate_follow(saving->server->node.workers[i]);
+    }
+}
+
+bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report) {
+    struct disk home;
+    int error = disk_open_inside(&home, &saving->place, ".");
+    if (error != 0) {
+        buffer_format(report, "cannot open the folder: %s", strerror(-error));
+        return false;
+    }
+    bool is_home = strcmp(saving->dir, saving->start_dir) == 0;
+    enum log_folder_kept kept = log_folder_keep(&saving->place, is_home, report);
+    if (kept != LOG_FOLDER_KEPT) {
+        *leaves = kept == LOG_FOLDER_LEFT && is_home;
+        buffer_format(report, " (in %s)", saving->dir);
+        disk_close(&home);
+        return false;
+    }
+    disk_close(&saving->home);
+    saving->home = home;
+    saving->log_kind = SAVING_LOG_KEPT;
+    saving->absent_is_recorded = false;
+    /* The log is where its base is: a start looks for both there. */
+    memory_free(saving->start_dir);
+    saving->start_dir = memory_copy_string(saving->dir);
+    memcpy(saving->start_name, saving->name, sizeof(saving->start_name));
+    saving->new_is_for_start = true;
+    stop_visit(&saving->server->node, let_log_gate, saving);
+    return true;
+}

@@ -1,0 +1,250 @@
+/* The parts of saving: what saving.c (jobs, rules, figures), saving_log.c (the log, on and off),
+ * saving_disk.c (what all of it takes on disk), saving_reserve.c (a full disk), saving_absent.c
+ * (for whom the log is kept), saving_follow.c (a replica's log), saving_snapshot.c (one snapshot),
+ * saving_rdb.c (its RDB file) and saving_undo.c (the undo window) have in common. For these only.
+ *
+ * Functions run on the saving thread, unless they say otherwise.
+ */
+#ifndef TARN_SAVING_SAVING_PARTS_H
+#define TARN_SAVING_SAVING_PARTS_H
+
+#include "core/oplog/retention.h"
+#include "core/undo/bases.h"
+#include "node/snapshot/saving.h"
+#include "node/worker/slots/cutting.h"
+
+/* saving_disk.c: bytes on disk. Numbers with the mutex, or read by the saving thread where it alone
+ * writes them. */
+struct saving_disk {
+    uint64_t max;            /* log-size-max in bytes, or SAVING_DISK_NO_MAX */
+    uint64_t divergence_max; /* 0: none */
+    uint64_t log_bytes;      /* of the log that is on, with the last cron */
+    uint64_t log_unwritten;  /* of these, room set aside */
+    uint64_t old_bytes;      /* the saving thread's, as the next ones */
+    uint64_t divergence_bytes;
+    uint64_t kept_bytes;        /* of the snapshots in BASES_FOLDER */
+    uint64_t file_system_bytes; /* what `dir` is on, as a whole */
+    uint64_t fitted_max;        /* for which segments have their size */
+    uint64_t reserve_bytes;     /* set aside on the log's disk; 0: none */
+    bool is_full;               /* the log's disk: the reserve is not whole */
+    bool is_used_up;            /* nor is there more for deletions in it */
+    bool is_short;              /* writes are refused, as of the last cron */
+    bool is_told;               /* a line in the log says that there is no room */
+    uint64_t short_end;         /* at log-size-max: up to where deletions go on in the log */
+    int64_t looked_ms;          /* when the saving thread was asked to look */
+};
+
+/* saving_rdb.c: the saving thread's, but for what its own thread reads while it runs. */
+struct saving_rdb {
+    pthread_t thread;
+    bool has_thread; /* to be joined */
+    atomic_bool gives_up;
+    struct saving_rdb_terms terms;  /* as the options said when the image was begun */
+    char name[DISK_NAME_BYTES_MAX]; /* likewise */
+    struct disk folder;             /* likewise */
+    bool has_folder;
+    char *dir;                          /* its path */
+    uint64_t free_bytes_min;            /* that the file leaves on the disk, for the log */
+    char snapshot[DISK_NAME_BYTES_MAX]; /* that it is made of */
+    uint64_t changes_at_begin;
+};
+
+/* saving_undo.c */
+struct saving_undo {
+    /* With the mutex. */
+    struct saving_undo_figures figures;
+    bool has_log;     /* a kept one is open: home, log, log_folder and start_name do not change */
+    int64_t began_ms; /* past_files.started_ms */
+    uint32_t readers; /* of the past, that hold the files */
+    bool is_due;      /* to be fitted, even while a snapshot is taken */
+    bool is_fitting;
+    bool must_go;     /* all of it: a file lacks room */
+    int64_t asked_ms; /* when the cron asked for a fitting */
+
+    /* The thread's. */
+    struct bases bases;
+    int64_t read_ms; /* when these were listed */
+    int64_t told_short_ms;
+    bool has_told_short;
+    bool has_told_read;
+    bool has_told_clean;
+    bool has_told_keep; /* of the thread that writes a snapshot */
+};
+
+struct saving {
+    struct server *server;
+    struct saving_links links;
+    pthread_t thread;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+
+    /* With the mutex. */
+    struct saving_step step; /* last_end and failed_bytes are read by the thread, too */
+    int64_t last_saved_s;    /* the wall clock */
+    uint64_t changes_base;   /* the node's changes when the snapshot of last_saved_s began */
+    uint64_t early_buckets;
+    uint64_t writes_held;
+    uint64_t keys_total;
+    struct saving_disk disk;
+    struct saving_change *change; /* of the log, to be carried out; or NULL */
+
+    /* The thread's. */
+    struct disk home;  /* start_dir, wherever it is now: of the log that is kept, and beside it */
+    struct disk place; /* of the snapshot under way, and of its log */
+    bool has_place;
+    enum saving_job job; /* for which the snapshot is taken */
+    struct oplog *log;
+    struct disk *log_folder; /* the log's, while it is open */
+    enum saving_log_kind log_kind;
+    struct buffer absent_record; /* what the file of absent_file.h holds, if it is recorded */
+    bool absent_is_recorded;
+    int64_t halved_ms; /* when a part of the reserve was given up */
+    uint64_t changes_at_begin;
+    struct history history; /* where the log stands, or would go on from */
+    uint64_t end;
+    unsigned char node_id[OPLOG_NODE_ID_BYTES];
+    struct cutting *cutting;
+    struct history begin_history;   /* of the log when the image was begun */
+    uint64_t begin;                 /* where the log stood when the image was begun */
+    char name[DISK_NAME_BYTES_MAX]; /* of the file, as the options said then */
+    char *dir;                      /* likewise */
+    bool is_elsewhere;              /* `place` is not dir any more */
+    uint64_t new_end;               /* the moment of the snapshot */
+    /* Where the next start looks for a snapshot: only one that stands there lets the log go. */
+    char start_name[DISK_NAME_BYTES_MAX];
+    char *start_dir;
+    struct buffer sizes; /* of databases: snapshot_sizes.h */
+    bool is_compressed;
+    bool new_is_for_start; /* under the name that a start looks for: else it is a copy */
+    uint64_t new_raw_bytes;
+    struct saving_rdb rdb;
+    struct saving_undo undo;
+};
+
+static inline const struct server_options *saving_options(const struct saving *saving) {
+    return &saving->server->options->server;
+}
+
+/* Effects so far, over all workers. Under a stop. */
+uint64_t saving_changes(const struct node *node);
+
+/* With the mutex: whether it is too early for another snapshot by itself. The next one may fail as
+ * the last one did; where that lacked room, it is tried as soon as there is less data. */
+bool saving_rests(const struct saving *saving, int64_t now_ms);
+
+/* The snapshot under way is of no use any more. Any thread. */
+bool saving_gives_up(struct saving *saving);
+
+/* ---- saving_log.c: false, and the report says why ---- */
+
+/* A new log, OF_SNAPSHOT or MEMORY, takes the place of the one that is on, if one is: in one stop,
+ * so that none misses a change of the other. The old one is closed; *closing, if it is not NULL, is
+ * what that answers. */
+bool saving_log_begin(struct saving *saving, enum saving_log_kind kind, int *closing,
+                      struct buffer *report);
+/* The log goes off. next: SAVING_LOG_MEMORY, where it goes on for replicas, or SAVING_LOG_NONE. 0,
+ * or a negative errno: what was appended is not all on disk. */
+int saving_log_end(struct saving *saving, enum saving_log_kind next);
+/* The temporary log becomes the log. *leaves: saving_outcome.leaves_log. */
+bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report);
+/* Closes it when nobody appends any more. */
+int saving_log_close(struct saving *saving);
+/* Lets go of what nobody needs. */
+void saving_log_trim(struct saving *saving);
+
+/* Bytes of a segment. */
+uint64_t saving_log_segment_bytes(struct saving *saving, enum saving_log_kind kind);
+
+/* ---- saving_absent.c: for which replicas the log is kept, over restarts ---- */
+
+/* Expects those that the log's folder names. Before the thread starts. */
+void saving_absent_recall(struct saving *saving);
+/* Names those that are expected now in the log's folder. */
+void saving_absent_record(struct saving *saving);
+
+/* ---- saving_disk.c ---- */
+
+/* Before the thread starts. */
+void saving_disk_begin(struct saving *saving);
+/* By worker 0, with the mutex: from which position of the log on writes are refused. */
+void saving_disk_cron(struct saving *saving, int64_t now_ms);
+/* With the mutex: what counts for log-size-max. */
+uint64_t saving_disk_used(const struct saving *saving);
+/* With the mutex: of that, what is not in the log's folder. */
+uint64_t saving_disk_beside_log(const struct saving_disk *disk);
+/* With the mutex: from so many used bytes on the undo window gives way. */
+uint64_t saving_disk_half(const struct saving_disk *disk);
+/* With the mutex: the bytes of an option that may be a percentage, or SAVING_DISK_NO_MAX. */
+uint64_t saving_disk_limit(const struct saving_disk *disk, int64_t size);
+/* True: the disk has no room for the log. Of its errors, only this one is told here: is_told. */
+bool saving_log_lacks_room(const struct node *node);
+/* With the mutex: whether writes are refused for want of room has changed. */
+void saving_shortage_tell(const struct saving *saving);
+/* With the mutex: whether a snapshot is wanted, for a log that has grown by so much since the last
+ * one. */
+bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_ms);
+/* As saving_segment_bytes(), by what the options said with the last cron. Any thread. */
+uint64_t saving_disk_segment_bytes(struct saving *saving);
+/* What is kept for others gives way. */
+bool saving_disk_is_short(struct saving *saving);
+/* Looks at what takes room, and removes what may go. */
+void saving_disk_fit(struct saving *saving);
+
+/* ---- saving_reserve.c ---- */
+
+/* Gives a part of the reserve up if the log lacks room; makes it whole if there is enough. */
+void saving_reserve_fit(struct saving *saving);
+/* How large it is when it is whole. */
+uint64_t saving_reserve_whole(struct saving *saving);
+/* Without it, as the log's folder is put away. */
+void saving_reserve_drop(struct saving *saving);
+/* Before a snapshot: if the last one lacked room, and there is little data now, it gets the
+ * reserve, until saving_reserve_fit(). */
+void saving_reserve_lend(struct saving *saving);
+
+/* ---- saving_undo.c ---- */
+
+/* Before the kept log may be closed: no new reader gets the files. */
+void saving_undo_pause(struct saving *saving);
+/* After the kept log was opened, changed or closed, and after a snapshot: lists the bases anew,
+ * removes kept snapshots that are none, and lets readers come if the log is open. */
+void saving_undo_follow(struct saving *saving);
+/* Keeps the last snapshot, which a new one is about to replace. By the thread that writes that. */
+void saving_undo_keep(struct saving *saving);
+/* Removes the snapshots and the log that neither the window nor others need. `needed`: others need
+ * the log from there on. A kept log is open. */
+void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed);
+/* On a worker or under a stop, with the mutex: takes the options. */
+void saving_undo_configure(struct saving *saving);
+/* By worker 0, with the mutex: does that, and asks for a trim when one is due. */
+void saving_undo_cron(struct saving *saving, struct oplog *log, int64_t now_ms);
+/* Whether the window takes room that a file in this folder could have. Any thread. */
+bool saving_undo_takes_room(struct saving *saving, const char *dir);
+/* Asks for a trim that removes all of the window; and whether that is still to come. Any thread. */
+void saving_undo_give_way(struct saving *saving);
+bool saving_undo_is_giving_way(struct saving *saving);
+
+/* ---- saving_follow.c ---- */
+
+/* As a replica's primary wants it. *base_end: where the snapshot ends from which the log goes on.
+ * False: change->report says why. */
+bool saving_change_log(struct saving *saving, struct saving_change *change, uint64_t *base_end);
+
+/* ---- saving_snapshot.c ---- */
+
+/* Takes a snapshot; a log is open. 0, or a negative errno. */
+int saving_write_snapshot(struct saving *saving, struct buffer *report);
+
+/* ---- saving_rdb.c ---- */
+
+/* For the snapshot that begins: reads what the options say. Under a stop, after
+ * saving_rdb_give_up(). */
+void saving_rdb_prepare(struct saving *saving);
+/* The snapshot is in place: begins its RDB file. */
+void saving_rdb_begin(struct saving *saving);
+/* Nobody needs the one that is prepared or being made, if there is one. */
+void saving_rdb_give_up(struct saving *saving);
+/* saving.c: all jobs that wait for it have ended. By any thread. */
+void saving_rdb_done(struct saving *saving, bool is_done);
+
+#endif

@@ -1,0 +1,223 @@
+#include "node/snapshot/saving_parts.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "core/snapshot/snapshot_sizes.h"
+#include "core/snapshot/snapshot_store.h"
+#include "node/snapshot/log_place.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/applying.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <time.h>
+
+/* Of the node. */
+static void count_keys(struct saving *saving) {
+    const struct keyspace *keyspace = saving->server->node.keyspace;
+    saving->keys_total = 0;
+    buffer_clear(&saving->sizes);
+    for (uint32_t i = 0; i < keyspace->database_count; i++) {
+        struct rdb_database size = {.number = i, .keys = keyspace_keys(keyspace, i)};
+        if (size.keys > 0) {
+            size.volatile_keys = keyspace_volatile_keys(keyspace, i);
+            saving->keys_total += size.keys;
+            snapshot_sizes_write(&saving->sizes, &size);
+        }
+    }
+}
+
+/* Under a stop: notes where the log stands, takes the options, and begins the cut. */
+static void begin_image(void *context) {
+    struct saving *saving = context;
+    struct node *node = &saving->server->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        gate_append(node->workers[i]);
+    }
+    saving->begin_history = oplog_origin(saving->log).history;
+    saving->begin = node->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
+    const char *dir = saving_options(saving)->dir;
+    saving_file_name(saving_options(saving)->dbfilename, saving->name);
+    if (saving->job == SAVING_COPY) {
+        saving_temporary_name(saving->server, SAVING_TEMPORARY_COPY, saving->name);
+    }
+    if (saving->job == SAVING_REWRITE) {
+        memcpy(saving->name, saving->start_name, sizeof(saving->name));
+        dir = saving->start_dir;
+    }
+    memory_free(saving->dir);
+    saving->dir = memory_copy_string(dir);
+    saving->is_elsewhere = !disk_is_at(&saving->place, saving->job == SAVING_REWRITE ? dir : ".");
+    if (saving->job == SAVING_SNAPSHOT) {
+        saving_rdb_prepare(saving);
+    }
+    pthread_mutex_lock(&saving->mutex);
+    saving_undo_configure(saving);
+    pthread_mutex_unlock(&saving->mutex);
+    saving->is_compressed = saving_options(saving)->rdbcompression;
+    saving->changes_at_begin = saving_changes(node);
+    count_keys(saving);
+    saving->cutting = cutting_begin(node, saving->server->options->store.maxmemory != 0);
+}
+
+static void end_image(void *context) {
+    struct saving *saving = context;
+    saving->early_buckets = atomic_load(&saving->cutting->early_buckets);
+    saving->writes_held = atomic_load(&saving->cutting->writes_held);
+    cutting_end(saving->cutting);
+    saving->cutting = NULL;
+}
+
+/* A log that is there for this snapshot alone: when it fails, no snapshot comes of it, and what
+ * waits in it would hold writes. The log that is kept gets over an error by itself. */
+static int own_log_error(const struct saving *saving) {
+    return saving->log_kind == SAVING_LOG_OF_SNAPSHOT ? -oplog_error(saving->log) : 0;
+}
+
+static int write_images(struct saving *saving, struct snapshot_writer *writer) {
+    struct buffer room = BUFFER_EMPTY;
+    struct image_chunk *chunk;
+    int error = 0;
+    saving->new_raw_bytes = 0;
+    while ((chunk = cutting_take(saving->cutting)) != NULL) {
+        size_t bytes = image_chunk_bytes(chunk);
+        saving->new_raw_bytes += bytes;
+        if (error == 0 && saving_gives_up(saving)) {
+            error = -ECANCELED;
+            cutting_give_up(saving->cutting);
+        }
+        if (error == 0) {
+            error = own_log_error(saving);
+            error = error != 0 ? error : snapshot_write_chunk(writer, chunk, &room);
+            if (error != 0) {
+                cutting_give_up(saving->cutting);
+            }
+        }
+        cutting_chunk_free(&saving->server->node, chunk);
+        cutting_stored(saving->cutting, bytes);
+    }
+    cutting_turn_give(&saving->server->node.cutting_turn);
+    buffer_free(&room);
+    /* Asked for each chunk above, but slots without keys have none. */
+    if (error == 0 && saving_gives_up(saving)) {
+        error = -ECANCELED;
+    }
+    for (uint32_t slot = 0; error == 0 && slot < SLOTS; slot++) {
+        const struct cutting_slot *done = &saving->cutting->slots[slot];
+        snapshot_writer_slot(writer, (uint16_t)slot, done->position, done->keys);
+    }
+    return error;
+}
+
+/* What a tick appended must be in the file before it is read from there. */
+static int wait_until_written(const struct saving *saving, uint64_t position) {
+    const struct timespec pause = {.tv_nsec = 1000000};
+    while (oplog_written_position(saving->log) < position) {
+        int error = oplog_error(saving->log);
+        if (error != 0) {
+            return -error;
+        }
+        nanosleep(&pause, NULL);
+    }
+    return 0;
+}
+
+/* The frames from where the image was begun up to end. */
+static int write_tail(const struct saving *saving, struct snapshot_writer *writer, uint64_t end,
+                      struct buffer *report) {
+    int error = wait_until_written(saving, end);
+    return error != 0 ? error
+                      : snapshot_write_tail(writer, &(struct snapshot_tail){
+                                                        .log = saving->log_folder,
+                                                        .begin = saving->begin,
+                                                        .end = end,
+                                                        .report = report,
+                                                    });
+}
+
+static struct snapshot_writer *writer_new(const struct saving *saving, const struct disk *folder,
+                                          struct buffer *report, int *error) {
+    char name[DISK_NAME_BYTES_MAX];
+    saving_temporary_name(saving->server, SAVING_TEMPORARY_SNAPSHOT, name);
+    struct snapshot_writer_plan plan = {
+        .disk = *folder,
+        .name = name,
+        .header =
+            {
+                .history = saving->begin_history,
+                .begin = saving->begin,
+                .begin_ms = clock_wall_ms(),
+                .databases = saving->server->node.keyspace->database_count,
+                .is_shared = saving->log_kind == SAVING_LOG_MEMORY,
+            },
+        .is_compressed = saving->is_compressed,
+        .report = report,
+    };
+    memcpy(plan.header.node_id, saving->node_id, sizeof(plan.header.node_id));
+    return snapshot_writer_new(&plan, error);
+}
+
+/* All positions of a file are of one history. */
+static bool has_turned(const struct saving *saving) {
+    struct history history = oplog_origin(saving->log).history;
+    return !history_equal(&history, &saving->begin_history);
+}
+
+/* The chunks, the tail, the end. */
+static int write_file(struct saving *saving, struct snapshot_writer *writer,
+                      struct buffer *report) {
+    int error = write_images(saving, writer);
+    uint64_t end = oplog_end_position(saving->log);
+    if (error == 0 && has_turned(saving)) {
+        buffer_append_string(report, "a new history began meanwhile");
+        error = -EAGAIN;
+    }
+    if (error == 0 && saving->sizes.length > 0) {
+        error = snapshot_writer_add(
+            writer,
+            &(struct snapshot_content){.kind = SNAPSHOT_NODE, .raw = buffer_span(&saving->sizes)});
+    }
+    if (error == 0) {
+        error = write_tail(saving, writer, end, report);
+    }
+    if (error == 0) {
+        error = log_settle(saving->log);
+    }
+    if (error != 0) {
+        snapshot_writer_abandon(writer);
+        return error;
+    }
+    struct snapshot_finish finish = {.name = saving->name, .end = end, .end_ms = clock_wall_ms()};
+    saving->new_end = end;
+    saving->new_is_for_start = strcmp(saving->name, saving->start_name) == 0 &&
+                               strcmp(saving->dir, saving->start_dir) == 0;
+    if (saving->new_is_for_start) {
+        saving_undo_keep(saving);
+    }
+    return snapshot_writer_finish(writer, &finish);
+}
+
+/* Nobody wants the chunks. */
+static void drop_images(struct saving *saving) {
+    cutting_give_up(saving->cutting);
+    for (struct image_chunk *chunk; (chunk = cutting_take(saving->cutting)) != NULL;) {
+        cutting_stored(saving->cutting, image_chunk_bytes(chunk));
+        cutting_chunk_free(&saving->server->node, chunk);
+    }
+    cutting_turn_give(&saving->server->node.cutting_turn);
+}
+
+int saving_write_snapshot(struct saving *saving, struct buffer *report) {
+    cutting_turn_take(&saving->server->node.cutting_turn);
+    stop_visit(&saving->server->node, begin_image, saving);
+    int error = saving->is_elsewhere ? -EAGAIN : 0; /* Its log is where dir was before. */
+    struct snapshot_writer *writer =
+        error == 0 ? writer_new(saving, &saving->place, report, &error) : NULL;
+    if (writer != NULL) {
+        error = write_file(saving, writer, report);
+    } else {
+        drop_images(saving);
+    }
+    stop_visit(&saving->server->node, end_image, saving);
+    return error;
+}

@@ -1,0 +1,385 @@
+/* The undo window of a running node: carries out what undo_window.h decides, and lends the files to
+ * readers of the past.
+ *
+ * The window may take the least of:
+ *
+ *   undo-window-size     not while a reader has the files
+ *   log-size-max         its half, less what else counts for it
+ *   the disk's free room less the next two segments, the reserve twice, a snapshot and an RDB file
+ *
+ * Files that only the window needs leave the system's cache. Otherwise new log would always be
+ * written to memory that was not in use before, which costs more.
+ *
+ * Others can fill the disk at any moment. If the log, a snapshot or an RDB file then lacks room,
+ * all of the window goes and the write is tried again. The log reports no error meanwhile.
+ */
+#include "node/snapshot/saving_parts.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/snapshot/undo_folder.h"
+#include "node/snapshot/undo_window.h"
+
+/* How often the window is fitted while it takes room. */
+#define UNDO_FIT_MS 1000
+/* How often the bases are read anyway: somebody may remove files. */
+#define UNDO_READ_MS 10000
+/* The least time between two log lines about a window that is cut short. */
+#define UNDO_TELL_MS (INT64_C(3600) * 1000)
+
+static bool has_kept_log(const struct saving *saving) {
+    return saving->log != NULL && saving->log_kind == SAVING_LOG_KEPT;
+}
+
+/* ---- the bases ---- */
+
+/* Warns of the first error in a row. */
+static void tell_error(bool *is_told, const char *what, int error) {
+    if (error != 0 && !*is_told) {
+        log_warning("%s: %s", what, strerror(-error));
+    }
+    *is_told = error != 0;
+}
+
+static void clean(struct saving *saving, const struct bases *staying) {
+    tell_error(&saving->undo.has_told_clean, "Cannot remove old snapshots from " BASES_FOLDER "/",
+               undo_folder_clean(&saving->home, staying));
+}
+
+/* False: the files cannot be read now, and the list is as it was. */
+static bool list_bases(struct saving *saving) {
+    struct saving_undo *undo = &saving->undo;
+    struct bases bases = {.list = NULL};
+    struct buffer report = BUFFER_EMPTY;
+    bool is_read =
+        !has_kept_log(saving) || bases_list(&(struct past_files){.home = &saving->home,
+                                                                 .snapshot = saving->start_name,
+                                                                 .log = saving->log_folder,
+                                                                 .log_end = OPLOG_READ_ALL,
+                                                                 .started_ms = undo->began_ms},
+                                            &bases, &report);
+    if (is_read) {
+        bases_free(&undo->bases);
+        undo->bases = bases;
+    } else if (!undo->has_told_read) {
+        log_warning("The undo window: %.*s", (int)report.length, report.bytes);
+    }
+    undo->has_told_read = !is_read;
+    undo->read_ms = clock_boot_ms();
+    buffer_free(&report);
+    return is_read;
+}
+
+static uint64_t count_kept(const struct bases *bases) {
+    uint64_t count = 0;
+    for (size_t i = 0; i < bases->count; i++) {
+        count += bases->list[i].place == BASE_KEPT;
+    }
+    return count;
+}
+
+/* Sets the figures of INFO and of log-size-max. */
+static void publish(struct saving *saving, uint64_t log_bytes) {
+    const struct bases *bases = &saving->undo.bases;
+    struct saving_undo_figures *figures = &saving->undo.figures;
+    pthread_mutex_lock(&saving->mutex);
+    figures->earliest_ms = -1;
+    figures->snapshots = count_kept(bases);
+    saving->disk.kept_bytes = 0;
+    for (size_t i = 0; i < bases->count; i++) {
+        const struct base *base = &bases->list[i];
+        if (i == 0 || base->end_ms < figures->earliest_ms) {
+            figures->earliest_ms = base->end_ms;
+        }
+        saving->disk.kept_bytes += base->place == BASE_KEPT ? base->size_bytes : 0;
+    }
+    figures->bytes = saving->disk.kept_bytes + log_bytes;
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+/* With the mutex. */
+static void want_fit(struct saving *saving) {
+    saving->undo.is_due = true;
+    saving->step.trim_is_due = true;
+    pthread_cond_broadcast(&saving->changed);
+}
+
+void saving_undo_pause(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    saving->undo.has_log = false;
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+void saving_undo_follow(struct saving *saving) {
+    struct saving_undo *undo = &saving->undo;
+    /* A replica's log that could not be changed is still on disk, and so its bases stay. */
+    bool is_between = saving->log == NULL && saving->log_kind == SAVING_LOG_KEPT;
+    if (list_bases(saving) && !is_between) {
+        clean(saving, &undo->bases);
+    }
+    /* The next trim counts the log's part anew. */
+    publish(saving, has_kept_log(saving) ? undo->figures.bytes - saving->disk.kept_bytes : 0);
+    pthread_mutex_lock(&saving->mutex);
+    undo->has_log = has_kept_log(saving);
+    want_fit(saving);
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+void saving_undo_keep(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool is_wanted = saving->undo.figures.window_s > 0 || saving->undo.readers > 0;
+    pthread_mutex_unlock(&saving->mutex);
+    if (is_wanted && has_kept_log(saving)) {
+        /* A start removes a log that ends before the snapshot, and the whole window with it. So a
+         * loss of power must not leave such a log. */
+        oplog_sync_wait(saving->log);
+        tell_error(&saving->undo.has_told_keep,
+                   "The undo window may reach back only to the last snapshot. Cannot make a hard "
+                   "link to the one before in " BASES_FOLDER "/",
+                   undo_folder_keep(&saving->home, saving->start_name));
+    }
+}
+
+/* ---- fitting ---- */
+
+struct limit {
+    uint64_t bytes;
+    const char *cause;
+};
+
+static void limit_lower(struct limit *limit, uint64_t bytes, const char *cause) {
+    if (bytes < limit->bytes) {
+        *limit = (struct limit){.bytes = bytes, .cause = cause};
+    }
+}
+
+static uint64_t less(uint64_t bytes, uint64_t taken) {
+    return bytes > taken ? bytes - taken : 0;
+}
+
+/* The room that the window leaves free on the disk. */
+static uint64_t headroom(struct saving *saving) {
+    const struct bases *bases = &saving->undo.bases;
+    uint64_t snapshot_bytes = bases->count == 0 ? 0 : bases->list[bases->count - 1].size_bytes;
+    return 2 * (saving_disk_segment_bytes(saving) + saving_reserve_whole(saving) + snapshot_bytes);
+}
+
+/* How much the window may take. */
+static struct limit limit_of(struct saving *saving, const struct undo_window *window) {
+    struct limit limit = {.bytes = UINT64_MAX};
+    uint64_t held = undo_window_held(window, &saving->undo.bases);
+    pthread_mutex_lock(&saving->mutex);
+    uint64_t own_max = saving->undo.figures.bytes_max;
+    uint64_t others = oplog_disk_bytes(saving->log) + saving_disk_beside_log(&saving->disk);
+    uint64_t half = saving_disk_half(&saving->disk);
+    pthread_mutex_unlock(&saving->mutex);
+    if (!window->keeps_all) {
+        limit_lower(&limit, own_max, "undo-window-size allows no more");
+    }
+    limit_lower(&limit, less(half, less(others, held)), "half of log-size-max is in use");
+    limit_lower(&limit, less(file_system_free(saving->start_dir) + held, headroom(saving)),
+                "the disk is short of room");
+    return limit;
+}
+
+static void tell_cut_short(struct saving *saving, const char *cause) {
+    struct saving_undo *undo = &saving->undo;
+    int64_t now_ms = clock_boot_ms();
+    if (undo->has_told_short && now_ms - undo->told_short_ms < UNDO_TELL_MS) {
+        return;
+    }
+    undo->has_told_short = true;
+    undo->told_short_ms = now_ms;
+    log_warning("The undo window is cut short: %s. tarn_undo_reach_seconds in INFO tells how far "
+                "it reaches.",
+                cause);
+}
+
+/* Takes the options, and makes new readers wait. True: all of the window has to go. */
+static bool fit_begin(struct saving *saving, struct undo_window *window) {
+    struct saving_undo *undo = &saving->undo;
+    pthread_mutex_lock(&saving->mutex);
+    undo->is_due = false;
+    undo->is_fitting = true;
+    window->window_ms = undo->figures.window_s * 1000;
+    window->keeps_all = undo->readers > 0;
+    bool must_go = undo->must_go || saving->disk.is_full;
+    pthread_mutex_unlock(&saving->mutex);
+    return must_go || oplog_lacks_room(saving->log);
+}
+
+static void fit_end(struct saving *saving, bool has_gone) {
+    oplog_expect_room(saving->log, saving->undo.figures.bytes > 0 && !has_gone);
+    pthread_mutex_lock(&saving->mutex);
+    saving->undo.is_fitting = false;
+    saving->undo.must_go = saving->undo.must_go && !has_gone;
+    pthread_cond_broadcast(&saving->changed);
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+/* Removes the snapshots that the rules give up. *has_removed: there was one. */
+static struct undo_kept fit_snapshots(struct saving *saving, const struct undo_window *window,
+                                      bool *has_removed) {
+    const struct bases *all = &saving->undo.bases;
+    struct bases staying = {.count = all->count};
+    if (all->count > 0) {
+        staying.list = memory_copy(all->list, all->count * sizeof(all->list[0]));
+    }
+    struct undo_kept kept = undo_window_fit(window, &staying);
+    *has_removed = count_kept(&staying) < count_kept(all);
+    if (*has_removed) {
+        clean(saving, &staying);
+    }
+    bases_free(&staying);
+    return kept;
+}
+
+void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed) {
+    struct saving_undo *undo = &saving->undo;
+    struct undo_window window = {
+        .now_ms = clock_wall_ms(),
+        .needed = needed,
+        .segments = retention->segments,
+        .segments_count = retention->segments_count,
+    };
+    bool must_go = fit_begin(saving, &window);
+    if (clock_boot_ms() - undo->read_ms >= UNDO_READ_MS && list_bases(saving)) {
+        clean(saving, &undo->bases);
+    }
+    struct limit limit = limit_of(saving, &window);
+    if (must_go) {
+        limit_lower(&limit, 0, "the disk is full");
+    }
+    window.bytes_max = limit.bytes;
+    bool has_removed = false;
+    struct undo_kept kept = fit_snapshots(saving, &window, &has_removed);
+    if (kept.is_cut_short) {
+        tell_cut_short(saving, limit.cause);
+    }
+    if (oplog_trim(saving->log, kept.log_from) > 0 || has_removed) {
+        list_bases(saving);
+    }
+    if (!window.keeps_all) {
+        oplog_uncache(saving->log, needed);
+    }
+    publish(saving, kept.log_bytes);
+    fit_end(saving, must_go);
+}
+
+/* ---- what other threads ask ---- */
+
+void saving_undo_configure(struct saving *saving) {
+    const struct server_options *options = saving_options(saving);
+    struct saving_undo_figures *figures = &saving->undo.figures;
+    uint64_t bytes_max = saving_disk_limit(&saving->disk, options->undo_window_size);
+    if (figures->window_s != options->undo_window_s || figures->bytes_max != bytes_max) {
+        figures->window_s = options->undo_window_s;
+        figures->bytes_max = bytes_max;
+        want_fit(saving);
+    }
+}
+
+void saving_undo_cron(struct saving *saving, struct oplog *log, int64_t now_ms) {
+    struct saving_undo *undo = &saving->undo;
+    saving_undo_configure(saving);
+    if (log != NULL && undo->figures.bytes > 0 &&
+        (now_ms - undo->asked_ms >= UNDO_FIT_MS || oplog_lacks_room(log) ||
+         saving_disk_used(saving) > saving_disk_half(&saving->disk))) {
+        undo->asked_ms = now_ms;
+        want_fit(saving);
+    }
+}
+
+bool saving_undo_takes_room(struct saving *saving, const char *dir) {
+    uint64_t file_system_bytes = file_system_size(dir);
+    pthread_mutex_lock(&saving->mutex);
+    bool answer =
+        saving->undo.figures.bytes > 0 && file_system_bytes == saving->disk.file_system_bytes;
+    pthread_mutex_unlock(&saving->mutex);
+    return answer;
+}
+
+uint64_t saving_free_bytes(struct saving *saving) {
+    uint64_t bytes = file_system_free(".");
+    if (saving != NULL) {
+        pthread_mutex_lock(&saving->mutex);
+        bytes += saving->undo.figures.bytes;
+        pthread_mutex_unlock(&saving->mutex);
+    }
+    return bytes;
+}
+
+void saving_undo_give_way(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    saving->undo.must_go = saving->undo.has_log;
+    want_fit(saving);
+    pthread_mutex_unlock(&saving->mutex);
+}
+
+bool saving_undo_is_giving_way(struct saving *saving) {
+    pthread_mutex_lock(&saving->mutex);
+    bool answer = saving->undo.must_go && saving->undo.has_log;
+    pthread_mutex_unlock(&saving->mutex);
+    return answer;
+}
+
+/* ---- readers of the past ---- */
+
+/* With the mutex. */
+static bool past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
+    if (!saving->undo.has_log) {
+        buffer_append_string(report, "This node keeps no log on disk now. Going back in time needs "
+                                     "appendonly yes. ");
+        return false;
+    }
+    int error = disk_open_inside(&past->home, &saving->home, ".");
+    if (error == 0) {
+        error = disk_open_inside(&past->log, saving->log_folder, ".");
+        if (error != 0) {
+            disk_close(&past->home);
+        }
+    }
+    if (error != 0) {
+        buffer_format(report, "Cannot open the node's folders: %s. ", strerror(-error));
+        return false;
+    }
+    memcpy(past->snapshot, saving->start_name, sizeof(past->snapshot));
+    past->files = (struct past_files){
+        .home = &past->home,
+        .snapshot = past->snapshot,
+        .log = &past->log,
+        .log_end = oplog_written_position(saving->log),
+        .started_ms = saving->undo.began_ms,
+    };
+    past->holds_files = true;
+    saving->undo.readers++;
+    return true;
+}
+
+bool saving_past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
+    pthread_mutex_lock(&saving->mutex);
+    while (saving->undo.is_fitting) {
+        pthread_cond_wait(&saving->changed, &saving->mutex);
+    }
+    bool is_open = past_open(saving, past, report);
+    pthread_mutex_unlock(&saving->mutex);
+    return is_open;
+}
+
+void saving_past_release(struct saving *saving, struct saving_past *past) {
+    if (past->holds_files) {
+        past->holds_files = false;
+        pthread_mutex_lock(&saving->mutex);
+        saving->undo.readers--;
+        want_fit(saving);
+        pthread_mutex_unlock(&saving->mutex);
+    }
+}
+
+void saving_past_close(struct saving *saving, struct saving_past *past) {
+    saving_past_release(saving, past);
+    disk_close(&past->log);
+    disk_close(&past->home);
+}

@@ -1,0 +1,354 @@
+#include "node/undo/undo_lanes.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/worker/admission.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/notes.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/store_task.h"
+
+#define US_PER_SECOND 1000000
+/* Lanes that wait try again after this time. */
+#define RETRY_US 2000
+/* Writes leave this part of maxmemory free. Buffers and other workers take memory meanwhile, which
+ * would cause evictions. */
+#define SPARE_PART 64
+#define SPARE_BYTES_MIN ((size_t)512 * 1024)
+#define SPARE_BYTES_MAX ((size_t)8 * 1024 * 1024)
+
+struct lane {
+    struct store_task task;
+    struct undo_lanes *lanes;
+    bool is_busy; /* with the job's mutex */
+
+    /* The worker's while the lane is busy. */
+    struct difference *difference;
+    uint64_t counts[DIFFERENCE_KINDS]; /* of this step */
+    uint32_t samples_counts[DIFFERENCE_KINDS];
+    const char *obstacle;      /* why this step had to wait */
+    int64_t obstacle_since_us; /* 0: the last step did not */
+    uint64_t appended;         /* the position behind its last write */
+    bool has_note;
+};
+
+struct undo_lanes {
+    struct undo_job *job;
+    const struct past_part *part; /* NULL: the lanes wait until their writes are safe */
+    struct lane *list;
+    uint32_t count;
+    uint32_t busy_count; /* with the job's mutex */
+    bool has_note;       /* likewise */
+};
+
+/* ---- what the difference asks and tells ---- */
+
+static enum difference_permit wait_for(struct lane *lane, const char *obstacle) {
+    lane->obstacle = obstacle;
+    return DIFFERENCE_WAIT;
+}
+
+static void leave_slot(struct undo_job *job, uint16_t slot) {
+    pthread_mutex_lock(&job->mutex);
+    slot_set_add(&job->left, slot);
+    pthread_mutex_unlock(&job->mutex);
+}
+
+static enum difference_permit enter(void *context, uint16_t slot) {
+    struct lane *lane = context;
+    const struct node *node = lane->task.worker->node;
+    if (!notes_is_whole_slot(node, slot)) {
+        leave_slot(lane->lanes->job, slot);
+        return DIFFERENCE_REFUSE;
+    }
+    const bool is_held =
+        node->cluster != NULL && node->cluster->holds.levels[slot] != SLOT_HOLD_NONE;
+    return is_held && lane->lanes->job->request.kind == UNDO_APPLY
+               ? wait_for(lane, "a slot is being handed over")
+               : DIFFERENCE_GO;
+}
+
+/* Why the node would refuse or hold a client's write now, or NULL. */
+static const char *obstacle_of(const struct worker *worker) {
+    const struct node *node = worker->node;
+    if (worker->is_paused) {
+        return "writes are paused";
+    }
+    if (worker->lacks_lease) {
+        return "the cluster is down";
+    }
+    if (worker->log_has_failed || node_log_is_at_max(node)) {
+        return "the log has no room, or cannot be written";
+    }
+    if (atomic_load(&node->refuses_writes)) {
+        return "writes are refused after a failed snapshot";
+    }
+    return admission_has_replicas(node) ? NULL : "there are not enough good replicas";
+}
+
+static size_t spare_bytes(const struct node *node) {
+    const size_t part = (size_t)node->store_options->maxmemory / SPARE_PART;
+    return part < SPARE_BYTES_MIN   ? SPARE_BYTES_MIN
+           : part > SPARE_BYTES_MAX ? SPARE_BYTES_MAX
+                                    : part;
+}
+
+static enum difference_permit ask_for_room(struct lane *lane, size_t growth_bytes) {
+    struct worker *worker = lane->task.worker;
+    if (growth_bytes == 0 ||
+        removal_has_room_for(worker, growth_bytes + spare_bytes(worker->node))) {
+        return DIFFERENCE_GO;
+    }
+    return list_is_empty(&worker->store->graveyard)
+               ? DIFFERENCE_REFUSE
+               : wait_for(lane, "deleted keys are being freed");
+}
+
+/* The mutex keeps other lanes from writing before the note is in the log. */
+static void write_note(struct lane *lane) {
+    struct undo_lanes *lanes = lane->lanes;
+    pthread_mutex_lock(&lanes->job->mutex);
+    if (!lanes->has_note) {
+        notes_write_change(lane->task.worker, &lanes->job->note);
+        gate_add(lane->task.worker);
+        lanes->has_note = true;
+    }
+    pthread_mutex_unlock(&lanes->job->mutex);
+    lane->has_note = true;
+}
+
+static enum difference_permit permit_write(void *context, const struct difference_write *write) {
+    struct lane *lane = context;
+    struct worker *worker = lane->task.worker;
+    const char *obstacle = obstacle_of(worker);
+    if (obstacle != NULL) {
+        return wait_for(lane, obstacle);
+    }
+    if (key_holds_any(worker->node) && key_holds_has_key(worker->node, write->key)) {
+        return wait_for(lane, "MIGRATE or RESTORE holds a key");
+    }
+    if (cutting_holds_key(worker, write->slot, write->key)) {
+        return wait_for(lane, "the image of a slot waits for the disk or for a replica");
+    }
+    const enum difference_permit permit = ask_for_room(lane, write->growth_bytes);
+    if (permit == DIFFERENCE_GO && !lane->has_note) {
+        write_note(lane);
+    }
+    gate_begin_group(worker);
+    return permit;
+}
+
+static void count_key(void *context, enum difference_kind kind, uint32_t database,
+                      struct span key) {
+    struct lane *lane = context;
+    struct undo_job *job = lane->lanes->job;
+    lane->counts[kind]++;
+    if (lane->samples_counts[kind] == UNDO_SAMPLES_MAX) {
+        return;
+    }
+    pthread_mutex_lock(&job->mutex);
+    if (job->samples_counts[kind] < UNDO_SAMPLES_MAX) {
+        struct undo_sample *sample = &job->samples[kind][job->samples_counts[kind]++];
+        sample->database = database;
+        sample->length = (uint32_t)quoted_part(key, UNDO_SAMPLE_BYTES_MAX).length;
+        memcpy(sample->key, key.bytes, sample->length);
+    }
+    lane->samples_counts[kind] = job->samples_counts[kind];
+    pthread_mutex_unlock(&job->mutex);
+}
+
+/* ---- a step, on the lane's worker ---- */
+
+/* Names the part's slots that have left meanwhile. The difference does not ask for empty ones. */
+static void check_slots(const struct lane *lane) {
+    const struct worker *worker = lane->task.worker;
+    const struct store *past = lane->lanes->part->store;
+    struct undo_job *job = lane->lanes->job;
+    const struct slot_set *chosen = &job->request.choice.slots;
+    for (uint32_t slot = past->slot_first;
+         (slot = slot_set_next(chosen, slot)) < past->slot_first + past->slot_count; slot++) {
+        if (store_owns(worker->store, (uint16_t)slot) &&
+            !notes_is_whole_slot(worker->node, (uint16_t)slot)) {
+            leave_slot(job, (uint16_t)slot);
+        }
+    }
+}
+
+static enum difference_status compare(struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    const struct undo_job *job = lane->lanes->job;
+    if (lane->difference == NULL) {
+        lane->difference = difference_new(&(struct difference_plan){
+            .part = lane->lanes->part,
+            .choice = &job->request.choice,
+            .store = worker->store,
+            .moment_ms = job->request.wish.time_ms,
+            .writes = job->request.kind == UNDO_APPLY,
+            .caller = {.context = lane, .enter = enter, .write = permit_write, .found = count_key},
+        });
+    }
+    struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
+    const enum difference_status status = difference_step(lane->difference, &call);
+    if (call.changes > 0) {
+        gate_append(worker);
+        worker->executor.changes += call.changes;
+        lane->appended = worker->appended;
+        lane->obstacle_since_us = 0;
+    }
+    if (status == DIFFERENCE_DONE) {
+        check_slots(lane);
+    }
+    return status;
+}
+
+static enum difference_status confirm(struct lane *lane) {
+    const struct node *node = lane->task.worker->node;
+    if (node->log == NULL || lane->appended == 0) {
+        return DIFFERENCE_DONE;
+    }
+    const bool is_synced = node->log_gates && oplog_syncs_always(node->log);
+    if (node->log_gates && oplog_safe_position(node->log) < lane->appended) {
+        lane->obstacle = "the log cannot be written";
+    } else if (quorum_position(&node->quorum, quorum_gate_members(node) - 1, is_synced) <
+               lane->appended) {
+        lane->obstacle = "too few replicas confirm the writes";
+    } else {
+        return DIFFERENCE_DONE;
+    }
+    return DIFFERENCE_WAITS;
+}
+
+static void time_obstacle(struct lane *lane, enum difference_status status) {
+    if (status != DIFFERENCE_WAITS) {
+        lane->obstacle_since_us = 0;
+    } else if (lane->obstacle_since_us == 0) {
+        lane->obstacle_since_us = clock_monotonic_us();
+    } else if (clock_monotonic_us() - lane->obstacle_since_us >
+               (int64_t)UNDO_WAIT_SECONDS * US_PER_SECOND) {
+        undo_job_fail(lane->lanes->job, "gave up after %d seconds: %s", UNDO_WAIT_SECONDS,
+                      lane->obstacle);
+    }
+}
+
+static void end_step(struct lane *lane, bool is_over) {
+    struct undo_job *job = lane->lanes->job;
+    uint64_t same_count = 0;
+    if (is_over && lane->difference != NULL) {
+        same_count = difference_same_count(lane->difference);
+        difference_free(lane->difference);
+        lane->difference = NULL;
+    }
+    pthread_mutex_lock(&job->mutex);
+    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+        job->counts[kind] += lane->counts[kind];
+        lane->counts[kind] = 0;
+    }
+    job->same_count += same_count;
+    lane->is_busy = !is_over;
+    if (is_over && --lane->lanes->busy_count == 0) {
+        pthread_cond_broadcast(&job->changed);
+    }
+    pthread_mutex_unlock(&job->mutex);
+}
+
+static bool is_busy(const struct lane *lane) {
+    pthread_mutex_lock(&lane->lanes->job->mutex);
+    const bool is_busy = lane->is_busy;
+    pthread_mutex_unlock(&lane->lanes->job->mutex);
+    return is_busy;
+}
+
+static bool lane_step(struct store_task *task) {
+    struct lane *lane = (struct lane *)task;
+    struct undo_job *job = lane->lanes->job;
+    if (!is_busy(lane)) {
+        return false;
+    }
+    if (job->request.kind == UNDO_APPLY && task->worker->node->demotions != job->demotions) {
+        undo_job_fail(job, "the node has become a replica meanwhile");
+    }
+    enum difference_status status = DIFFERENCE_DONE;
+    if (undo_job_goes_on(job)) {
+        status = lane->lanes->part == NULL ? confirm(lane) : compare(lane);
+        time_obstacle(lane, status);
+    }
+    end_step(lane, status == DIFFERENCE_DONE);
+    return status == DIFFERENCE_GOES_ON;
+}
+
+/* ---- the job's thread ---- */
+
+struct undo_lanes *undo_lanes_new(struct undo_job *job) {
+    const struct node *node = &job->server->node;
+    struct undo_lanes *lanes = memory_alloc_zeroed(sizeof(*lanes));
+    lanes->job = job;
+    lanes->count = node->worker_count;
+    lanes->list = memory_alloc_zeroed(lanes->count * sizeof(*lanes->list));
+    for (uint32_t i = 0; i < lanes->count; i++) {
+        lanes->list[i].lanes = lanes;
+        store_task_init(&lanes->list[i].task, node->workers[i], lane_step);
+    }
+    return lanes;
+}
+
+/* Waits until no worker has a step of a lane queued, and frees the lanes. A late wake-up can queue
+ * one after the lane has finished. */
+void undo_lanes_free(struct undo_lanes *lanes) {
+    const struct timespec pause = {.tv_nsec = 100000};
+    for (uint32_t i = 0; i < lanes->count; i++) {
+        while (!store_task_is_idle(&lanes->list[i].task)) {
+            nanosleep(&pause, NULL);
+        }
+    }
+    memory_free(lanes->list);
+    memory_free(lanes);
+}
+
+/* With the job's mutex. */
+static void wake_busy(struct undo_lanes *lanes) {
+    for (uint32_t i = 0; i < lanes->count; i++) {
+        if (lanes->list[i].is_busy) {
+            store_task_wake(&lanes->list[i].task);
+        }
+    }
+}
+
+void undo_lanes_begin(struct undo_lanes *lanes, const struct past_part *part) {
+    const uint8_t *owners = lanes->job->server->node.keyspace->owners;
+    const struct store *past = part == NULL ? NULL : part->store;
+    const uint32_t first = past == NULL ? 0 : owners[past->slot_first];
+    const uint32_t last =
+        owners[past == NULL ? SLOTS - 1 : past->slot_first + past->slot_count - 1];
+    pthread_mutex_lock(&lanes->job->mutex);
+    lanes->part = part;
+    lanes->busy_count = last - first + 1;
+    for (uint32_t i = first; i <= last; i++) {
+        lanes->list[i].is_busy = true;
+    }
+    pthread_mutex_unlock(&lanes->job->mutex);
+    for (uint32_t i = first; i <= last; i++) {
+        store_task_wake(&lanes->list[i].task);
+    }
+}
+
+void undo_lanes_wait(struct undo_lanes *lanes) {
+    struct undo_job *job = lanes->job;
+    pthread_mutex_lock(&job->mutex);
+    while (lanes->busy_count > 0) {
+        if (!clock_condition_wait(&job->changed, &job->mutex, clock_monotonic_us() + RETRY_US)) {
+            wake_busy(lanes);
+        }
+    }
+    pthread_mutex_unlock(&job->mutex);
+}
+
+void undo_lanes_confirm(struct undo_lanes *lanes) {
+    struct node *node = &lanes->job->server->node;
+    gate_await_begin(node);
+    undo_lanes_begin(lanes, NULL);
+    undo_lanes_wait(lanes);
+    gate_await_end(node);
+}

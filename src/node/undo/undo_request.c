@@ -1,0 +1,143 @@
+#include "node/undo/undo_request.h"
+
+#include "base/numbers.h"
+
+#define SYNTAX_ERROR "ERR syntax error"
+#define WRONG_TIME "ERR The time must be a number of milliseconds since 1970"
+
+#define COMPARISONS (1U << UNDO_DIFF | 1U << UNDO_APPLY)
+#define MOMENTS (COMPARISONS | 1U << UNDO_EXPORT | 1U << UNDO_FIND)
+
+enum word {
+    WORD_SINCE,
+    WORD_AT,
+    WORD_POSITION,
+    WORD_SLOTS,
+    WORD_DB,
+    WORD_MATCH,
+    WORD_KEYS,
+    WORD_SUPPLIED,
+    WORD_RDB,
+    WORDS,
+};
+
+static const struct word_row {
+    const char *name;
+    unsigned kinds; /* that take it, as bits */
+    bool has_value;
+} word_rows[WORDS] = {
+    [WORD_SINCE] = {"since", 1U << UNDO_HISTORY, true},
+    [WORD_AT] = {"at", MOMENTS, true},
+    [WORD_POSITION] = {"position", MOMENTS, true},
+    [WORD_SLOTS] = {"slots", COMPARISONS | 1U << UNDO_EXPORT, true},
+    [WORD_DB] = {"db", COMPARISONS, true},
+    [WORD_MATCH] = {"match", COMPARISONS, true},
+    [WORD_KEYS] = {"keys", COMPARISONS, true},
+    [WORD_SUPPLIED] = {"supplied", COMPARISONS, false},
+    [WORD_RDB] = {"rdb", 1U << UNDO_EXPORT, false},
+};
+
+static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
+    return number_parse(text, number) && *number >= 0 && *number <= most;
+}
+
+/* Ranges must not overlap, which bounds the work by the number of slots. */
+static bool add_range(struct span range, struct slot_set *slots) {
+    struct span first_text = range;
+    int64_t first;
+    int64_t last;
+    (void)span_take_until(&range, '-', &first_text);
+    if (!parse_up_to(first_text, SLOTS - 1, &first) || !parse_up_to(range, SLOTS - 1, &last)) {
+        return false;
+    }
+    for (int64_t slot = first; slot <= last; slot++) {
+        if (slot_set_has(slots, (uint16_t)slot)) {
+            return false;
+        }
+        slot_set_add(slots, (uint16_t)slot);
+    }
+    return first <= last;
+}
+
+static bool parse_slots(struct span text, struct slot_set *slots) {
+    for (struct span range; span_take_until(&text, ',', &range);) {
+        if (!add_range(range, slots)) {
+            return false;
+        }
+    }
+    return add_range(text, slots);
+}
+
+/* `values` are the arguments behind the word. Answers an error, or NULL. */
+static const char *take_word(struct undo_request *request, enum word word,
+                             const struct span *values, uint32_t values_count) {
+    int64_t number = 0;
+    const char *error = NULL;
+    switch (word) {
+    case WORD_SINCE:
+    case WORD_AT:
+        return parse_up_to(values[0], INT64_MAX, &request->wish.time_ms) ? NULL : WRONG_TIME;
+    case WORD_POSITION:
+        error = parse_up_to(values[0], INT64_MAX, &number) ? NULL : "ERR Invalid position";
+        request->wish.position = (uint64_t)number;
+        return error;
+    case WORD_SLOTS:
+        request->has_slots = true;
+        return parse_slots(values[0], &request->choice.slots)
+                   ? NULL
+                   : "ERR SLOTS needs slots from 0 to 16383, each once, such as 0-100,200";
+    case WORD_DB:
+        error = parse_up_to(values[0], STORE_DATABASES_MAX, &number) ? NULL : UNDO_WRONG_DATABASE;
+        request->choice.database = (uint32_t)number;
+        return error;
+    case WORD_MATCH:
+        request->choice.has_pattern =
+            !glob_is_any(values[0]); /* As in SCAN: the empty name, too. */
+        request->choice.pattern = values[0];
+        return NULL;
+    case WORD_KEYS:
+        if (!parse_up_to(values[0], values_count - 1, &number) || number == 0) {
+            return "ERR KEYS needs a count of at least 1, and so many keys";
+        }
+        request->keys = values + 1;
+        request->keys_count = (uint32_t)number;
+        return NULL;
+    case WORD_SUPPLIED:
+        request->is_supplied = true;
+        return NULL;
+    default:
+        request->is_rdb = true;
+        return NULL;
+    }
+}
+
+/* WORDS: the subcommand has no such word. */
+static enum word find_word(enum undo_kind kind, struct span text) {
+    enum word word = WORD_SINCE;
+    while (word < WORDS &&
+           ((word_rows[word].kinds >> kind & 1) == 0 || !span_is(text, word_rows[word].name))) {
+        word++;
+    }
+    return word;
+}
+
+const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,
+                               const struct span *args, uint32_t args_count) {
+    *request = (struct undo_request){.kind = kind,
+                                     .wish = {.position = MOMENT_BY_TIME},
+                                     .choice = {.database = KEY_CHOICE_ANY_DATABASE}};
+    bool is_given[WORDS] = {false};
+    for (uint32_t i = 0; i < args_count;) {
+        const enum word word = find_word(kind, args[i++]);
+        if (word == WORDS || is_given[word] || (word_rows[word].has_value && i == args_count)) {
+            return SYNTAX_ERROR;
+        }
+        is_given[word] = true;
+        const char *error = take_word(request, word, args + i, args_count - i);
+        if (error != NULL) {
+            return error;
+        }
+        i += (word_rows[word].has_value ? 1 : 0) + (word == WORD_KEYS ? request->keys_count : 0);
+    }
+    return kind == UNDO_HISTORY || is_given[WORD_AT] ? NULL : "ERR The moment is missing: AT time";
+}

@@ -1,0 +1,27 @@
+/* Undo request: the arguments of a subcommand of UNDO that begins a job. Pure. */
+#ifndef TARN_UNDO_UNDO_REQUEST_H
+#define TARN_UNDO_UNDO_REQUEST_H
+
+#include "core/undo/key_choice.h"
+#include "core/undo/moment.h"
+
+#define UNDO_WRONG_DATABASE "ERR DB index is out of range"
+
+enum undo_kind { UNDO_HISTORY, UNDO_FIND, UNDO_DIFF, UNDO_APPLY, UNDO_EXPORT };
+
+struct undo_request {
+    enum undo_kind kind;
+    struct moment_wish wish;  /* of a history: the time from which on it is read */
+    struct key_choice choice; /* without its names. The pattern points into the arguments */
+    bool has_slots;
+    bool is_supplied;
+    bool is_rdb;
+    const struct span *keys; /* among the arguments */
+    uint32_t keys_count;     /* 0: keys are not chosen by their names */
+};
+
+/* args: those behind the subcommand. NULL, or the error for the client. */
+const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,
+                               const struct span *args, uint32_t args_count);
+
+#endif

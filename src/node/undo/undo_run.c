@@ -1,0 +1,370 @@
+#include "node/undo/undo_run.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/io/signals.h"
+#include "base/memory.h"
+#include "core/commands/effect.h"
+#include "core/undo/past_export.h"
+#include "node/snapshot/saving.h"
+#include "node/undo/undo_lanes.h"
+#include "node/undo/undo_status.h"
+#include "node/undo/undo_transfer.h"
+
+#include <sched.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <time.h>
+
+/* How often, and with which pause, a job checks that the log has written all earlier changes. */
+#define LOG_TRIES 2500
+#define LOG_TRY_NS 2000000
+/* The job fails if its temporary file leaves the log less free disk space than this. On a fuller
+ * disk the bound is half of the space that was free before. */
+#define DISK_SPARE_BYTES (2 * OPLOG_SEGMENT_BYTES)
+#define DISK_LOOK_US 5000
+
+struct run {
+    struct undo_job *job;
+    struct saving *saving;
+    struct past_pace pace;
+    struct buffer report;
+    struct saving_past files;
+    bool has_files;
+    struct disk folder; /* `dir`, for temporary files */
+    char file_name[DISK_NAME_BYTES_MAX];
+    char scratch_name[DISK_NAME_BYTES_MAX];
+    uint64_t free_bytes_min; /* while a temporary file grows; else 0 */
+    int64_t looked_us;       /* at the free room */
+    struct moment moment;
+    struct store *names;
+};
+
+/* Fails the job with what the report says. Answers false. */
+static bool fail(struct run *run) {
+    undo_job_fail(run->job, "%.*s", (int)run->report.length, run->report.bytes);
+    return false;
+}
+
+/* Called between pieces of work. Yields the processor to the workers, and checks the free disk
+ * space. False: the job has failed or was cancelled. */
+static bool goes_on(void *context) {
+    struct run *run = context;
+    sched_yield();
+    if (run->free_bytes_min != 0 && clock_monotonic_us() - run->looked_us >= DISK_LOOK_US) {
+        run->looked_us = clock_monotonic_us();
+        if (file_system_free(".") < run->free_bytes_min) {
+            undo_job_fail(run->job, "the disk has no room for a temporary file");
+        }
+    }
+    return undo_job_goes_on(run->job);
+}
+
+static void spare_disk(struct run *run) {
+    const uint64_t half = file_system_free(".") / 2;
+    run->free_bytes_min = half < DISK_SPARE_BYTES ? half : DISK_SPARE_BYTES;
+}
+
+/* ---- the moment ---- */
+
+/* The files must have all that the log had when the job began. Otherwise the slots that the shard
+ * had at that time would not be those at the end of the files. */
+static bool open_files(struct run *run) {
+    const struct timespec pause = {.tv_nsec = LOG_TRY_NS};
+    for (int tries = 0; tries < LOG_TRIES && undo_job_goes_on(run->job); tries++) {
+        if (!saving_past_open(run->saving, &run->files, &run->report)) {
+            return fail(run);
+        }
+        if (run->job->request.kind == UNDO_HISTORY ||
+            run->files.files.log_end >= run->job->log_end) {
+            run->has_files = true;
+            return true;
+        }
+        saving_past_close(run->saving, &run->files);
+        nanosleep(&pause, NULL);
+    }
+    undo_job_fail(run->job, "the latest changes cannot be written to the log");
+    return false;
+}
+
+static void show_moment(struct run *run, const struct slot_set *slots) {
+    pthread_mutex_lock(&run->job->mutex);
+    run->job->position = (int64_t)run->moment.position;
+    run->job->slots_then = *slots;
+    pthread_mutex_unlock(&run->job->mutex);
+}
+
+static bool find_moment(struct run *run) {
+    struct undo_job *job = run->job;
+    if (!open_files(run)) {
+        return false;
+    }
+    if (moment_find(&run->files.files, &job->request.wish, &run->pace, &run->moment,
+                    &run->report) != MOMENT_FOUND) {
+        return fail(run);
+    }
+    show_moment(run, run->moment.has_slots ? &run->moment.slots : &job->whole);
+    return true;
+}
+
+static bool receive_file(struct run *run) {
+    int error = 0;
+    struct disk_file *file = run->folder.open(run->folder.context, run->file_name, true, &error);
+    if (file == NULL) {
+        undo_job_fail(run->job, "cannot make a temporary file: %s", strerror(-error));
+        return false;
+    }
+    spare_disk(run);
+    const bool is_whole = undo_transfer_receive(run->job, &run->folder, file, &run->pace);
+    run->free_bytes_min = 0;
+    run->folder.close(file);
+    return is_whole;
+}
+
+/* The moment is the end of the snapshot that the client sends. */
+static bool receive_moment(struct run *run) {
+    const struct undo_job *job = run->job;
+    struct snapshot_reader *reader = NULL;
+    if (!receive_file(run)) {
+        return false;
+    }
+    if (snapshot_reader_open(&run->folder, run->file_name, &reader, &run->report) !=
+        SNAPSHOT_READ_DONE) {
+        return fail(run);
+    }
+    const uint64_t end = reader->end.end;
+    run->moment = (struct moment){.base = {.place = BASE_KEPT, .end = end},
+                                  .reader = reader,
+                                  .position = end,
+                                  .frame = end,
+                                  .time_ms = job->request.wish.time_ms};
+    struct slot_set slots = {.bits = {0}};
+    for (uint32_t i = 0; i < reader->slots_count; i++) {
+        slot_set_add(&slots, reader->slots[i].slot);
+    }
+    show_moment(run, &slots);
+    return true;
+}
+
+/* ---- the choice ---- */
+
+/* Puts the chosen names into a store, and keeps only their slots in the choice. */
+static void choose_names(struct run *run) {
+    struct undo_request *request = &run->job->request;
+    struct slot_set slots = {.bits = {0}};
+    run->names = store_new(&(struct store_plan){.options = &run->job->options,
+                                                .secret = run->job->server->node.keyspace->secret,
+                                                .slot_count = SLOTS,
+                                                .database_count = 1});
+    for (uint32_t i = 0; i < request->keys_count; i++) {
+        const struct span key = request->keys[i];
+        struct place place = {.store = run->names,
+                              .key = key,
+                              .hash = store_hash(run->names, key),
+                              .slot = slot_of_key(key)};
+        place_find(&place);
+        if (key.length <= ENTRY_KEY_BYTES_MAX) {
+            effect_apply(&place, &(struct effect){.kind = EFFECT_INTEGER_PUT});
+            slot_set_add(&slots, place.slot);
+        }
+    }
+    request->choice.names = run->names;
+    slot_set_keep(&request->choice.slots, &slots);
+}
+
+/* Takes the slots out of the choice whose past is not known here, or that are not here now. */
+static void choose(struct run *run) {
+    struct undo_job *job = run->job;
+    struct slot_set *chosen = &job->request.choice.slots;
+    if (!job->request.has_slots) {
+        *chosen = job->request.kind == UNDO_EXPORT ? job->slots_then : job->owned;
+    }
+    if (job->request.keys_count > 0) {
+        choose_names(run);
+    }
+    pthread_mutex_lock(&job->mutex);
+    job->left = *chosen;
+    slot_set_keep(chosen, &job->slots_then);
+    if (job->request.kind != UNDO_EXPORT) {
+        slot_set_keep(chosen, &job->whole);
+    }
+    slot_set_remove_all(&job->left, chosen);
+    job->slots_total = slot_set_count(chosen);
+    pthread_mutex_unlock(&job->mutex);
+}
+
+/* All slots before slot_end are done. */
+static void show_progress(void *context, uint32_t slot_end) {
+    struct undo_job *job = context;
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < slot_end; slot++) {
+        count += slot_set_has(&job->request.choice.slots, (uint16_t)slot);
+    }
+    pthread_mutex_lock(&job->mutex);
+    job->slots_done = count;
+    pthread_mutex_unlock(&job->mutex);
+}
+
+/* ---- the parts ---- */
+
+static void compare_parts(struct run *run, struct past *past) {
+    struct undo_job *job = run->job;
+    struct undo_lanes *lanes = undo_lanes_new(job);
+    struct past_part *last = NULL;
+    do {
+        struct past_part *next = NULL;
+        if (undo_job_goes_on(job) && past_next(past, &next) == PAST_FAILED) {
+            fail(run);
+        }
+        undo_lanes_wait(lanes);
+        if (last != NULL && last->is_last && undo_job_goes_on(job)) {
+            show_progress(job, last->store->slot_first + last->store->slot_count);
+        }
+        if (next != NULL) {
+            undo_lanes_begin(lanes, next);
+        }
+        past_part_free(last);
+        last = next;
+    } while (last != NULL);
+    if (job->request.kind == UNDO_APPLY) {
+        undo_lanes_confirm(lanes);
+    }
+    undo_lanes_free(lanes);
+}
+
+static void send_file(struct run *run, uint64_t keys) {
+    struct undo_job *job = run->job;
+    int error = 0;
+    struct disk_file *file = run->folder.open(run->folder.context, run->file_name, false, &error);
+    if (file == NULL) {
+        undo_job_fail(job, "cannot open the exported file: %s", strerror(-error));
+        return;
+    }
+    const int64_t size = run->folder.size(file);
+    pthread_mutex_lock(&job->mutex);
+    job->file_keys = keys;
+    job->file_bytes = size < 0 ? 0 : (uint64_t)size;
+    job->state = UNDO_SENDING;
+    pthread_mutex_unlock(&job->mutex);
+    undo_transfer_send(job, &run->folder, file);
+    run->folder.close(file);
+}
+
+static bool export_parts(struct run *run, struct past *past, const struct past_plan *plan,
+                         uint64_t *keys) {
+    char temporary_name[DISK_NAME_BYTES_MAX];
+    saving_temporary_name(run->job->server, SAVING_TEMPORARY_UNDO_EXPORT, temporary_name);
+    const struct past_export wanted = {.target = &run->folder,
+                                       .name = run->file_name,
+                                       .temporary_name = temporary_name,
+                                       .is_rdb = run->job->request.is_rdb,
+                                       .compresses = run->job->compresses,
+                                       .progress = show_progress,
+                                       .context = run->job};
+    spare_disk(run);
+    return past_export(past, plan, &wanted, keys) || fail(run);
+}
+
+static void rebuild(struct run *run) {
+    struct undo_job *job = run->job;
+    const struct keyspace *keyspace = job->server->node.keyspace;
+    choose(run);
+    const struct past_plan plan = {.moment = &run->moment,
+                                   .log = run->has_files ? run->files.files.log : NULL,
+                                   .choice = &job->request.choice,
+                                   .options = &job->options,
+                                   .secret = keyspace->secret,
+                                   .databases = keyspace->database_count,
+                                   .scratch = &run->folder,
+                                   .scratch_name = run->scratch_name,
+                                   .scratch_bytes_max = file_system_free(".") / 2 + 1,
+                                   .pace = run->pace,
+                                   .report = &run->report};
+    struct past *past = past_new(&plan);
+    if (past == NULL) {
+        fail(run);
+        return;
+    }
+    if (run->has_files && !past_needs_log(past)) {
+        saving_past_release(run->saving, &run->files);
+    }
+    uint64_t keys = 0;
+    bool has_file = false;
+    if (job->request.kind == UNDO_EXPORT) {
+        has_file = export_parts(run, past, &plan, &keys);
+    } else {
+        compare_parts(run, past);
+    }
+    past_free(past);
+    if (undo_job_goes_on(job)) {
+        show_progress(job, SLOTS);
+    }
+    if (has_file) {
+        send_file(run, keys);
+    }
+}
+
+/* ---- the job ---- */
+
+static void read_history(struct run *run) {
+    struct undo_job *job = run->job;
+    struct changes changes;
+    if (!changes_read(&run->files.files, job->request.wish.time_ms, &run->pace, &changes,
+                      &run->report)) {
+        fail(run);
+        return;
+    }
+    pthread_mutex_lock(&job->mutex);
+    job->changes = changes;
+    pthread_mutex_unlock(&job->mutex);
+}
+
+static void use_moment(struct run *run) {
+    struct undo_job *job = run->job;
+    const int error = disk_open(&run->folder, ".");
+    if (error != 0) {
+        undo_job_fail(job, "cannot open dir: %s", strerror(-error));
+        return;
+    }
+    saving_temporary_name(job->server, SAVING_TEMPORARY_UNDO, run->file_name);
+    saving_temporary_name(job->server, SAVING_TEMPORARY_UNDO_PART, run->scratch_name);
+    const bool is_found = job->request.is_supplied ? receive_moment(run) : find_moment(run);
+    if (is_found && job->request.kind != UNDO_FIND) {
+        rebuild(run);
+    }
+    if (is_found) {
+        moment_close(&run->moment);
+    }
+    if (run->names != NULL) {
+        store_free(run->names);
+    }
+    run->folder.remove(run->folder.context, run->file_name);
+    disk_close(&run->folder);
+}
+
+void *undo_run(void *context) {
+    struct undo_job *job = context;
+    prctl(PR_SET_NAME, "undo");
+    memory_allocate_apart();
+    signals_block_all();
+    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
+    struct run run = {.job = job, .saving = atomic_load(&job->server->saving)};
+    run.pace = (struct past_pace){.goes_on = goes_on, .context = &run};
+    if (job->request.kind == UNDO_APPLY) {
+        undo_status_log_begin(job);
+    }
+    if (job->request.kind != UNDO_HISTORY) {
+        use_moment(&run);
+    } else if (open_files(&run)) {
+        read_history(&run);
+    }
+    if (run.has_files) {
+        saving_past_close(run.saving, &run.files);
+    }
+    buffer_free(&run.report);
+    if (job->request.kind == UNDO_APPLY) {
+        undo_status_log_end(job);
+    }
+    undo_job_finish(job);
+    return NULL;
+}

@@ -1,0 +1,131 @@
+#include "node/undo/undo_status.h"
+
+#include "base/logger.h"
+#include "core/store/slot_text.h"
+
+#define NOTE_FIELDS 8
+#define MINUTE_FIELDS 5
+#define SAMPLE_FIELDS 3
+
+static const char *const kind_names[] = {[UNDO_HISTORY] = "history",
+                                         [UNDO_FIND] = "find",
+                                         [UNDO_DIFF] = "diff",
+                                         [UNDO_APPLY] = "apply",
+                                         [UNDO_EXPORT] = "export"};
+static const char *const state_names[] = {[UNDO_RECEIVING] = "receiving",
+                                          [UNDO_RUNNING] = "running",
+                                          [UNDO_SENDING] = "sending",
+                                          [UNDO_DONE] = "done",
+                                          [UNDO_FAILED] = "failed"};
+static const char *const difference_names[DIFFERENCE_KINDS] = {[DIFFERENCE_MISSING] = "missing",
+                                                               [DIFFERENCE_CHANGED] = "changed",
+                                                               [DIFFERENCE_ADDED] = "added",
+                                                               [DIFFERENCE_EXPIRED] = "expired",
+                                                               [DIFFERENCE_NO_ROOM] = "no_room"};
+
+/* A map whose pairs are counted as they are written. */
+struct fields {
+    struct reply *reply;
+    size_t count;
+};
+
+/* Writes the name. Answers the reply, to which the caller writes the value. */
+static struct reply *field(struct fields *fields, const char *name) {
+    fields->count++;
+    reply_bulk_string(fields->reply, name);
+    return fields->reply;
+}
+
+static void reply_samples(struct reply *reply, const struct undo_job *job) {
+    const struct reply_mark mark = reply_mark_here(reply);
+    size_t count = 0;
+    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+        for (uint32_t i = 0; i < job->samples_counts[kind]; i++, count++) {
+            const struct undo_sample *sample = &job->samples[kind][i];
+            reply_array(reply, SAMPLE_FIELDS);
+            reply_bulk_string(reply, difference_names[kind]);
+            reply_integer(reply, sample->database);
+            reply_bulk(reply, span_of(sample->key, sample->length));
+        }
+    }
+    reply_array_at(reply, mark, count);
+}
+
+static void reply_notes(struct reply *reply, const struct changes *changes) {
+    reply_array(reply, changes->notes_count);
+    for (size_t i = 0; i < changes->notes_count; i++) {
+        const struct changes_note *note = &changes->notes[i];
+        reply_array(reply, NOTE_FIELDS);
+        reply_integer(reply, note->time_ms);
+        reply_integer(reply, (int64_t)note->position);
+        reply_bulk(reply, note->change.command);
+        reply_bulk(reply, note->change.arguments);
+        reply_bulk(reply, note->change.client);
+        reply_bulk(reply, note->change.name);
+        reply_bulk(reply, note->change.user);
+        reply_integer(reply, (int64_t)note->change.keys);
+    }
+}
+
+static void reply_minutes(struct reply *reply, const struct changes *changes) {
+    reply_array(reply, changes->minutes_count);
+    for (size_t i = 0; i < changes->minutes_count; i++) {
+        const struct changes_minute *minute = &changes->minutes[i];
+        reply_array(reply, MINUTE_FIELDS);
+        reply_integer(reply, minute->begin_ms);
+        reply_integer(reply, (int64_t)minute->written);
+        reply_integer(reply, (int64_t)minute->removed);
+        reply_integer(reply, (int64_t)minute->expired);
+        reply_integer(reply, (int64_t)minute->evicted);
+    }
+}
+
+void undo_status_reply(const struct undo_job *job, struct reply *reply) {
+    const struct reply_mark mark = reply_mark_here(reply);
+    struct fields fields = {.reply = reply};
+    reply_integer(field(&fields, "id"), (int64_t)job->id);
+    reply_bulk_string(field(&fields, "kind"), kind_names[job->request.kind]);
+    reply_bulk_string(field(&fields, "state"), state_names[job->state]);
+    reply_bulk(field(&fields, "error"), buffer_span(&job->error));
+    reply_integer(field(&fields, "slots_done"), job->slots_done);
+    reply_integer(field(&fields, "slots_total"), job->slots_total);
+    reply_integer(field(&fields, "position"), job->position);
+    slot_text_reply(field(&fields, "slots"), &job->slots_then);
+    slot_text_reply(field(&fields, "left"), &job->left);
+    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+        reply_integer(field(&fields, difference_names[kind]), (int64_t)job->counts[kind]);
+    }
+    reply_integer(field(&fields, "same"), (int64_t)job->same_count);
+    reply_samples(field(&fields, "samples"), job);
+    reply_integer(field(&fields, "keys"), (int64_t)job->file_keys);
+    reply_integer(field(&fields, "bytes"), (int64_t)job->file_bytes);
+    reply_notes(field(&fields, "notes"), &job->changes);
+    reply_integer(field(&fields, "notes_dropped"), (int64_t)job->changes.notes_dropped);
+    reply_minutes(field(&fields, "minutes"), &job->changes);
+    reply_map_at(reply, mark, fields.count);
+}
+
+void undo_status_log_begin(const struct undo_job *job) {
+    const struct note_change *note = &job->note;
+    log_notice("Undo job %llu begins: UNDO %.*s, by user %.*s at %.*s", (unsigned long long)job->id,
+               (int)note->arguments.length, note->arguments.bytes, (int)note->user.length,
+               note->user.bytes, (int)note->client.length, note->client.bytes);
+}
+
+void undo_status_log_end(struct undo_job *job) {
+    struct buffer line = BUFFER_EMPTY;
+    pthread_mutex_lock(&job->mutex);
+    if (undo_job_goes_on(job)) {
+        buffer_append_string(&line, "is done");
+    } else {
+        buffer_format(&line, "has failed: %.*s", (int)job->error.length, job->error.bytes);
+    }
+    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+        buffer_format(&line, "%s%s %llu", kind == 0 ? ". Keys: " : ", ", difference_names[kind],
+                      (unsigned long long)job->counts[kind]);
+    }
+    buffer_format(&line, ". Slots left: %u", slot_set_count(&job->left));
+    pthread_mutex_unlock(&job->mutex);
+    log_notice("Undo job %llu %.*s", (unsigned long long)job->id, (int)line.length, line.bytes);
+    buffer_free(&line);
+}

@@ -1,0 +1,106 @@
+#include "node/worker/access/login.h"
+
+#include "base/memory.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/tracking/trackers.h"
+
+static void set_user(struct connection *connection, const struct user *user) {
+    connection->user = user;
+    tracker_follow_user(connection);
+    connection->flags &= ~(unsigned)CONNECTION_RESTRICTED;
+    connection->flags |= user->is_unrestricted ? 0 : CONNECTION_RESTRICTED;
+}
+
+void login_reset(struct connection *connection) {
+    const struct users *users = &connection->home->node->users;
+    set_user(connection, users->default_user);
+    connection->flags &= ~(unsigned)CONNECTION_AUTHENTICATED;
+    connection->flags |= users_need_login(users) ? 0 : CONNECTION_AUTHENTICATED;
+}
+
+void login_as(struct connection *connection, const struct user *user) {
+    set_user(connection, user);
+    connection->flags |= CONNECTION_AUTHENTICATED;
+}
+
+bool login_by_name(struct connection *connection, struct span name) {
+    const struct user *user = users_find(&connection->home->node->users, name);
+    if (user == NULL || !user->is_enabled) {
+        return false;
+    }
+    login_as(connection, user);
+    return true;
+}
+
+bool login_with_password(struct session *session, struct span name, struct span password) {
+    const struct user *user = users_authenticate(&session_node(session)->users, name, password);
+    if (user == NULL) {
+        denial_log_add(session->worker, session->connection,
+                       &(struct denial_note){
+                           .reason = DENIED_LOGIN, .object = session->args[0], .user = name});
+        reply_error(session->reply,
+                    "WRONGPASS invalid username-password pair or user is disabled.");
+        return false;
+    }
+    login_as(session->connection, user);
+    return true;
+}
+
+/* ---- when users have changed ---- */
+
+static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct span name) {
+    return !permit_subscription(user, name, kind == PUBSUB_PATTERN);
+}
+
+static void review_connection(const struct users *users, struct connection *connection,
+                              bool is_running) {
+    const struct user *user = connection->user;
+    bool is_gone = user != &user_superuser && users_find(users, span_of_string(user->name)) != user;
+    set_user(connection, is_gone ? &user_deleted : user);
+    if (!is_gone && (user->is_unrestricted || !pubsub_any(connection, is_channel_denied, user))) {
+        return;
+    }
+    if (is_running) {
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    } else {
+        connection_close(connection);
+    }
+}
+
+/* A link keeps only the beginning of a long name. */
+static bool has_user_of_link(const struct users *users, const struct client_link *link) {
+    bool is_there = strcmp(link->user, user_superuser.name) == 0;
+    for (size_t i = 0; i < users->count && !is_there; i++) {
+        is_there = strncmp(users->items[i]->name, link->user, sizeof(link->user) - 1) == 0;
+    }
+    return is_there;
+}
+
+static void review_links(const struct node *node) {
+    struct client_link *links = memory_alloc(CLIENT_LINKS_MAX * sizeof(*links));
+    uint32_t count = node->links.read == NULL ? 0 : node->links.read(node->links.context, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!links[i].is_primary && !has_user_of_link(&node->users, &links[i])) {
+            node->links.kill(node->links.context, links[i].id);
+        }
+    }
+    memory_free(links);
+}
+
+/* Closing a connection moves it to another list, so the next link is read first. */
+static void review_list(const struct node *node, struct list *connections,
+                        const struct connection *running) {
+    for (struct list *link = connections->next; link != connections;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        link = link->next;
+        review_connection(&node->users, connection, connection == running);
+    }
+}
+
+void login_review_all(struct node *node, struct connection *running) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        review_list(node, &node->workers[i]->closing, running);
+        review_list(node, &node->workers[i]->connections, running);
+    }
+    review_links(node);
+}

@@ -1,0 +1,45 @@
+/* Permission: asks core/access/permit.h whether a connection's user may run a command, and words
+ * and logs the refusals. A command is checked when it arrives. Rules may change before it runs, so
+ * EXEC checks each queued command again, and so does the worker that wakes a blocked command.
+ *
+ * Thread: the worker that has the connection, unless a function says otherwise.
+ */
+#ifndef TARN_WORKER_PERMISSION_H
+#define TARN_WORKER_PERMISSION_H
+
+#include "node/worker/session/session.h"
+
+struct waiter;
+
+/* Where a command is checked. Redis words the error differently in each place. */
+enum permission_place { PERMISSION_REQUEST, PERMISSION_EXEC, PERMISSION_SCRIPT };
+
+/* COMMAND in the database that the connection has selected. */
+struct command_attempt permission_attempt(const struct connection *connection,
+                                          const struct queued_command *command);
+
+/* False: the reply has the error, and ACL LOG an entry. */
+bool permission_check(struct worker *worker, struct connection *connection,
+                      const struct queued_command *command, enum permission_place place);
+/* The same for a request that arrives, also inside MULTI. */
+bool permission_check_request(struct worker *worker, struct connection *connection,
+                              const struct request *request);
+
+/* For call.is_confined. */
+static inline bool permission_confines(const struct connection *connection,
+                                       const struct queued_command *command) {
+    if (LIKELY((connection->flags & CONNECTION_RESTRICTED) == 0) ||
+        command->command->command->reads_any_key == NULL) {
+        return false;
+    }
+    struct command_attempt attempt = permission_attempt(connection, command);
+    return !permit_unnamed_keys(connection->user, &attempt);
+}
+
+/* Whether a blocked command whose key is ready must not run any more. The waiter keeps the reason.
+ * Thread: the one that has taken the waiter. */
+bool permission_denies_waiter(struct waiter *waiter);
+/* Writes the error of such a command and logs it, if there is one. At home. */
+void permission_answer_waiter(struct connection *connection, const struct waiter *waiter);
+
+#endif

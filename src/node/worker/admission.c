@@ -1,0 +1,735 @@
+#include "node/worker/admission.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/logger.h"
+#include "node/worker/access/login.h"
+#include "node/worker/access/permission.h"
+#include "node/worker/cluster.h"
+#include "node/worker/connection/redirection.h"
+#include "node/worker/gate.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/long_restore.h"
+#include "node/worker/slots/removal.h"
+
+/* ---- refusals ---- */
+
+/* A refused EXEC ends the transaction: the error says so, and why. */
+static void reword_exec(struct worker *worker, struct connection *connection, size_t reply_at) {
+    struct buffer *buffer = &connection->reply.buffer;
+    struct span text = span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3);
+    const size_t general = sizeof("ERR ") - 1;
+    if (text.length > general && memcmp(text.bytes, "ERR ", general) == 0) {
+        text = span_of(text.bytes + general, text.length - general);
+    }
+    struct buffer reason = BUFFER_EMPTY;
+    buffer_append_span(&reason, text);
+    buffer->length = reply_at;
+    reply_error_format(&connection->reply, "EXECABORT Transaction discarded because of: %.*s",
+                       (int)reason.length, reason.bytes);
+    buffer_free(&reason);
+    if (connection->transaction != NULL) {
+        transaction_drop(worker, connection);
+    }
+}
+
+/* Counts the refusal, and spoils the open transaction. The error is in the reply already. */
+static void count_refusal(struct worker *worker, struct connection *connection,
+                          const struct command_entry *command, size_t reply_at) {
+    if (connection_in_multi(connection)) {
+        connection->transaction->is_aborted = true;
+    }
+    if (command != NULL) {
+        worker->executor.statistics[command->number].rejected++;
+    }
+    const struct buffer *buffer = &connection->reply.buffer;
+    executor_count_error(&worker->executor,
+                         span_of(buffer->bytes + reply_at + 1, buffer->length - reply_at - 3));
+}
+
+/* The same; EXEC says that it was refused, and why. */
+static void refused(struct worker *worker, struct connection *connection,
+                    const struct command_entry *command, size_t reply_at) {
+    if (command != NULL && (command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        reword_exec(worker, connection, reply_at);
+    }
+    count_refusal(worker, connection, command, reply_at);
+}
+
+void admission_reject(struct worker *worker, struct connection *connection,
+                      const struct command_entry *command, const char *error) {
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error);
+    refused(worker, connection, command, reply_at);
+}
+
+/* Answers ADMISSION_HELD, and notes what the request waits for. */
+static enum admission held_for(struct worker *worker, enum wait_cause cause) {
+    worker->hold_cause = cause;
+    return ADMISSION_HELD;
+}
+
+/* ---- who asks, and what for ---- */
+
+/* A web browser was made to talk to us: what follows may be commands that somebody wrote into a
+ * page. */
+static bool is_web_request(struct span word) {
+    return span_is(word, "post") || span_is(word, "host:");
+}
+
+static void reply_unknown_command(struct reply *reply, const struct span *args,
+                                  uint32_t args_count) {
+    struct buffer quoted = BUFFER_EMPTY;
+    for (uint32_t i = 1; i < args_count && quoted.length < QUOTED_BYTES_MAX; i++) {
+        struct span word = quoted_part(args[i], QUOTED_BYTES_MAX - quoted.length);
+        buffer_format(&quoted, "'%.*s' ", (int)word.length, word.bytes);
+    }
+    struct span name = quoted_part(args[0], QUOTED_BYTES_MAX);
+    reply_error_format(reply, "ERR unknown command '%.*s', with args beginning with: %.*s",
+                       (int)name.length, name.bytes, (int)quoted.length,
+                       quoted.bytes == NULL ? "" : quoted.bytes);
+    buffer_free(&quoted);
+}
+
+/* A command or subcommand that there is not. */
+static void reply_unknown(struct worker *worker, struct connection *connection,
+                          const struct request *request) {
+    const struct span *args = request_args(connection, request);
+    if (is_web_request(args[0])) {
+        log_warning("Possible SECURITY ATTACK detected: POST or Host: commands came from %s, as a "
+                    "web browser sends them. Connection aborted.",
+                    connection->peer);
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        if (connection->home == worker) {
+            connection_close(connection); /* With the answers that it did not get yet. */
+        }
+        return;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (request->container != NULL) {
+        struct span word = quoted_part(args[1], QUOTED_BYTES_MAX);
+        char container[COMMAND_TITLE_BYTES];
+        reply_error_format(&connection->reply, "ERR unknown subcommand '%.*s'. Try %s HELP.",
+                           (int)word.length, word.bytes,
+                           command_title(request->container, container));
+    } else {
+        reply_unknown_command(&connection->reply, args, request->args_count);
+    }
+    refused(worker, connection, NULL, reply_at);
+}
+
+/* DEBUG and its like. False: the reply says why not. */
+static bool authorise_protected(struct worker *worker, struct connection *connection,
+                                const struct command_entry *entry) {
+    const struct node *node = worker->node;
+    const char *refusal = node->protected_refusal == NULL
+                              ? NULL
+                              : node->protected_refusal(node, connection, entry->command);
+    if (refusal != NULL) {
+        admission_reject(worker, connection, entry, refusal);
+    }
+    return refusal == NULL;
+}
+
+/* Whether the connection is logged in, and its user may run the request. False: the reply says why
+ * not. A gather that has begun runs to its end, since some subscribers have its message. */
+static bool authorise_user(struct worker *worker, struct connection *connection,
+                           const struct request *request) {
+    const struct command_entry *entry = request->command;
+    if ((entry->command->flags & COMMAND_NO_AUTH) != 0 ||
+        (entry->command->rules & RULE_LOGS_IN) != 0 || connection->gather.store_count != 0) {
+        return true;
+    }
+    if (UNLIKELY(login_is_missing(connection))) {
+        admission_reject(worker, connection, entry, "NOAUTH Authentication required.");
+        return false;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (UNLIKELY(!permission_check_request(worker, connection, request))) {
+        refused(worker, connection, entry, reply_at);
+        return false;
+    }
+    return true;
+}
+
+/* Whether a connection that has subscribed, or a monitor, may run the command. False: the reply
+ * says why not. */
+static bool authorise_listener(struct worker *worker, struct connection *connection,
+                               const struct command_entry *entry) {
+    if (connection->reply.protocol == 2 && pubsub_subscriptions(connection) > 0 &&
+        (entry->command->rules & RULE_WHILE_SUBSCRIBED) == 0) {
+        size_t reply_at = connection->reply.buffer.length;
+        reply_error_format(&connection->reply,
+                           "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
+                           "/ QUIT / RESET are allowed in this context",
+                           entry->full_name);
+        refused(worker, connection, entry, reply_at);
+        return false;
+    }
+    if ((connection->flags & CONNECTION_MONITOR) != 0 &&
+        (entry->command->flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0) {
+        admission_reject(worker, connection, entry, "ERR Replica can't interact with the keyspace");
+        return false;
+    }
+    return true;
+}
+
+/* Everything that is known without looking at data. False: the reply says why not. */
+static bool authorise(struct worker *worker, struct connection *connection,
+                      const struct request *request) {
+    const struct command_entry *entry = request->command;
+    if (UNLIKELY(entry == NULL)) {
+        reply_unknown(worker, connection, request);
+        return false;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    if (UNLIKELY(!command_arity_fits(entry->command, request->args_count))) {
+        reply_error_format(&connection->reply, "ERR wrong number of arguments for '%s' command",
+                           entry->full_name);
+        refused(worker, connection, entry, reply_at);
+        return false;
+    }
+    if (UNLIKELY((entry->command->flags & COMMAND_PROTECTED) != 0) &&
+        !authorise_protected(worker, connection, entry)) {
+        return false;
+    }
+    if (LIKELY(admission_has_plain_client(connection))) {
+        return true;
+    }
+    bool is_listener =
+        connection->subscriptions != NULL || (connection->flags & CONNECTION_MONITOR) != 0;
+    return authorise_user(worker, connection, request) &&
+           (!is_listener || authorise_listener(worker, connection, entry));
+}
+
+bool admission_check_user(struct worker *worker, struct connection *connection,
+                          const struct queued_command *command) {
+    size_t reply_at = connection->reply.buffer.length;
+    bool is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0;
+    if (!permission_check(worker, connection, command,
+                          is_in_script ? PERMISSION_SCRIPT : PERMISSION_EXEC)) {
+        count_refusal(worker, connection, command->command, reply_at);
+        return false;
+    }
+    return true;
+}
+
+/* ---- the state of node and worker ---- */
+
+#define WRITES (COMMAND_WRITE | COMMAND_MAY_REPLICATE)
+
+/* Whether `test` holds for the command. For EXEC the test must hold for each queued command. */
+static bool holds_for(const struct connection *connection, const struct command_entry *entry,
+                      bool (*test)(const struct command_entry *entry)) {
+    return test(entry) ||
+           ((entry->command->rules & RULE_RUNS_QUEUE) != 0 && transaction_all(connection, test));
+}
+
+static bool runs_while_busy(const struct command_entry *entry) {
+    return (entry->command->flags & COMMAND_ALLOW_BUSY) != 0;
+}
+
+/* Whether a replica that lacks slots runs the command. EXEC has COMMAND_LOADING only for the sake
+ * of its queue. */
+static bool runs_while_incomplete(const struct command_entry *entry) {
+    const struct command *row = entry->command;
+    return (row->rules & RULE_WHILE_INCOMPLETE) != 0 ||
+           ((row->flags & COMMAND_LOADING) != 0 && (row->rules & RULE_RUNS_QUEUE) == 0);
+}
+
+/* Its flags (enum command_flag). What EXEC may change, and when, follows from its queue. */
+static unsigned flags_of(const struct worker *worker, const struct connection *connection,
+                         const struct request *request) {
+    const struct queued_command command = {
+        .command = request->command,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    unsigned flags = queued_command_flags(worker, &command);
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        const unsigned queued = WRITES | COMMAND_DENY_OOM | TRANSACTION_ALL_FLAGS;
+        flags = (flags & ~queued) | (transaction_flags(worker, connection) & queued);
+    }
+    return flags;
+}
+
+/* CLIENT PAUSE is on, and holds it. */
+static bool is_paused_for(const struct worker *worker, unsigned flags) {
+    return atomic_load_explicit(&worker->node->pause_mode, memory_order_relaxed) == PAUSE_ALL ||
+           (flags & WRITES) != 0;
+}
+
+static bool is_suspended(const struct worker *worker, const struct connection *connection,
+                         const struct request *request) {
+    if (LIKELY(!worker->is_paused) || (connection->flags & CONNECTION_MONITOR) != 0) {
+        return false;
+    }
+    return is_paused_for(worker, flags_of(worker, connection, request));
+}
+
+#define LOADING "LOADING Redis is loading the dataset in memory"
+#define SNAPSHOT_FAILED                                                                            \
+    "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
+    "disk. Commands that may modify the data set are disabled, because this instance is "          \
+    "configured to report errors during writes if RDB snapshotting fails "                         \
+    "(stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB " \
+    "error."
+
+#define NO_REPLICAS "NOREPLICAS Not enough good replicas to write."
+#define US_PER_MS 1000
+#define MS_PER_SECOND 1000
+
+bool admission_has_replicas(const struct node *node) {
+    const struct worker_options *options = node->options;
+    int64_t wanted = options->min_replicas_to_write;
+    if (wanted == 0 || options->min_replicas_max_lag == 0 || !quorum_is_primary(&node->quorum)) {
+        return true;
+    }
+    return wanted <= QUORUM_MEMBERS_MAX &&
+           quorum_heard_ms(&node->quorum, (uint32_t)wanted) >= admission_heard_from_ms(node);
+}
+
+int64_t admission_heard_from_ms(const struct node *node) {
+    return clock_monotonic_us() / US_PER_MS - node->options->min_replicas_max_lag * MS_PER_SECOND;
+}
+
+#define READ_ONLY "READONLY You can't write against a read only replica."
+#define STALE_IN_SCRIPT "ERR Can not execute the command on a stale replica"
+
+/* Most starts are short: who comes then waits for their end instead of being refused. */
+static bool waits_for_loading(const struct worker *worker, const struct command_entry *entry) {
+    const struct node *node = worker->node;
+    return atomic_load(&node->is_loading) && (entry->command->flags & COMMAND_LOADING) == 0 &&
+           clock_monotonic_us() < node->loading_refuses_from_us;
+}
+
+/* CLIENT CAPA redirect. True: the reply sends the client to the primary. EXEC has that error as its
+ * whole answer, and ends the transaction. */
+static bool redirect(struct worker *worker, struct connection *connection,
+                     const struct command_entry *entry, unsigned flags) {
+    bool is_exec = (entry->command->rules & RULE_RUNS_QUEUE) != 0;
+    if (!connection->follows_redirects || (connection->flags & CONNECTION_IN_SCRIPT) != 0) {
+        return false;
+    }
+    const char *error = redirection_find(worker->node, connection,
+                                         is_exec ? transaction_flags(worker, connection) : flags);
+    if (error == NULL) {
+        return false;
+    }
+    if (is_exec) {
+        transaction_drop(worker, connection);
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error);
+    count_refusal(worker, connection, entry, reply_at);
+    return true;
+}
+
+/* Refuses what a replica cannot do: writes, and reads while its data is stale or incomplete.
+ * Returns true if the reply has the error. */
+static bool refuse_as_replica(struct worker *worker, struct connection *connection,
+                              const struct command_entry *entry, unsigned flags) {
+    const struct node *node = worker->node;
+    const char *refusal = NULL;
+    if (redirect(worker, connection, entry, flags)) {
+        return true;
+    }
+    if (node->options->replica_read_only && (flags & COMMAND_WRITE) != 0) {
+        refusal = READ_ONLY;
+    } else if ((flags & COMMAND_STALE) == 0 && admission_is_cut_off(node)) {
+        refusal =
+            (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
+    } else if (atomic_load(&node->is_incomplete) && (flags & COMMAND_LOADING) == 0 &&
+               !holds_for(connection, entry, runs_while_incomplete)) {
+        refusal = LOADING;
+    }
+    if (refusal != NULL) {
+        admission_reject(worker, connection, entry, refusal);
+    }
+    return refusal != NULL;
+}
+
+/* Whether the command has the rule. EXEC has the rules that all of its queued writes have. */
+static bool writes_have_rule(const struct connection *connection, const struct command_entry *entry,
+                             unsigned rule) {
+    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
+               ? transaction_writes_have_rule(connection, rule)
+               : (entry->command->rules & rule) != 0;
+}
+
+/* Whether the command only deletes, and the log still has room for deletions. FLUSHALL always
+ * fits. */
+static bool may_delete(const struct node *node, const struct connection *connection,
+                       const struct command_entry *entry) {
+    return writes_have_rule(connection, entry, RULE_DELETES) &&
+           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) || node->log == NULL ||
+            oplog_end_position(node->log) < atomic_load(&node->deletions_end));
+}
+
+static void refuse_for_room(struct worker *worker, struct connection *connection,
+                            const struct command_entry *entry) {
+    struct buffer reason = BUFFER_EMPTY;
+    size_t reply_at = connection->reply.buffer.length;
+    worker->node->describe_shortage(worker->node, &reason);
+    reply_error_format(&connection->reply, "MISCONF %.*s", (int)reason.length, reason.bytes);
+    buffer_free(&reason);
+    refused(worker, connection, entry, reply_at);
+}
+
+/* What the node cannot do now: anything that needs the data while it is loaded, writes while they
+ * cannot be kept. True: the reply says so. */
+static bool refuse_for_state(struct worker *worker, struct connection *connection,
+                             const struct command_entry *entry, unsigned flags) {
+    const struct node *node = worker->node;
+    bool is_write = (flags & COMMAND_WRITE) != 0;
+    if (atomic_load(&node->is_loading)) {
+        if ((flags & COMMAND_LOADING) != 0) {
+            return false;
+        }
+        admission_reject(worker, connection, entry, LOADING);
+        return true;
+    }
+    if (node_is_led(node) && refuse_as_replica(worker, connection, entry, flags)) {
+        return true;
+    }
+    if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {
+        return false;
+    }
+    bool deletes = may_delete(node, connection, entry);
+    if (atomic_load(&node->refuses_writes) && !(deletes && atomic_load(&node->refuses_for_room))) {
+        admission_reject(worker, connection, entry, SNAPSHOT_FAILED);
+        return true;
+    }
+    if (node_log_is_at_max(node) && !deletes) {
+        refuse_for_room(worker, connection, entry);
+        return true;
+    }
+    int error = node->log == NULL || !node->log_gates ? 0 : oplog_error(node->log);
+    if (error == 0 || (deletes && file_lacks_room(error))) {
+        bool is_refused = is_write && !admission_has_replicas(node);
+        if (is_refused) {
+            admission_reject(worker, connection, entry, NO_REPLICAS);
+        }
+        return is_refused;
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error_format(&connection->reply, "MISCONF Errors writing to the AOF file: %s",
+                       strerror(error));
+    refused(worker, connection, entry, reply_at);
+    return true;
+}
+
+/* ---- the cluster ---- */
+
+#define DOWN "CLUSTERDOWN The cluster is down"
+#define DOWN_FOR_WRITES DOWN " and only accepts read commands"
+
+static bool needs_no_lease(const struct command_entry *entry) {
+    return !cluster_needs_lease(entry->command);
+}
+
+/* Whether the command needs the lease of a primary. EXEC needs the lease for its watched keys, or
+ * for a queued command. */
+static bool needs_lease(const struct connection *connection, const struct command_entry *entry) {
+    return (entry->command->rules & RULE_RUNS_QUEUE) != 0
+               ? transaction_watches(connection) || !transaction_all(connection, needs_no_lease)
+               : cluster_needs_lease(entry->command);
+}
+
+bool admission_queue_relies_on_lease(const struct worker *worker,
+                                     const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    if (transaction == NULL || transaction->commands_count == 0 ||
+        transaction_watches(connection)) {
+        return true;
+    }
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct command *row = transaction->commands[i].command->command;
+        if (cluster_needs_lease(row) && !cluster_reads_without_lease(worker, row)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Admits a command that needs the lease, on a primary without one. The lease may be about to begin,
+ * or a successor about to take over. So the request waits a moment before it is refused. */
+static enum admission without_lease(struct worker *worker, struct connection *connection,
+                                    const struct command_entry *entry) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (worker->boot_ms < atomic_load(&cluster->refuses_from_ms)) {
+        return held_for(worker, WAIT_FOR_CLUSTER);
+    }
+    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0
+            ? !admission_queue_relies_on_lease(worker, connection)
+            : cluster_reads_without_lease(worker, entry->command)) {
+        return ADMISSION_GRANTED;
+    }
+    admission_reject(worker, connection, entry,
+                     cluster->state.allows_reads_when_down ? DOWN_FOR_WRITES : DOWN);
+    return ADMISSION_REFUSED;
+}
+
+/* Makes a request wait while a move hands its slot over. Only the group can end such a hold, so
+ * without a leader the request is refused. */
+static enum admission for_moves(struct worker *worker, struct connection *connection,
+                                const struct request *request) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (!slot_holds_delay(worker, connection, request)) {
+        return ADMISSION_GRANTED;
+    }
+    if (cluster->state.lacks_leader && cluster->holds.strongest == SLOT_HOLD_ALL) {
+        admission_reject(worker, connection, request->command, DOWN);
+        return ADMISSION_REFUSED;
+    }
+    return held_for(worker, WAIT_FOR_MOVE);
+}
+
+/* A refusal for missing keys, such as ASK, shows data. So the node must be fit to answer a read,
+ * and the refusal waits at the gates like the reply to a read. GRANTED: the refusal may be sent. */
+static enum admission for_keyed_refusal(struct worker *worker, struct connection *connection,
+                                        const struct request *request) {
+    const struct node *node = worker->node;
+    const struct command_entry *entry = request->command;
+    const bool is_loading = atomic_load(&node->is_loading);
+    if (node->busy_error != NULL) {
+        admission_reject(worker, connection, entry, node->busy_error);
+        return ADMISSION_REFUSED;
+    }
+    if (is_loading && clock_monotonic_us() < node->loading_refuses_from_us) {
+        return held_for(worker, WAIT_FOR_LOADING);
+    }
+    if (is_loading) {
+        admission_reject(worker, connection, entry, LOADING);
+        return ADMISSION_REFUSED;
+    }
+    if (worker->lacks_lease) {
+        const enum admission admission = without_lease(worker, connection, entry);
+        if (admission != ADMISSION_GRANTED) {
+            return admission;
+        }
+    } else if (node->cluster->is_primary) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    if (request_has_one_key(request)) {
+        gate_note_slot(worker, connection, request->first_slot);
+    } else {
+        gate_note_data(connection);
+    }
+    return ADMISSION_GRANTED;
+}
+
+/* Refuses a request that another node has to serve, or that none can. As in Redis, the error is
+ * EXEC's whole answer. */
+static enum admission for_slots(struct worker *worker, struct connection *connection,
+                                const struct request *request) {
+    if (LIKELY(cluster_serves(worker->node->cluster, request))) {
+        return ADMISSION_GRANTED;
+    }
+    /* EXEC was let through before its own commands changed the map. */
+    if (connection->plan != NULL) {
+        return ADMISSION_GRANTED;
+    }
+    struct buffer error = BUFFER_EMPTY;
+    const enum cluster_admission admission = cluster_admit(worker, connection, request, &error);
+    if (LIKELY(admission == CLUSTER_SERVED || admission == CLUSTER_HELD)) {
+        return admission == CLUSTER_HELD ? held_for(worker, WAIT_FOR_MOVE) : ADMISSION_GRANTED;
+    }
+    const enum admission of_refusal = admission == CLUSTER_REFUSED_FOR_KEYS
+                                          ? for_keyed_refusal(worker, connection, request)
+                                          : ADMISSION_GRANTED;
+    if (of_refusal != ADMISSION_GRANTED) {
+        buffer_free(&error);
+        return of_refusal;
+    }
+    buffer_append_byte(&error, '\0');
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        transaction_drop(worker, connection);
+    }
+    size_t reply_at = connection->reply.buffer.length;
+    reply_error(&connection->reply, error.bytes);
+    count_refusal(worker, connection, request->command, reply_at);
+    buffer_free(&error);
+    return ADMISSION_REFUSED;
+}
+
+/* ---- what nodes of earlier versions cannot read ---- */
+
+static unsigned level_of(const struct command *command, const struct span *args,
+                         uint32_t args_count) {
+    return command->find_features == NULL ? command->features
+                                          : command->find_features(args, args_count);
+}
+
+/* The slow half of for_features(). */
+__attribute__((noinline)) static enum admission
+for_level(struct worker *worker, struct connection *connection, const struct request *request) {
+    const struct command_entry *entry = request->command;
+    struct features *features = &worker->node->features;
+    unsigned level =
+        level_of(entry->command, request_args(connection, request), request->args_count);
+    if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
+        return ADMISSION_GRANTED;
+    }
+    struct buffer error = BUFFER_EMPTY;
+    enum features_answer answer = features_ask(features, level, &error);
+    const struct cluster *cluster = worker->node->cluster;
+    if (answer == FEATURES_WAIT && cluster != NULL && cluster->state.lacks_leader) {
+        buffer_append_string(&error, DOWN); /* Nobody can agree on it. */
+        answer = FEATURES_REFUSED;
+    }
+    if (answer == FEATURES_REFUSED) {
+        buffer_append_byte(&error, '\0');
+        admission_reject(worker, connection, entry, error.bytes);
+    }
+    buffer_free(&error);
+    return answer == FEATURES_GRANTED ? ADMISSION_GRANTED
+           : answer == FEATURES_WAIT  ? held_for(worker, WAIT_FOR_CLUSTER)
+                                      : ADMISSION_REFUSED;
+}
+
+static inline enum admission for_features(struct worker *worker, struct connection *connection,
+                                          const struct request *request) {
+    const struct command *command = request->command->command;
+    bool needs_level = command->features != 0 || command->find_features != NULL;
+    return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
+}
+
+/* ---- the decision ---- */
+
+enum admission admission_decide(struct worker *worker, struct connection *connection,
+                                const struct request *request) {
+    const struct command_entry *entry = request->command;
+    if (UNLIKELY(!authorise(worker, connection, request))) {
+        return ADMISSION_REFUSED;
+    }
+    if (cluster_holds_slots(worker->node->cluster)) {
+        enum admission admission = for_moves(worker, connection, request);
+        if (admission != ADMISSION_GRANTED) {
+            return admission;
+        }
+    }
+    if (UNLIKELY(worker->node->cluster != NULL)) {
+        const enum admission admission = for_slots(worker, connection, request);
+        if (UNLIKELY(admission != ADMISSION_GRANTED)) {
+            return admission;
+        }
+    }
+    if (UNLIKELY(is_suspended(worker, connection, request))) {
+        return ADMISSION_SUSPENDED;
+    }
+    if (LIKELY(!worker->may_refuse)) {
+        return for_features(worker, connection, request);
+    }
+    const char *busy_error = worker->node->busy_error;
+    if (UNLIKELY(busy_error != NULL)) {
+        if (holds_for(connection, entry, runs_while_busy)) {
+            return ADMISSION_GRANTED;
+        }
+        admission_reject(worker, connection, entry, busy_error);
+        return ADMISSION_REFUSED;
+    }
+    if (waits_for_loading(worker, entry)) {
+        return held_for(worker, WAIT_FOR_LOADING);
+    }
+    if (UNLIKELY(worker->lacks_lease) && needs_lease(connection, entry) &&
+        !atomic_load(&worker->node->is_loading)) {
+        enum admission admission = without_lease(worker, connection, entry);
+        if (admission != ADMISSION_GRANTED) {
+            return admission;
+        }
+    }
+    if (refuse_for_state(worker, connection, entry, flags_of(worker, connection, request))) {
+        return ADMISSION_REFUSED;
+    }
+    return key_holds_wait(worker->node, connection, request) &&
+                   !long_restore_has_begun(connection, request)
+               ? held_for(worker, WAIT_FOR_MOVE)
+               : for_features(worker, connection, request);
+}
+
+bool admission_may_serve(const struct worker *worker, const struct queued_command *command) {
+    const struct command *row = command->command->command;
+    /* A former primary of a cluster keeps its blocked writes until a map names the successor. */
+    const bool has_made_way = worker->node->cluster != NULL && worker->node->is_replica;
+    bool is_held =
+        worker->lacks_lease || (worker->is_paused && is_paused_for(worker, row->flags)) ||
+        ((worker->log_has_failed || has_made_way) && (row->flags & WRITES) != 0) ||
+        (key_holds_any(worker->node) && key_holds_has(worker->node, command)) ||
+        (cluster_holds_slots(worker->node->cluster) && slot_holds_keep_blocked(worker, command));
+    return !is_held;
+}
+
+enum admission admission_for_memory(struct worker *worker, struct connection *connection,
+                                    const struct request *request) {
+    enum removal_room room = worker_make_room(worker);
+    if (LIKELY(room == REMOVAL_ROOM) ||
+        (flags_of(worker, connection, request) & COMMAND_DENY_OOM) == 0) {
+        return ADMISSION_GRANTED;
+    }
+    if (room == REMOVAL_ROOM_COMES) {
+        return held_for(worker, WAIT_FOR_MEMORY);
+    }
+    /* A RESTORE that has begun is not refused for the memory that it has taken itself. */
+    if (long_restore_has_begun(connection, request)) {
+        return ADMISSION_GRANTED;
+    }
+    admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
+    return ADMISSION_REFUSED;
+}
+
+/* ---- commands of scripts ---- */
+
+static bool is_out_of_memory(struct worker *worker, const struct command *command,
+                             const struct script_admission *script) {
+    return (command->flags & COMMAND_DENY_OOM) != 0 && !script->allows_oom &&
+           !script->has_written && worker_make_room(worker) == REMOVAL_NO_ROOM;
+}
+
+/* A script was admitted for FEATURES_COLLECTIONS, and cannot wait for a later level. False: the
+ * reply says which nodes lack it, or that the cluster is about to agree on it. */
+static bool has_level(struct worker *worker, struct connection *connection,
+                      const struct queued_command *command) {
+    unsigned level = level_of(command->command->command, command->args, command->args_count);
+    struct features *features = &worker->node->features;
+    if (LIKELY(level <= FEATURES_COLLECTIONS) || level <= atomic_load(&features->allowed)) {
+        return true;
+    }
+    struct buffer error = BUFFER_EMPTY;
+    enum features_answer answer = features_ask(features, level, &error);
+    if (answer != FEATURES_GRANTED) {
+        buffer_append_byte(&error, '\0');
+        admission_reject(worker, connection, command->command,
+                         answer == FEATURES_WAIT
+                             ? "TRYAGAIN The nodes are agreeing on the first use of this command"
+                             : error.bytes);
+    }
+    buffer_free(&error);
+    return answer == FEATURES_GRANTED;
+}
+
+bool admission_for_script(struct worker *worker, struct connection *connection,
+                          const struct queued_command *command,
+                          const struct script_admission *script) {
+    if (UNLIKELY(worker->may_refuse) && !script->has_written &&
+        refuse_for_state(worker, connection, command->command, command->command->command->flags)) {
+        return false;
+    }
+    if (UNLIKELY(is_out_of_memory(worker, command->command->command, script))) {
+        admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
+        return false;
+    }
+    struct buffer text = BUFFER_EMPTY;
+    const char *error =
+        worker->node->cluster == NULL
+            ? NULL
+            : cluster_refuses_script(worker, connection, command, script->allows_cross_slot,
+                                     script->slot, &text);
+    if (UNLIKELY(error != NULL)) {
+        admission_reject(worker, connection, command->command, error);
+        buffer_free(&text);
+    }
+    return error == NULL && has_level(worker, connection, command);
+}

@@ -1,0 +1,238 @@
+#include "node/worker/blocking.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/worker/cluster.h"
+#include "node/worker/connection/redirection.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/dispatch.h"
+#include "node/worker/gate.h"
+
+#define US_PER_MS 1000
+/* Somebody was about to finish a wait that is due: it is looked at again then. */
+#define AGAIN_MS 1
+
+bool blocking_is_possible(const struct session *session) {
+    return (session->connection->flags & CONNECTION_IN_GROUP) == 0;
+}
+
+/* ---- the begin ---- */
+
+void blocking_begin(struct connection *connection, struct blocked *blocked) {
+    struct node *node = connection->home->node;
+    ASSERT(connection->blocked == NULL);
+    connection->blocked = blocked;
+    if (blocking_is_for_job(blocked)) {
+        blocked->due_us = DEADLINE_NEVER;
+        return;
+    }
+    atomic_fetch_add(&node->blocked_clients, 1);
+    if (blocked->due_us != DEADLINE_NEVER) {
+        atomic_fetch_add(&node->blocked_with_timeout, 1);
+    }
+    if (blocked->kind->is_there != NULL) {
+        gate_await_begin(node);
+    }
+}
+
+struct blocked *blocking_new(const struct blocking_kind *kind, uint64_t number) {
+    struct blocked *blocked = memory_alloc_zeroed(sizeof(*blocked));
+    blocked->kind = kind;
+    blocked->number = number;
+    return blocked;
+}
+
+void blocking_free(struct blocked *blocked) {
+    queued_command_free(&blocked->command);
+    memory_free(blocked);
+}
+
+static void is_due(void *context) {
+    struct connection *connection = context;
+    list_remove(&connection->run_link);
+    list_push_back(&connection->home->overdue, &connection->run_link);
+}
+
+static void start_timer(struct connection *connection, int64_t wait_ms) {
+    loop_timer_start(connection->home->loop, &connection->blocked->timer,
+                     wait_ms < 0 ? 0 : (uint64_t)wait_ms, 0, is_due, connection);
+}
+
+/* Until the time is over, or the command looks again. */
+static void start_waiting(struct connection *connection) {
+    struct blocked *blocked = connection->blocked;
+    int64_t look_us = blocked->kind->look == NULL ? DEADLINE_NEVER : blocked->kind->look(blocked);
+    int64_t until_us = look_us < blocked->due_us ? look_us : blocked->due_us;
+    blocked->looks = look_us < blocked->due_us;
+    if (until_us != DEADLINE_NEVER) {
+        int64_t wait_us = until_us - clock_monotonic_us();
+        start_timer(connection, (wait_us + US_PER_MS - 1) / US_PER_MS);
+    }
+}
+
+void blocking_arrive(struct connection *connection) {
+    struct worker *home = connection->home;
+    const struct blocked *blocked = connection->blocked;
+    const struct request_list *list = connection->requests;
+    if (list->next == list->count) {
+        connection_requests_done(connection);
+    }
+    connection_take_deferred(connection); /* Pushes of its first run do not wait with it. */
+    connection_mark_output(connection);
+    if (connection->closes) {
+        blocking_abandon(connection);
+    }
+    /* It may have come while the connection was away. */
+    if (blocked->is_over ||
+        (blocked->kind->is_there != NULL && blocked->kind->is_there(connection, blocked))) {
+        blocking_finish(connection);
+        return;
+    }
+    list_push_back(blocked->kind->is_there == NULL ? &home->blocked : &home->lookers,
+                   &connection->run_link);
+    connection_resume_reading(connection); /* So that the loop tells when the client leaves. */
+    start_waiting(connection);
+}
+
+/* ---- the end ---- */
+
+void blocking_abandon(struct connection *connection) {
+    /* While it is away, the worker that has it may be about to block it. */
+    struct blocked *blocked = connection->is_away ? NULL : connection->blocked;
+    if (blocked != NULL && blocked->kind->abandon != NULL) {
+        blocked->kind->abandon(blocked);
+    }
+}
+
+void blocking_forget(struct connection *connection) {
+    struct blocked *blocked = connection->blocked;
+    struct worker *home = connection->home;
+    if (blocked == NULL) {
+        return;
+    }
+    if (!blocking_is_for_job(blocked)) {
+        atomic_fetch_sub(&home->node->blocked_clients, 1);
+        atomic_fetch_sub(&home->node->blocked_with_timeout, blocked->due_us != DEADLINE_NEVER);
+        if (blocked->kind->is_there != NULL) {
+            gate_await_end(home->node);
+        }
+    }
+    loop_timer_stop(home->loop, &blocked->timer);
+    memory_free(blocked->error);
+    connection->blocked = NULL;
+    blocked->kind->release(blocked);
+}
+
+static void answer(struct connection *connection) {
+    const struct blocked *blocked = connection->blocked;
+    if (blocked->error != NULL) {
+        reply_error(&connection->reply, blocked->error);
+    } else {
+        blocked->kind->answer(connection, blocked);
+    }
+}
+
+void blocking_finish(struct connection *connection) {
+    struct worker *home = connection->home;
+    struct blocked *blocked = connection->blocked;
+    if (connection->is_away || (connection->is_gated && blocked->error == NULL)) {
+        loop_timer_stop(home->loop, &blocked->timer);
+        blocked->is_over = true;
+        return;
+    }
+    dispatch_answer(home, connection, answer);
+    blocking_forget(connection);
+    list_remove(&connection->run_link);
+    list_push_back(&home->runnable, &connection->run_link);
+    connection_mark_output(connection);
+}
+
+bool blocking_end(struct connection *connection, const char *error) {
+    struct blocked *blocked = connection->blocked;
+    if (blocked->is_over || connection->closes || blocking_is_for_job(blocked) ||
+        (blocked->kind->withdraw != NULL && !blocked->kind->withdraw(blocked))) {
+        return false;
+    }
+    blocked->error = error == NULL ? NULL : memory_copy_string(error);
+    blocking_finish(connection);
+    return true;
+}
+
+/* Whether the command waits for keys in a cluster. Then the map decides where it belongs:
+ * cluster_redirect_blocked(). */
+static bool follows_map(const struct node *node, const struct blocked *blocked) {
+    return node->cluster != NULL && blocked->command.command->command->keys[0].flags != 0;
+}
+
+void blocking_end_all(struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            struct connection *connection = LIST_ENTRY(link, struct connection, link);
+            const struct blocked *blocked = connection->blocked;
+            if (blocked == NULL || follows_map(node, blocked)) {
+                continue;
+            }
+            const char *redirection =
+                connection->follows_redirects
+                    ? redirection_find(node, connection, blocked->command.command->command->flags)
+                    : NULL;
+            if (redirection != NULL) {
+                blocking_end(connection, redirection);
+            } else if (blocking_end(connection, "UNBLOCKED force unblock from blocking operation, "
+                                                "instance state changed (master -> replica?)")) {
+                connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+            }
+        }
+    }
+}
+
+/* ---- the worker ---- */
+
+/* Looks at each command that waits for replicas, the log or a job, and answers it if that is
+ * there. */
+static void look(struct worker *worker) {
+    for (struct list *link = worker->lookers.next; link != &worker->lookers;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        const struct blocked *blocked = connection->blocked;
+        link = link->next;
+        if (!blocking_is_for_job(blocked)) {
+            /* Asks to be woken before it looks: what comes in between is not missed. */
+            atomic_store(&worker->awaits_quorum, true);
+            atomic_store(&worker->awaits_log, true);
+        }
+        if (!blocked->is_over && !connection->closes &&
+            blocked->kind->is_there(connection, blocked)) {
+            blocking_finish(connection);
+        }
+    }
+}
+
+/* Without its lease a primary may not answer that a key is empty. While new requests wait for the
+ * lease or for a successor, a command whose time is over waits, too. */
+static bool awaits_lease(const struct worker *worker, const struct blocked *blocked) {
+    return worker->lacks_lease && follows_map(worker->node, blocked) &&
+           worker->boot_ms < atomic_load(&worker->node->cluster->refuses_from_ms);
+}
+
+/* Answers the commands whose time is over. One that cannot end now is looked at again soon. */
+static void end_overdue(struct worker *worker) {
+    for (struct list *link; (link = list_pop_front(&worker->overdue)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        if (connection->blocked->looks) {
+            list_push_back(&worker->blocked, &connection->run_link);
+            start_waiting(connection);
+        } else if (awaits_lease(worker, connection->blocked) || !blocking_end(connection, NULL)) {
+            list_push_back(&worker->blocked, &connection->run_link);
+            start_timer(connection, AGAIN_MS);
+        }
+    }
+}
+
+void blocking_step(struct worker *worker) {
+    if (UNLIKELY(!list_is_empty(&worker->lookers))) {
+        look(worker);
+    }
+    if (UNLIKELY(!list_is_empty(&worker->overdue))) {
+        end_overdue(worker);
+    }
+}

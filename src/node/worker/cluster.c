@@ -1,0 +1,567 @@
+#include "node/worker/cluster.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "core/cluster/map/map_moves.h"
+#include "core/commands/keyspace/keyspace_scan.h"
+#include "node/worker/blocking.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/route.h"
+#include "node/worker/session/transactions.h"
+
+#define KEYS_AT_ONCE 64
+
+void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
+    struct map *before = cluster->map;
+    cluster->map = map_borrow(map);
+    cluster->myself = myself;
+    cluster->is_primary = map_primary_of(map, myself) == myself;
+    struct slot_set whole = {.bits = {0}};
+    map_add_whole_slots(map, map->nodes[myself].shard, &whole);
+    cluster->whole = whole;
+    struct slot_set leaving = {.bits = {0}};
+    map_add_leaving_slots(map, map->nodes[myself].shard, &leaving);
+    cluster->staying = whole;
+    slot_set_remove_all(&cluster->staying, &leaving);
+    if (!cluster->is_primary) {
+        slot_set_clear(&whole);
+    }
+    cluster->plain = whole;
+    map_return(before);
+}
+
+/* ---- the lease ---- */
+
+void cluster_read_lease(struct worker *worker) {
+    const struct cluster *cluster = worker->node->cluster;
+    worker->boot_ms = (uint64_t)machine_clock_ms(&cluster->clock);
+    atomic_store_explicit(&worker->seen_ms, worker->boot_ms, memory_order_relaxed);
+    struct lease lease = {.number = atomic_load(&cluster->lease_number)};
+    lease.until_ms = atomic_load(&cluster->lease_until_ms);
+    worker->lease = lease_at_begin(lease, worker->boot_ms);
+    worker->lease_holds = !cluster->is_primary || worker->boot_ms < worker->lease.until_ms;
+    worker->lacks_lease = !worker->lease_holds;
+}
+
+/* The number is read behind the time, and written behind it: so a time that is seen is not of an
+ * earlier number. */
+void cluster_check_lease(struct worker *worker) {
+    const struct cluster *cluster = worker->node->cluster;
+    uint64_t now_ms = (uint64_t)machine_clock_ms(&cluster->clock);
+    struct lease seen = {.until_ms = atomic_load(&cluster->lease_until_ms)};
+    seen.number = atomic_load(&cluster->lease_number);
+    worker->lease_holds = lease_holds(&worker->lease, &seen, now_ms);
+}
+
+/* ---- what a request asks for ---- */
+
+/* Some commands are served where others are redirected. EXEC has a privilege if all of its commands
+ * that name slots have it. */
+enum privilege {
+    PRIVILEGE_CHANNELS = 1 << 0, /* SPUBLISH and its like: channels stay while keys move */
+    PRIVILEGE_MIGRATE = 1 << 1,  /* MIGRATE runs at both ends of a move */
+    PRIVILEGE_IMPORT = 1 << 2,   /* the importer of a slot runs the command without ASKING */
+};
+
+/* The arguments that name slots, of one command or of all that EXEC runs. */
+struct inquiry {
+    const struct worker *worker;
+    const struct connection *connection;
+    const struct queued_command *command;
+    bool has_waited; /* it was admitted before, and is blocked since */
+    uint32_t names;  /* keys and sharded channels */
+    struct span first_name;
+    bool has_other_name; /* than the first */
+    unsigned lacks;      /* enum privilege: a command that names slots does not have these */
+    uint16_t slot;       /* of the first, and of all unless it crosses slots */
+    bool crosses_slots;
+    bool crosses_shards;     /* the slots do not all have one owner */
+    bool has_migrating_slot; /* it crosses slots, and one of them is marked as migrating */
+    bool has_leaving_slot;   /* it crosses slots, and a later one is not among those that stay */
+    bool is_queued;          /* it joins the queue of MULTI, and does not run now */
+    bool is_for_importer;    /* CLUSTERSCAN: a replica cannot answer it */
+    bool is_counting;
+    struct redirect_keys keys;                   /* if is_counting */
+    void (*visit)(void *context, uint16_t slot); /* if set, it gets each slot; nothing is noted */
+    void *context;
+};
+
+static bool is_migrating(const struct cluster *cluster, uint16_t slot) {
+    return cluster->map->slots[slot].migrating_to != MAP_NOBODY;
+}
+
+/* Counts the key as here or missing. In a request over several slots only keys of migrating slots
+ * matter. A key of a store that is not locked is left out: the request is admitted again when the
+ * worker has all of its stores. */
+static void count_key(struct inquiry *inquiry, struct span key) {
+    const struct worker *worker = inquiry->worker;
+    uint16_t slot = inquiry->crosses_slots ? slot_of_key(key) : inquiry->slot;
+    if (inquiry->crosses_slots &&
+        (!is_migrating(worker->node->cluster, slot) || !worker_has_slot(worker, slot))) {
+        return;
+    }
+    const struct store *store = keyspace_store(worker->node->keyspace, slot);
+    bool is_here = store_has(store, inquiry->connection->database, key, worker->now_ms);
+    inquiry->keys.here += is_here;
+    inquiry->keys.missing += !is_here;
+}
+
+/* Notes a slot that is not the request's first one. */
+static void look_at_other_slot(struct inquiry *inquiry, uint16_t slot) {
+    const struct cluster *cluster = inquiry->worker->node->cluster;
+    const struct map_slot *slots = cluster->map->slots;
+    inquiry->crosses_slots = true;
+    inquiry->has_leaving_slot |= !slot_set_has(&cluster->staying, slot);
+    inquiry->crosses_shards |= slots[slot].owner != slots[inquiry->slot].owner;
+    inquiry->has_migrating_slot |=
+        is_migrating(cluster, slot) || is_migrating(cluster, inquiry->slot);
+}
+
+/* Notes the slot of a key or channel; in the second pass, counts the key. */
+static void look_at_name(struct inquiry *inquiry, struct span name) {
+    if (inquiry->is_counting) {
+        count_key(inquiry, name);
+        return;
+    }
+    uint16_t slot = slot_of_key(name);
+    if (inquiry->visit != NULL) {
+        inquiry->visit(inquiry->context, slot);
+        return;
+    }
+    if (inquiry->names++ == 0) {
+        inquiry->slot = slot;
+        inquiry->first_name = name;
+    } else if (!inquiry->has_other_name) {
+        inquiry->has_other_name = !span_equal(name, inquiry->first_name);
+    }
+    if (slot != inquiry->slot) {
+        look_at_other_slot(inquiry, slot);
+    }
+}
+
+/* Channels of sharded publish/subscribe have slots, too. */
+static void look_at_channels(struct inquiry *inquiry, const struct key_spec *spec,
+                             const struct span *args, uint32_t args_count) {
+    if (inquiry->is_counting) {
+        return; /* A channel stays with the slot's owner until the move has ended. */
+    }
+    uint32_t last = spec->last < 0 ? args_count - 1 : (uint32_t)(spec->begin + spec->last);
+    for (uint32_t i = (uint32_t)spec->begin; i <= last && i < args_count; i++) {
+        look_at_name(inquiry, args[i]);
+    }
+}
+
+/* A cursor of CLUSTERSCAN has a slot, unless it is the first one. Where the scan is to go on at the
+ * importer of the slot, the owner redirects as for a key that is not here. */
+static void look_at_cursor(struct inquiry *inquiry, struct span text) {
+    struct cluster_cursor cursor;
+    if (!cluster_cursor_parse(text, &cursor) || cursor.is_start) {
+        return;
+    }
+    inquiry->is_for_importer = cursor.is_at_importer;
+    if (inquiry->is_counting) {
+        inquiry->keys.missing += cursor.is_at_importer;
+    } else {
+        look_at_name(inquiry, text);
+    }
+}
+
+static void look_at_command(struct inquiry *inquiry, const struct command *command,
+                            const struct span *args, uint32_t args_count) {
+    if ((command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_BY_CURSOR) != 0) {
+        look_at_cursor(inquiry, args[1]);
+        return;
+    }
+    if ((command->keys[0].flags & KEY_NOT_KEY) != 0) {
+        look_at_channels(inquiry, &command->keys[0], args, args_count);
+        return;
+    }
+    uint32_t at_once[KEYS_AT_ONCE];
+    uint32_t *indexes = at_once;
+    int count = command_keys(command, args, args_count, indexes, KEYS_AT_ONCE);
+    if (UNLIKELY(count > KEYS_AT_ONCE)) {
+        indexes = memory_alloc((size_t)count * sizeof(*indexes));
+        command_keys(command, args, args_count, indexes, count);
+    }
+    for (int i = 0; i < count; i++) {
+        look_at_name(inquiry, args[indexes[i]]);
+    }
+    if (UNLIKELY(indexes != at_once)) {
+        memory_free(indexes);
+    }
+}
+
+void cluster_each_slot(const struct queued_command *command,
+                       void (*visit)(void *context, uint16_t slot), void *context) {
+    struct inquiry inquiry = {.visit = visit, .context = context};
+    look_at_command(&inquiry, command->command->command, command->args, command->args_count);
+}
+
+static unsigned privileges_of(const struct command *command) {
+    if ((command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_PUBSUB) != 0) {
+        return PRIVILEGE_CHANNELS;
+    }
+    if ((command->rules & RULE_MOVES_KEYS) != 0) {
+        return PRIVILEGE_MIGRATE | PRIVILEGE_IMPORT;
+    }
+    return (command->flags & COMMAND_ASKING) != 0 ? PRIVILEGE_IMPORT : 0;
+}
+
+static bool has_privilege(const struct inquiry *inquiry, enum privilege privilege) {
+    const struct command *command = inquiry->command->command->command;
+    return (command->rules & RULE_RUNS_QUEUE) != 0 ? (inquiry->lacks & privilege) == 0
+                                                   : (privileges_of(command) & privilege) != 0;
+}
+
+/* Looks at the names of the request's command, or at those of all commands that EXEC would run. */
+static void look_at_all(struct inquiry *inquiry) {
+    const struct queued_command *asked = inquiry->command;
+    const struct command *command = asked->command->command;
+    if ((command->rules & RULE_RUNS_QUEUE) == 0) {
+        look_at_command(inquiry, command, asked->args, asked->args_count);
+        return;
+    }
+    const struct transaction *transaction = inquiry->connection->transaction;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        const struct queued_command *queued = &transaction->commands[i];
+        const uint32_t names = inquiry->names;
+        look_at_command(inquiry, queued->command->command, queued->args, queued->args_count);
+        inquiry->lacks |= inquiry->names == names ? 0 : ~privileges_of(queued->command->command);
+    }
+}
+
+static void count_keys(void *context, struct redirect_keys *keys) {
+    struct inquiry *inquiry = context;
+    inquiry->is_counting = true;
+    look_at_all(inquiry);
+    *keys = inquiry->keys;
+}
+
+/* ---- the decision ---- */
+
+/* SPUBLISH and its like: as in Redis, their channels stay while keys of the slot move. */
+static bool names_channels(const struct inquiry *inquiry) {
+    return has_privilege(inquiry, PRIVILEGE_CHANNELS);
+}
+
+/* Whether the answer depends on which keys are here: the keys' only slot is on its way, or MIGRATE
+ * names a slot of another node. */
+static bool is_moving(const struct inquiry *inquiry, const struct cluster *cluster) {
+    const struct map_slot *slot = &cluster->map->slots[inquiry->slot];
+    const bool may_find_strays =
+        (inquiry->command->command->command->rules & RULE_MOVES_KEYS) != 0 &&
+        map_slot_owner(cluster->map, inquiry->slot) != cluster->myself;
+    return (slot->migrating_to != MAP_NOBODY || slot->importer != MAP_NOBODY || may_find_strays) &&
+           !names_channels(inquiry) && !inquiry->crosses_slots;
+}
+
+/* Whether the request names slots that cannot be served together. MIGRATE always keeps to one
+ * slot. */
+static bool crosses_too_much(const struct inquiry *inquiry, const struct cluster *cluster) {
+    bool is_allowed = cluster->allows_cross_slot &&
+                      (inquiry->command->command->command->rules & RULE_MOVES_KEYS) == 0;
+    return inquiry->crosses_shards || (inquiry->crosses_slots && !is_allowed);
+}
+
+/* Whether the decision has to wait until the worker has locked the slot's store. */
+static bool is_for_owner(const struct inquiry *inquiry, const struct cluster *cluster) {
+    return is_moving(inquiry, cluster) && !worker_has_slot(inquiry->worker, inquiry->slot);
+}
+
+static void count_none(void *context, struct redirect_keys *keys) {
+    (void)context;
+    *keys = (struct redirect_keys){.here = 0};
+}
+
+/* Asks core/cluster/map/redirect.h about the request. Of a command over several slots that is only
+ * queued, no key is looked at: EXEC does that, with the locks of all stores. */
+static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *cluster,
+                                 uint16_t *target) {
+    const struct command_entry *command = inquiry->command->command;
+    unsigned flags = queued_command_flags(inquiry->worker, inquiry->command);
+    bool is_sharded_pubsub = names_channels(inquiry);
+    bool is_left_to_exec = inquiry->is_queued && inquiry->crosses_slots;
+    bool counts = !inquiry->has_waited && !is_sharded_pubsub && !is_left_to_exec;
+    bool blocks = (flags & COMMAND_BLOCKING) != 0 && !inquiry->is_queued &&
+                  (inquiry->connection->flags & CONNECTION_IN_SCRIPT) == 0;
+    struct redirect_plan plan = {
+        .map = cluster->map,
+        .myself = cluster->myself,
+        .state = cluster->state,
+        .count = counts ? count_keys : count_none,
+        .context = inquiry,
+    };
+    struct redirect_request request = {
+        .slot = inquiry->slot,
+        .writes = (flags & COMMAND_WRITE) != 0 ||
+                  ((command->command->rules & RULE_RUNS_QUEUE) != 0 &&
+                   (transaction_flags(inquiry->worker, inquiry->connection) & COMMAND_WRITE) != 0),
+        .is_sharded_pubsub = is_sharded_pubsub,
+        .is_migrate = has_privilege(inquiry, PRIVILEGE_MIGRATE),
+        .is_asking = (inquiry->connection->flags & CONNECTION_ASKING) != 0 ||
+                     has_privilege(inquiry, PRIVILEGE_IMPORT) || inquiry->has_waited,
+        .client_is_readonly =
+            (inquiry->connection->flags & CONNECTION_READONLY) != 0 && !inquiry->is_for_importer,
+        .has_many_keys = inquiry->has_other_name,
+        .crosses_slots = inquiry->crosses_slots,
+        .has_migrating_slot = inquiry->has_migrating_slot,
+        .may_block = blocks,
+    };
+    return redirect_decide(&plan, &request, target);
+}
+
+/* ---- read leases ---- */
+
+bool cluster_reads_under_lease(const struct cluster *cluster) {
+    return !cluster->is_primary && cluster->read_leases != NULL &&
+           atomic_load(&cluster->read_leases->is_on);
+}
+
+void cluster_reply_moved(struct connection *connection, uint16_t slot) {
+    const struct cluster *cluster = connection->home->node->cluster;
+    const uint16_t owner = map_slot_owner(cluster->map, slot);
+    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
+    struct buffer error = BUFFER_EMPTY;
+    redirect_format(&view, owner == MAP_NOBODY ? REDIRECT_NOT_SERVED : REDIRECT_MOVED, slot, owner,
+                    &error);
+    buffer_append_byte(&error, '\0');
+    reply_error(&connection->reply, error.bytes);
+    buffer_free(&error);
+}
+
+/* Whether the request may run only under a read lease. Channels need none. */
+static bool needs_read_lease(const struct inquiry *inquiry, const struct cluster *cluster) {
+    return cluster_reads_under_lease(cluster) && !names_channels(inquiry);
+}
+
+/* Whether the replica's lease lets it read the keys now. Then the reply will wait for the
+ * watermark. */
+static bool take_read_lease(const struct inquiry *inquiry, const struct cluster *cluster) {
+    const bool is_held = slot_set_has(&cluster->staying, inquiry->slot) &&
+                         !inquiry->has_leaving_slot && read_leases_is_held(cluster->read_leases);
+    if (is_held) {
+        quorum_gate_note_leased(inquiry->connection, inquiry->slot);
+    }
+    return is_held;
+}
+
+/* MIGRATE and ASK put keys of a migrating slot on another shard. A replica with a lease and an
+ * older map would call these keys missing. */
+static bool waits_for_holders(struct worker *worker, const struct inquiry *inquiry) {
+    const struct node *node = worker->node;
+    if (LIKELY(!is_migrating(node->cluster, inquiry->slot)) || !node->cluster->is_primary) {
+        return false;
+    }
+    atomic_store(&worker->awaits_quorum, true);
+    return !read_leases_know_map(node);
+}
+
+/* ---- requests ---- */
+
+enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
+                                     const struct request *request, struct buffer *error) {
+    const struct cluster *cluster = worker->node->cluster;
+    const struct queued_command command = {
+        .command = request->command,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    struct inquiry inquiry = {
+        .worker = worker,
+        .connection = connection,
+        .command = &command,
+        .is_queued = request_is_queued(connection, request),
+    };
+    if (LIKELY(request->first_key != 0) && request_has_one_key(request)) {
+        inquiry.names = 1;
+        inquiry.slot = request->first_slot;
+    } else {
+        look_at_all(&inquiry);
+    }
+    if (inquiry.names == 0) {
+        return CLUSTER_SERVED;
+    }
+    /* As in Redis, that nobody serves the first key comes before what the others are. */
+    if (crosses_too_much(&inquiry, cluster) &&
+        map_slot_owner(cluster->map, inquiry.slot) != MAP_NOBODY) {
+        buffer_append_string(error, REDIRECT_CROSSSLOT);
+        return CLUSTER_REFUSED;
+    }
+    if (UNLIKELY(is_for_owner(&inquiry, cluster))) {
+        return CLUSTER_SERVED;
+    }
+    if (waits_for_holders(worker, &inquiry)) {
+        return CLUSTER_HELD;
+    }
+    uint16_t target = MAP_NOBODY;
+    enum redirect_kind kind = decide(&inquiry, cluster, &target);
+    if (kind == REDIRECT_NONE && needs_read_lease(&inquiry, cluster) &&
+        !take_read_lease(&inquiry, cluster)) {
+        kind = REDIRECT_MOVED;
+        target = map_slot_owner(cluster->map, inquiry.slot);
+    }
+    if (LIKELY(kind == REDIRECT_NONE)) {
+        return CLUSTER_SERVED;
+    }
+    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
+    redirect_format(&view, kind, inquiry.slot, target, error);
+    return inquiry.is_counting ? CLUSTER_REFUSED_FOR_KEYS : CLUSTER_REFUSED;
+}
+
+uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
+                                 const struct request *request) {
+    const struct node *node = worker->node;
+    const struct queued_command command = {
+        .command = request->command,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    struct inquiry inquiry = {.worker = worker, .connection = connection, .command = &command};
+    look_at_all(&inquiry);
+    return inquiry.names > 0 && is_moving(&inquiry, node->cluster)
+               ? node_store_bit(node, inquiry.slot)
+               : 0;
+}
+
+bool cluster_lost_watched_key(const struct worker *worker, const struct watched_key *watched) {
+    const struct cluster *cluster = worker->node->cluster;
+    const struct map_slot *slot = &cluster->map->slots[watched->slot];
+    if (slot_set_has(&cluster->hidden, watched->slot)) {
+        return true;
+    }
+    if (!cluster->allows_cross_slot || slot->importer == cluster->myself) {
+        return false;
+    }
+    return slot->owner != cluster->map->nodes[cluster->myself].shard ||
+           (slot->migrating_to != MAP_NOBODY &&
+            !store_has(keyspace_store(worker->node->keyspace, watched->slot), watched->database,
+                       watched->key, worker->now_ms));
+}
+
+/* ---- commands of scripts ---- */
+
+#define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
+#define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
+
+bool cluster_moves_script(const struct connection *connection, uint16_t slot,
+                          struct buffer *error) {
+    const struct cluster *cluster = connection->home->node->cluster;
+    const struct redirect_plan plan = {
+        .map = cluster->map,
+        .myself = cluster->myself,
+        .state = cluster->state,
+        .count = count_none,
+    };
+    const struct redirect_request request = {.slot = slot, .writes = true, .is_asking = true};
+    uint16_t target = MAP_NOBODY;
+    if (redirect_decide(&plan, &request, &target) != REDIRECT_MOVED) {
+        return false;
+    }
+    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
+    redirect_format(&view, REDIRECT_MOVED, slot, target, error);
+    return true;
+}
+
+const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
+                                   const struct queued_command *command, bool allows_cross_slot,
+                                   int32_t *slot, struct buffer *text) {
+    struct inquiry inquiry = {.worker = worker, .connection = connection, .command = command};
+    look_at_all(&inquiry);
+    if (inquiry.names == 0) {
+        return NULL;
+    }
+    const struct cluster *cluster = worker->node->cluster;
+    if (crosses_too_much(&inquiry, cluster)) {
+        if (cluster->allows_cross_slot) {
+            return SCRIPT_IS_NOT_LOCAL; /* Several slots are allowed, but not several shards. */
+        }
+        buffer_format(
+            text,
+            "ERR Command '%s' in script attempted to access keys that don't hash to the same slot",
+            command->command->full_name);
+        buffer_append_byte(text, '\0');
+        return text->bytes;
+    }
+    uint16_t target = MAP_NOBODY;
+    switch (is_for_owner(&inquiry, cluster) ? REDIRECT_NONE : decide(&inquiry, cluster, &target)) {
+    case REDIRECT_NONE:
+        break;
+    case REDIRECT_DOWN:
+        return "ERR Script attempted to execute a command while the cluster is down";
+    case REDIRECT_DOWN_FOR_WRITES:
+        return "ERR Script attempted to execute a write command while the cluster is down and "
+               "readonly";
+    case REDIRECT_NOT_SERVED:
+        return "ERR Script attempted to access a slot not served";
+    case REDIRECT_TRY_AGAIN:
+        buffer_format(text,
+                      "ERR Unable to execute command '%s' in script because undeclared keys were "
+                      "accessed during rehashing of the slot",
+                      command->command->full_name);
+        buffer_append_byte(text, '\0');
+        return text->bytes;
+    default:
+        return SCRIPT_IS_NOT_LOCAL;
+    }
+    /* The slot of the script's declared keys was admitted under the lease already. */
+    if (*slot != inquiry.slot && needs_read_lease(&inquiry, cluster) &&
+        !take_read_lease(&inquiry, cluster)) {
+        return SCRIPT_IS_NOT_LOCAL;
+    }
+    bool is_another = *slot >= 0 && *slot != inquiry.slot;
+    *slot = inquiry.slot;
+    bool may_cross = allows_cross_slot || cluster->allows_cross_slot;
+    return is_another && !may_cross ? SCRIPT_CROSSES_SLOTS : NULL;
+}
+
+/* ---- blocked commands ---- */
+
+bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_t slot,
+                             struct buffer *error) {
+    uint16_t target = cluster->map->slots[slot].migrating_to;
+    if (map_slot_owner(cluster->map, slot) != cluster->myself || target == MAP_NOBODY) {
+        return false;
+    }
+    struct map_view view = cluster_view(cluster, NULL, is_tls);
+    redirect_format(&view, REDIRECT_ASK, slot, target, error);
+    return true;
+}
+
+/* Ends the wait of a blocked command with the error that a new request would get, if any. */
+static void redirect_blocked(const struct cluster *cluster, struct connection *connection) {
+    struct inquiry inquiry = {
+        .worker = connection->home,
+        .connection = connection,
+        .command = &connection->blocked->command,
+        .has_waited = true,
+    };
+    uint16_t target = MAP_NOBODY;
+    look_at_all(&inquiry);
+    if (inquiry.crosses_shards) {
+        blocking_end(connection, REDIRECT_CROSSSLOT);
+        return;
+    }
+    enum redirect_kind kind =
+        inquiry.names == 0 ? REDIRECT_NONE : decide(&inquiry, cluster, &target);
+    if (kind == REDIRECT_NONE) {
+        return;
+    }
+    struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
+    struct buffer error = BUFFER_EMPTY;
+    redirect_format(&view, kind, inquiry.slot, target, &error);
+    buffer_append_byte(&error, '\0');
+    blocking_end(connection, error.bytes);
+    buffer_free(&error);
+}
+
+void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            struct connection *connection = LIST_ENTRY(link, struct connection, link);
+            if (connection->blocked != NULL && !blocking_is_for_job(connection->blocked)) {
+                redirect_blocked(cluster, connection);
+            }
+        }
+    }
+}

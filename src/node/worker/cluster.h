@@ -1,0 +1,159 @@
+/* Cluster: what the workers of a node know of the cluster that it is in, and which requests they
+ * send elsewhere because of it: core/cluster/map/redirect.h decides.
+ *
+ * node->cluster is NULL on a node that is in none. What it holds changes under a stop of all
+ * workers, so it is read without a lock and is one state for everybody.
+ */
+#ifndef TARN_WORKER_CLUSTER_H
+#define TARN_WORKER_CLUSTER_H
+
+#include "base/io/machine_clock.h"
+#include "core/cluster/map/redirect.h"
+#include "core/execute/transaction.h"
+#include "node/worker/route.h"
+#include "node/worker/slots/slot_holds.h"
+#include "node/worker/slots/slot_notices.h"
+#include "node/worker/worker.h"
+
+struct read_leases;
+
+struct cluster {
+    struct map *map;       /* borrowed */
+    uint16_t myself;       /* in it */
+    bool is_primary;       /* of its shard, as the map has it */
+    uint32_t quorum;       /* of the cluster's promise: replies wait for so many members at least */
+    struct slot_set plain; /* slots that it serves to anybody while state.is_ok: see
+                              cluster_serves() */
+    struct slot_set whole; /* slots of its shard that are not on their way: keyspace.h */
+    struct slot_set hidden; /* slots of other shards of which a move may have left keys here ... */
+    struct slot_set stale;  /* ... and those of them that no move is bringing: moved_slots.h */
+    uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
+    struct slot_holds holds;
+    struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
+    struct read_leases *read_leases; /* hot/read_leases.h */
+    struct redirect_state state;
+    enum map_endpoint endpoint; /* cluster-preferred-endpoint-type */
+    bool allows_cross_slot;     /* cluster-allow-cross-slot */
+    struct machine_clock clock; /* of leases; the cluster's thread steps it */
+    /* struct lease, written by any thread: until_ms before number. */
+    atomic_uint_least64_t lease_until_ms;
+    atomic_uint_least64_t lease_number;
+    atomic_uint_least64_t refuses_from_ms;
+    struct slot_notices notices;
+    /* For slots notes: notes.h. */
+    struct slot_set noted;                /* what the next note is to say */
+    atomic_bool is_noted;                 /* the log has been found or made to agree with it */
+    struct slot_set importing;            /* by hand, at the last look */
+    atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
+};
+
+/* Whether the command needs the lease where the node is a primary. */
+static inline bool cluster_needs_lease(const struct command *command) {
+    return (command->flags & COMMAND_WRITE) != 0 || command->keys[0].flags != 0 ||
+           (command->rules & RULE_RUNS_QUEUE) != 0;
+}
+
+/* With cluster-allow-reads-when-down a primary without a lease answers reads: they may be stale. */
+static inline bool cluster_reads_without_lease(const struct worker *worker,
+                                               const struct command *command) {
+    return worker->lacks_lease && worker->node->cluster->state.allows_reads_when_down &&
+           (command->flags & COMMAND_READONLY) != 0 &&
+           (command->flags & COMMAND_MAY_REPLICATE) == 0;
+}
+
+/* At the tick's begin: node/worker/lease.h. */
+void cluster_read_lease(struct worker *worker);
+/* When it has run: sets worker->lease_holds. */
+void cluster_check_lease(struct worker *worker);
+
+/* Output that was written by then may leave, and is marked so. */
+static inline bool cluster_may_leave(const struct worker *worker, struct connection *connection) {
+    if (LIKELY((connection->flags & CONNECTION_SERVED) == 0)) {
+        return true;
+    }
+    if (LIKELY(worker->lease_holds)) {
+        connection->flags &= ~(unsigned)CONNECTION_SERVED;
+    }
+    return worker->lease_holds;
+}
+
+/* What CLUSTER INFO tells, but for a primary's lease. */
+static inline bool cluster_is_ok(const struct cluster *cluster) {
+    const struct redirect_state *state = &cluster->state;
+    return state->is_ok && !state->lacks_primaries && !state->lacks_primary && !state->is_held_up;
+}
+
+/* Takes the place of the map that was there. Under a stop of all workers. */
+void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself);
+
+/* Returns the cluster map as replies and redirections show it. is_tls: the client uses TLS. */
+static inline struct map_view cluster_view(const struct cluster *cluster,
+                                           const struct map_peer *peers, bool is_tls) {
+    return (struct map_view){
+        .map = cluster->map,
+        .myself = cluster->myself,
+        .peers = peers,
+        .endpoint = cluster->endpoint,
+        .is_tls = is_tls,
+    };
+}
+
+/* The common case, at little cost: one key, in a slot that is this node's and stays here. False:
+ * cluster_admit() tells. */
+static inline bool cluster_serves(const struct cluster *cluster, const struct request *request) {
+    return request_has_one_key(request) && cluster->state.is_ok &&
+           slot_set_has(&cluster->plain, request->first_slot);
+}
+
+/* Whether requests for some slot are held or slowed. NULL, for no cluster, is allowed. */
+static inline bool cluster_holds_slots(const struct cluster *cluster) {
+    return cluster != NULL && UNLIKELY(cluster->holds.strongest != SLOT_HOLD_NONE);
+}
+
+/* Calls `visit` with the slot of each key and shard channel of the command. */
+void cluster_each_slot(const struct queued_command *command,
+                       void (*visit)(void *context, uint16_t slot), void *context);
+
+enum cluster_admission {
+    CLUSTER_SERVED,           /* here, or it has no keys */
+    CLUSTER_REFUSED,          /* the error is appended */
+    CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
+    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
+};
+
+/* The request of a connection, whose arguments fit. If the answer depends on a store that the
+ * worker has not locked, it is SERVED, and is asked for again later. On the connection's worker. */
+enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
+                                     const struct request *request, struct buffer *error);
+/* The store (a bit) that MULTI needs to queue the request, or 0. While the slot is on its way, its
+ * keys decide whether the client is to go elsewhere. */
+uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
+                                 const struct request *request);
+/* With cluster-allow-cross-slot, EXEC need not name the slot of a watched key. Returns true if
+ * another node may have changed the key since: its slot has left this shard, or the key is missing
+ * here while its slot is migrating. The worker has locked the key's store. */
+bool cluster_lost_watched_key(const struct worker *worker, const struct watched_key *watched);
+/* On a replica: true if another node serves writes to the slot. Then the error is appended. */
+bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
+/* Why a script may not call the command, with these keys, in a cluster; or NULL. *slot: that of its
+ * keys so far, or -1. An error that names the command is written to `text`. */
+const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
+                                   const struct queued_command *command, bool allows_cross_slot,
+                                   int32_t *slot, struct buffer *text);
+
+/* Whether the node is a replica that may read keys only under a lease. */
+bool cluster_reads_under_lease(const struct cluster *cluster);
+/* Answers MOVED to the slot's primary. That is this node itself if it has just been promoted. */
+void cluster_reply_moved(struct connection *connection, uint16_t slot);
+
+/* For a blocked command whose key has gone. If the slot is being moved to another node, appends the
+ * ASK error that sends the client there, and answers true. */
+bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_t slot,
+                             struct buffer *error);
+
+/* The map or its state is another one: blocked commands that wait for a key of a slot that is not
+ * served here any more are answered so. A slot that is on its way keeps them until it has another
+ * owner, unless they name other slots, too. Under a stop of all workers. */
+void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node);
+
+#endif

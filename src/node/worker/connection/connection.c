@@ -1,0 +1,207 @@
+#include "node/worker/connection/connection.h"
+
+#include "base/io/tls/tls_transport.h"
+#include "base/memory.h"
+#include "node/worker/access/login.h"
+#include "node/worker/blocking.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/monitor.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/tracking/trackers.h"
+#include "node/worker/worker.h"
+
+/* ---- lifecycle ---- */
+
+struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix) {
+    int fd = transport->fd;
+    struct connection *connection = memory_alloc_aligned(CONNECTION_ALIGNMENT, sizeof(*connection));
+    memset(connection, 0, sizeof(*connection));
+    connection->home = home;
+    connection->transport = transport_take(transport);
+    connection->flags = is_unix ? CONNECTION_UNIX | CONNECTION_LOCAL : 0;
+    if (!is_unix && network_peer_is_local(fd)) {
+        connection->flags |= CONNECTION_LOCAL;
+    }
+    connection->id = atomic_fetch_add(&home->node->next_client_id, 1) + 1;
+    char address[NETWORK_ADDRESS_BYTES];
+    network_peer_address(fd, address);
+    connection->peer = memory_copy_string(address);
+    network_own_address(fd, address);
+    connection->own = memory_copy_string(address);
+    connection->is_writable = true;
+    list_init(&connection->run_link);
+    list_init(&connection->write_link);
+    list_init(&connection->monitor_link);
+    list_init(&connection->pieces);
+    parser_init(&connection->parser);
+    reply_init(&connection->reply, 2);
+    reply_init(&connection->deferred, 2);
+    connection->created_ms = home->steady_ms;
+    connection->last_active_ms = home->steady_ms;
+    login_reset(connection);
+    connection_limit_reply(connection);
+    quorum_gate_configure(connection);
+    return connection;
+}
+
+void connection_free(struct connection *connection) {
+    ASSERT(!connection->is_away);
+    struct worker *home = connection->home;
+    quorum_gate_abandon(connection);
+    waits_abandon(connection);
+    pubsub_forget(connection);
+    monitor_leave(connection);
+    tracker_close(connection);
+    if (connection->transaction != NULL) {
+        transaction_drop(home, connection);
+    }
+    blocking_forget(connection);
+    connection_end_suspension(connection);
+    quorum_gate_free(connection);
+    list_remove(&connection->run_link);
+    list_remove(&connection->write_link);
+    transport_close(&connection->transport);
+    if (connection->detachment != NULL) {
+        connection->detachment->take(connection->detachment, NULL);
+    }
+    memory_free(connection->replica_words);
+    connection_input_free(connection);
+    connection_pieces_free(connection);
+    reply_free(&connection->reply);
+    reply_free(&connection->deferred);
+    memory_free(connection->peer);
+    memory_free(connection->own);
+    memory_free(connection->name);
+    memory_free(connection->library_name);
+    memory_free(connection->library_version);
+    memory_free(connection);
+}
+
+void connection_close(struct connection *connection) {
+    if (connection->closes) {
+        return;
+    }
+    struct worker *home = connection->home;
+    connection->closes = true;
+    blocking_abandon(connection);
+    list_remove(&connection->link);
+    list_push_back(&home->closing, &connection->link);
+    home->connections_count--;
+    atomic_fetch_sub(&home->node->clients, 1);
+}
+
+void connection_detach(struct connection *connection, struct detachment *detachment) {
+    ASSERT(connection->detachment == NULL);
+    connection->detachment = detachment;
+    connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+}
+
+void connection_suspend(struct connection *connection) {
+    struct worker *home = connection->home;
+    connection->is_suspended = true;
+    atomic_fetch_add(&home->node->blocked_clients, 1);
+    list_push_back(&home->suspended, &connection->run_link);
+}
+
+void connection_end_suspension(struct connection *connection) {
+    if (connection->is_suspended) {
+        connection->is_suspended = false;
+        atomic_fetch_sub(&connection->home->node->blocked_clients, 1);
+        list_remove(&connection->run_link);
+    }
+}
+
+bool connection_is_kept(const struct connection *connection) {
+    return connection->is_suspended ||
+           (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
+}
+
+void connection_close_if_left(struct connection *connection) {
+    tls_transport_read_ahead(&connection->transport);
+    if (transport_peer_has_left(&connection->transport)) {
+        connection_close(connection);
+    }
+}
+
+/* ---- the watch ---- */
+
+/* Takes the loop's events of the socket. A connection with input is queued for the read stage. */
+static void readable(void *context, unsigned events) {
+    struct connection *connection = context;
+    struct worker *home = connection->home;
+    if ((events & LOOP_FAILED) != 0) {
+        connection_close(connection);
+        return;
+    }
+    if ((events & LOOP_WRITE) != 0) {
+        connection->is_writable = true;
+        connection_mark_output(connection);
+        if (!connection->is_away) {
+            connection->is_reading = true;
+        }
+        transport_watch_change(&connection->transport, connection->is_reading ? LOOP_READ : 0);
+    }
+    if ((events & LOOP_READ) == 0) {
+        return;
+    }
+    if (!connection->is_away && connection_is_kept(connection)) {
+        connection_close_if_left(connection);
+        /* A part of a TLS record is no request, and may begin the end: the watch stays on. */
+        if (connection->closes || (transport_is_tls(&connection->transport) &&
+                                   tls_transport_ahead_bytes(&connection->transport) == 0)) {
+            return;
+        }
+    }
+    if (connection->told > 0 && connection->told < CONNECTION_TOLD_MAX) {
+        connection->told++;
+        return;
+    }
+    if (connection->is_away || list_is_linked(&connection->run_link) ||
+        (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
+        /* Its turn has not come yet, or never will: the loop shall not tell of it again and
+         * again. */
+        transport_watch_change(&connection->transport, connection->is_writable ? 0 : LOOP_WRITE);
+        connection->is_reading = false;
+        return;
+    }
+    connection->told = 1;
+    list_push_back(&home->readable, &connection->run_link);
+}
+
+void connection_watch(struct connection *connection) {
+    connection->is_reading = true;
+    transport_watch(&connection->transport, connection->home->loop, LOOP_READ, readable,
+                    connection);
+}
+
+void connection_resume_reading(struct connection *connection) {
+    if (UNLIKELY(!connection->is_reading) && !connection->closes) {
+        connection->is_reading = true;
+        transport_watch_change(&connection->transport,
+                               connection->is_writable ? LOOP_READ : LOOP_READ | LOOP_WRITE);
+    }
+}
+
+size_t connection_memory_bytes(const struct connection *connection) {
+    size_t bytes = sizeof(*connection) + connection->input_capacity +
+                   reply_memory_bytes(&connection->deferred) +
+                   reply_memory_bytes(&connection->reply) + connection_pieces_memory(connection) +
+                   connection->parser.arguments.capacity * sizeof(struct span) +
+                   quorum_gate_bytes(connection) + pubsub_memory_bytes(connection) +
+                   tls_transport_ahead_bytes(&connection->transport);
+    if (connection->tracker != NULL) {
+        bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
+    }
+    if (connection->large != NULL) {
+        bytes += block_occupied_bytes(connection->large);
+    }
+    if (connection->transaction != NULL) {
+        bytes += sizeof(struct transaction) + connection->transaction->queued_bytes +
+                 transaction_watched_bytes(connection->transaction);
+    }
+    if (connection->blocked != NULL) {
+        bytes += sizeof(struct blocked) + queued_command_bytes(&connection->blocked->command);
+    }
+    return bytes;
+}

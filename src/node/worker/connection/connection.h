@@ -1,0 +1,380 @@
+/* Connection: one client. Its socket belongs to its home worker for life; the connection itself
+ * can travel. If its next request finds a store busy, the connection goes to that store's worker,
+ * with the requests that were parsed and the replies so far. So nothing is copied, and the pipeline
+ * stays in order. Only home reads and writes the socket.
+ *
+ *   home -> [parse, run] -> away (in a mailbox or run elsewhere) -> home -> [write]
+ *   home -> waiting for a stop -> home        home -> suspended (CLIENT PAUSE) -> home
+ *   home -> blocked (WAIT, BLPOP) -> home
+ *
+ * Invariants
+ *  1. Requests run in the order in which they arrived; the next one starts when the one before is
+ *     done.
+ *  2. Arguments point into `input` (or into blocks); `input` does not move while requests are
+ *     pending.
+ *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred, and
+ *     the subscriptions, which nobody else does. Under a stop of all workers nobody has it, and all
+ *     of it may be touched.
+ *  4. A connection is freed by home only, when it is at home.
+ *
+ * connection.c holds its life and its watch, connection_input.c reading and parsing,
+ * connection_output.c writing, pushes and output limits.
+ */
+#ifndef TARN_WORKER_CONNECTION_H
+#define TARN_WORKER_CONNECTION_H
+
+#include "base/io/mailbox.h"
+#include "base/io/transport.h"
+#include "base/list.h"
+#include "base/protocol/parser.h"
+#include "base/protocol/reply.h"
+#include "core/execute/transaction.h"
+#include "node/worker/connection/waits.h"
+#include "node/worker/worker_options.h"
+
+#define REQUESTS_MAX 32 /* that are parsed ahead */
+#define CONNECTION_ALIGNMENT 64
+
+/* Input: bytes read and not yet taken. */
+#define INPUT_BYTES ((size_t)32 * 1024)
+/* Bytes that a connection may read and write in one tick; more waits for the next. */
+#define CONNECTION_READ_BYTES_MAX ((size_t)512 * 1024)
+#define CONNECTION_WRITE_BYTES_MAX ((size_t)256 * 1024)
+/* To be told again of input whose turn has not come costs less than to say so, unless it is long in
+ * coming. */
+#define CONNECTION_TOLD_MAX 8
+/* Runs of bytes that one write gathers: replies hold large values by reference. */
+#define CONNECTION_WRITE_PARTS_MAX 32
+/* A reply of so many bytes that was not written at once is put aside as it is. */
+#define OUTPUT_PIECE_BYTES_MIN ((size_t)64 * 1024)
+/* A large value's block has its final size at once as long as all that clients of this worker have
+ * announced and not sent stays below LARGE_ANNOUNCED_BYTES_MAX: nothing is copied, and announcing
+ * without sending cannot take more. Beyond that it starts small and grows fourfold as bytes
+ * arrive. */
+#define LARGE_ANNOUNCED_BYTES_MAX ((size_t)64 * 1024 * 1024)
+#define LARGE_FIRST_BYTES ((size_t)128 * 1024)
+#define LARGE_GROWTH 4
+/* Reply room that an idle connection keeps. */
+#define REPLY_KEPT_BYTES ((size_t)16 * 1024)
+
+struct user;
+struct worker;
+struct subscriptions;
+struct blocked;
+struct long_restore;
+struct quorum_gate;
+struct tracker;
+
+struct request {
+    const struct command_entry *command;   /* NULL: no such command */
+    const struct command_entry *container; /* of an unknown subcommand */
+    uint32_t args_at;                      /* index into spans */
+    uint32_t args_count;
+    uint32_t first_key; /* index of the first key argument, or 0 */
+    uint16_t first_slot;
+    bool has_blocks;
+    bool is_known;     /* looked ahead: command, first_key, first_slot and first_hash are set */
+    bool is_held;      /* has waited for room in an image */
+    bool is_late;      /* has waited for room in the log */
+    bool awaits_store; /* has waited for a busy store */
+    uint8_t tries;     /* how often it has failed to get all its stores: route.h */
+    uint64_t first_hash;
+    size_t bytes; /* of the request on the wire */
+};
+
+/* Requests parsed ahead. Lent from the worker's pool while there are any. */
+struct request_list {
+    struct list link;
+    uint32_t count;
+    uint32_t next; /* the first that has not run */
+    uint32_t spans_count;
+    uint32_t spans_capacity;
+    struct span *spans;
+    struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
+    struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
+    struct request items[REQUESTS_MAX];
+};
+
+enum connection_flag {
+    CONNECTION_AUTHENTICATED = 1 << 0,
+    CONNECTION_CLOSE_AFTER_REPLY = 1 << 1,
+    CONNECTION_MONITOR = 1 << 2,
+    CONNECTION_NO_EVICT = 1 << 3,
+    CONNECTION_NO_TOUCH = 1 << 4,
+    CONNECTION_UNIX = 1 << 5,
+    CONNECTION_REPLY_OFF = 1 << 6,
+    CONNECTION_REPLY_SKIP_NEXT = 1 << 7,
+    CONNECTION_REPLY_SKIP = 1 << 8,
+    CONNECTION_PARSE_FAILED =
+        1 << 9, /* an error follows the pending requests; nothing is read any more */
+    CONNECTION_LOCAL = 1 << 10,       /* the peer is on this machine */
+    CONNECTION_INPUT_LEFT = 1 << 11,  /* there may be a complete request in the input */
+    CONNECTION_PUSHED = 1 << 12,      /* pushes wait in `deferred` for the command's end */
+    CONNECTION_IN_EXEC = 1 << 13,     /* its queued commands run */
+    CONNECTION_HAS_WRITTEN = 1 << 14, /* its output answers changes that may not be safe: gate.h */
+    CONNECTION_FOLLOWS = 1 << 15,     /* its output may show any change of the worker: gate.h */
+    CONNECTION_REPLY_SETTLED = 1 << 16, /* EXEC has taken back what REPLY_OFF and SKIP say */
+    CONNECTION_QUORUM = 1 << 17,        /* its output goes through the quorum gate: quorum_gate.h */
+    CONNECTION_SHOWS_DATA = 1 << 18,    /* and what the running request answers waits for others */
+    CONNECTION_WROTE = 1 << 19,         /* the tick's append will be its last change: WAIT */
+    CONNECTION_READS = 1 << 20,         /* what it answers is a read, whatever it has changed */
+    CONNECTION_IN_SCRIPT = 1 << 21,     /* a script of its runs */
+    CONNECTION_IMPORTS = 1 << 22,       /* it runs scripts of a redis-server: imported_scripts.h */
+    CONNECTION_RESTRICTED = 1 << 23,    /* its user has rules that must be checked: login.h */
+    CONNECTION_ASKING = 1 << 24,        /* the next command was sent here by ASK */
+    CONNECTION_READONLY = 1 << 25,      /* it reads from replicas of a cluster, too */
+    CONNECTION_SERVED = 1 << 26,  /* its output answers as a primary: the lease is to be checked */
+    CONNECTION_WAITED = 1 << 27,  /* its next request has been held: waits.h */
+    CONNECTION_CACHING = 1 << 29, /* CLIENT CACHING holds for the next command */
+};
+
+/* Its commands run in one go, so none of them can wait. */
+#define CONNECTION_IN_GROUP ((unsigned)(CONNECTION_IN_EXEC | CONNECTION_IN_SCRIPT))
+
+/* CLIENT MAINT_NOTIFICATIONS: whether the client wants the pushes, and which address in MOVING. */
+enum maintenance_wish {
+    MAINTENANCE_OFF,
+    MAINTENANCE_BY_IP,
+    MAINTENANCE_BY_NAME,
+    MAINTENANCE_NO_ENDPOINT,
+};
+
+/* Takes over the socket of a client that turns out to be a replica: connection_detach(). */
+struct detachment {
+    /* Takes the transport over, or gets NULL if the client left before. Frees the detachment. Runs
+     * on the connection's home. */
+    void (*take)(struct detachment *detachment, struct transport *transport);
+};
+
+/* What a replica says of itself before its link begins: REPLCONF. */
+struct replica_words {
+    char address[NETWORK_HOST_BYTES]; /* "": the peer's */
+    uint16_t port;                    /* 0: not told */
+    bool wants_file;                  /* rdb-only: an RDB file, and nothing else */
+    bool without_keys;                /* rdb-filter-only: of all that is in it, no data */
+    bool is_valkey;                   /* version: 9 or later */
+    unsigned features;                /* that it knows: core/store/features.h */
+    char nonce[33]; /* of a node of the cluster, and this node's: node_proof.h; "": none */
+    char own_nonce[33];
+};
+
+struct connection {
+    /* What travels: the first cache lines, which a worker that runs its requests touches. */
+    struct mailbox_node mail; /* for travelling */
+    struct list run_link;     /* in the list of the worker that holds it: runnable or waiting */
+    struct worker *home;
+    struct request_list *requests;
+    struct transaction *transaction;     /* NULL until MULTI or WATCH */
+    struct subscriptions *subscriptions; /* NULL until the first; see pubsub.h */
+    unsigned flags;
+    uint32_t database;
+    struct reply reply;
+    const struct command_entry *last_command;
+    const struct user *user; /* login.h */
+    uint64_t commands;
+    struct gather gather;
+    struct blocked *plan;       /* what EXEC wants of the cluster's map, or NULL: node.h */
+    uint64_t last_change;       /* log position behind the last change of its own */
+    struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
+    struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
+
+    /* What stays at home. */
+    _Alignas(CONNECTION_ALIGNMENT) struct list link; /* among its home's connections */
+    struct list write_link; /* in home's list of those with something to write */
+    struct transport transport;
+    bool is_away;
+    bool closes;       /* to be freed when it is at home and the tick's stages are over */
+    bool is_writable;  /* false: the socket was full; wait for it */
+    bool is_gated;     /* its output waits for the log, and its requests with it */
+    bool is_suspended; /* CLIENT PAUSE holds its next request */
+    bool is_reading;   /* the watch looks for input */
+    bool is_mute;      /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
+    enum client_class away_class; /* when it left: only home sees its subscriptions */
+    uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
+    uint32_t turn; /* requests parsed since others had their turn */
+    uint64_t id;
+
+    /* Input. */
+    char *input;
+    size_t input_length;
+    size_t input_capacity;
+    size_t parsed; /* bytes of input that belong to requests already parsed */
+    struct parser parser;
+    struct block *large; /* being collected, or NULL */
+    size_t large_length;
+    size_t large_bytes;     /* collected for arguments of the unfinished request before that one */
+    size_t large_announced; /* bytes of its block counted in the worker's announced_bytes */
+
+    /* Output: the pieces that were put aside, then the reply. Nothing of a piece moves when more
+     * comes, and it is freed when it is out, however far behind the reader stays. */
+    struct list pieces;
+    uint32_t pieces_count;
+    size_t pieces_bytes;
+    size_t sent_bytes;    /* of the first piece, or of the reply if there is none */
+    size_t sent_text;     /* of its buffer */
+    uint32_t sent_blocks; /* of its blocks */
+    size_t sent_of_block;
+    uint64_t gate;           /* log position that the output waits for: gate.h */
+    size_t passed_bytes;     /* of the output: the gate let them pass, but the socket was full */
+    struct reply deferred;   /* pushes that arrived while it was busy */
+    struct blocked *blocked; /* its last request waits for others: blocking.h; or NULL */
+    int64_t soft_limit_since_ms; /* output above the soft limit since; 0: it is not */
+
+    /* Session. */
+    struct detachment *detachment;       /* who takes the socket once the output is out, or NULL */
+    struct replica_words *replica_words; /* or NULL */
+    struct list monitor_link;
+    char *peer;         /* address of the other side, as CLIENT LIST writes it */
+    char *own;          /* and of this side */
+    char *name;         /* CLIENT SETNAME, or NULL */
+    char *library_name; /* CLIENT SETINFO, or NULL */
+    char *library_version;
+    bool follows_redirects; /* CLIENT CAPA redirect: redirection.h */
+    bool is_in_maintenance; /* it was told of a begin, and not yet of the end: maintenance.h */
+    enum maintenance_wish maintenance;
+    int64_t created_ms; /* steady_ms of the worker, as the next one */
+    int64_t last_active_ms;
+    uint64_t read_bytes;
+    uint64_t written_bytes;
+
+    /* Travels, too. It stands last because a request touches little of it. */
+    struct client_waits waits;
+};
+
+/* Takes the transport, which may have no socket: then the connection is never watched. */
+struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix);
+/* At home only. Closes the socket and forgets everything the connection took part in. */
+void connection_free(struct connection *connection);
+/* Closes as soon as it is at home and the stages of the tick are over. Home's thread. */
+void connection_close(struct connection *connection);
+
+/* Ends the connection as a client, but not its socket: as soon as the last reply has been sent,
+ * detachment->take() gets the transport. For PSYNC and its like, at home. Must be the client's last
+ * request (connection_is_at_last_request()), since input that was read is not passed on. */
+void connection_detach(struct connection *connection, struct detachment *detachment);
+
+/* CLIENT PAUSE holds its next request: until that ends it waits in its home's list of such, and
+ * counts as blocked. At home. */
+void connection_suspend(struct connection *connection);
+/* It goes on, or goes; if it was not suspended, nothing changes. */
+void connection_end_suspension(struct connection *connection);
+
+/* Gives back what its input holds; for connection_free(). */
+void connection_input_free(struct connection *connection);
+/* And what of its output was put aside. */
+void connection_pieces_free(struct connection *connection);
+/* What that takes of memory, for connection_memory_bytes(). */
+size_t connection_pieces_memory(const struct connection *connection);
+/* Starts to look for input. */
+void connection_watch(struct connection *connection);
+/* Looks for input again, if that was paused while its requests waited or travelled. */
+void connection_resume_reading(struct connection *connection);
+
+/* Reads what the socket has, within the tick's budget. */
+void connection_read(struct connection *connection);
+/* Fills the request list from the input. True if there is a request to run. */
+bool connection_parse(struct connection *connection);
+/* All requests have run: gives back the list, and the input if it is empty. */
+void connection_requests_done(struct connection *connection);
+/* Writes what there is, within the tick's budget. */
+void connection_write(struct connection *connection);
+/* The connection has output: queue it for the write stage. At home. */
+void connection_mark_output(struct connection *connection);
+/* False: it is about to be closed, and gets no pushes any more. Where it cannot be told, it gets
+ * them. */
+static inline bool connection_takes_pushes(const struct connection *connection) {
+    return !connection->closes &&
+           (connection->is_away || (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0);
+}
+/* The client has chosen its protocol: HELLO. While a command runs, `reply` may have another one,
+ * such as that of a script, but pushes are for the client. */
+void connection_set_protocol(struct connection *connection, int protocol);
+/* Where pushes go: the reply, or the deferred one while a command of its own is under way, here or
+ * away: they go out behind that command's reply. Call connection_pushed() afterwards. */
+struct reply *connection_push_reply(struct connection *connection);
+void connection_pushed(struct connection *connection);
+/* The command is done, at home: what was deferred follows its reply. */
+void connection_take_deferred(struct connection *connection);
+/* Back home: takes over what was deferred. */
+void connection_arrived(struct connection *connection);
+
+/* Counts a command of the connection, and leaves it in the trail: waits.h. */
+static inline void connection_count_command(struct connection *connection,
+                                            const struct command_entry *command) {
+    connection->waits.trail.rows[connection->commands++ % WAITS_TRAIL_COMMANDS] =
+        (uint16_t)command->number;
+}
+
+/* Bytes that are to be sent. */
+static inline size_t connection_output_bytes(const struct connection *connection) {
+    return connection->pieces_bytes + reply_bytes(&connection->reply) - connection->sent_bytes;
+}
+
+/* How far the reply has been sent. */
+static inline struct reply_mark connection_sent_mark(const struct connection *connection) {
+    if (connection->pieces_count != 0) {
+        return (struct reply_mark){0};
+    }
+    return (struct reply_mark){
+        .at = connection->sent_text,
+        .blocks_count = connection->sent_blocks + (connection->sent_of_block > 0),
+    };
+}
+
+static inline struct span *request_args(const struct connection *connection,
+                                        const struct request *request) {
+    return connection->requests->spans + request->args_at;
+}
+
+static inline bool connection_in_multi(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->is_open;
+}
+
+/* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or
+ * the end of CLIENT PAUSE. */
+bool connection_is_kept(const struct connection *connection);
+/* Closes a kept connection whose client has ended its side, even behind requests that wait unread.
+ * The wait may be long, and an element that it took would be lost. At home. */
+void connection_close_if_left(struct connection *connection);
+
+/* Nothing stands behind the request that runs, nor is it one of a transaction. */
+static inline bool connection_is_at_last_request(const struct connection *connection) {
+    return (connection->flags & CONNECTION_IN_EXEC) == 0 &&
+           connection->requests->next + 1 == connection->requests->count &&
+           connection->parsed == connection->input_length;
+}
+
+/* CLIENT REPLY: what the running command answers is not sent. */
+static inline bool connection_is_silent(const struct connection *connection) {
+    return (connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) != 0;
+}
+
+/* The class whose output limits hold. */
+enum client_class connection_class(const struct connection *connection);
+/* Others may have it from here on. */
+void connection_leave(struct connection *connection);
+/* Output from here on is held against the limits before it is written. */
+#define CONNECTION_OUTPUT_CHECK_BYTES ((size_t)16 * 1024)
+/* Has its commands end once their replies are beyond the hard limit of its class. To be called
+ * again when the limits or the class have changed. */
+void connection_limit_reply(struct connection *connection);
+/* Closes the connection, with a line in the log, when its output is over a limit. At home. */
+void connection_check_output_limit(struct connection *connection);
+/* Behind a command, on the worker where it ran: an answer beyond the hard limit is the last one,
+ * for which home then closes the connection. */
+void connection_end_over_limit(const struct worker *worker, struct connection *connection);
+static inline void connection_check_reply(const struct worker *worker,
+                                          struct connection *connection) {
+    if (UNLIKELY(reply_bytes(&connection->reply) >= CONNECTION_OUTPUT_CHECK_BYTES)) {
+        connection_end_over_limit(worker, connection);
+    }
+}
+/* Closes it, wherever it is, with a line in the log, and counts it as such. Home's thread. */
+void connection_close_over_output(struct connection *connection);
+/* Bytes of memory that the connection takes, buffers included. */
+size_t connection_memory_bytes(const struct connection *connection);
+
+void request_list_clear(struct request_list *list);
+void request_list_free(struct request_list *list);
+
+#endif

@@ -1,0 +1,395 @@
+/* Output of connections: writing, pushes, and its limits. */
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/worker/access/login.h"
+#include "node/worker/connection/client_info.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/worker.h"
+
+#include <sys/uio.h>
+
+/* ---- writing ---- */
+
+void connection_mark_output(struct connection *connection) {
+    if (!list_is_linked(&connection->write_link) && !connection->closes) {
+        list_push_back(&connection->home->writable, &connection->write_link);
+    }
+}
+
+/* A reply that was put aside. */
+struct output_piece {
+    struct list link;
+    struct reply reply;
+};
+
+static struct output_piece *first_piece(const struct connection *connection) {
+    return LIST_ENTRY(connection->pieces.next, struct output_piece, link);
+}
+
+/* What is sent next. */
+static const struct reply *first_output(const struct connection *connection) {
+    return LIKELY(list_is_empty(&connection->pieces)) ? &connection->reply
+                                                      : &first_piece(connection)->reply;
+}
+
+/* What is sent next begins anew. */
+static void forget_sent(struct connection *connection) {
+    connection->sent_bytes = 0;
+    connection->sent_text = 0;
+    connection->sent_blocks = 0;
+    connection->sent_of_block = 0;
+}
+
+static void drop_first_piece(struct connection *connection) {
+    struct output_piece *piece = first_piece(connection);
+    list_remove(&piece->link);
+    connection->pieces_count--;
+    connection->pieces_bytes -= reply_bytes(&piece->reply);
+    reply_free(&piece->reply);
+    memory_free(piece);
+    forget_sent(connection);
+}
+
+size_t connection_pieces_memory(const struct connection *connection) {
+    size_t bytes = 0;
+    LIST_FOR_EACH(link, &connection->pieces) {
+        bytes += reply_memory_bytes(&LIST_ENTRY(link, struct output_piece, link)->reply);
+    }
+    return bytes;
+}
+
+void connection_pieces_free(struct connection *connection) {
+    while (!list_is_empty(&connection->pieces)) {
+        drop_first_piece(connection);
+    }
+}
+
+/* Not all has been written: a large reply becomes a piece, and an empty one takes its place. */
+static void put_aside(struct connection *connection) {
+    struct reply *reply = &connection->reply;
+    if (reply_bytes(reply) < OUTPUT_PIECE_BYTES_MIN) {
+        return;
+    }
+    struct output_piece *piece = memory_alloc(sizeof(*piece));
+    list_init(&piece->link);
+    piece->reply = *reply;
+    buffer_shrink(&piece->reply.buffer);
+    reply_init(reply, piece->reply.protocol);
+    reply->bytes_max = piece->reply.bytes_max;
+    list_push_back(&connection->pieces, &piece->link);
+    connection->pieces_count++;
+    connection->pieces_bytes += reply_bytes(&piece->reply);
+    if (connection->quorum != NULL) {
+        quorum_gate_emptied(connection);
+    }
+}
+
+/* Gathers what is to be sent next, at most CONNECTION_WRITE_BYTES_MAX bytes in all. Answers the
+ * parts. */
+static size_t output_parts(const struct connection *connection, struct iovec *parts) {
+    const struct reply *reply = first_output(connection);
+    size_t count = 0;
+    size_t budget = CONNECTION_WRITE_BYTES_MAX;
+    size_t at = connection->sent_text;
+    uint32_t block_index = connection->sent_blocks;
+    size_t of_block = connection->sent_of_block;
+    while (count < CONNECTION_WRITE_PARTS_MAX && budget > 0) {
+        const struct reply_block *next =
+            block_index < reply->blocks_count ? &reply->blocks[block_index] : NULL;
+        size_t text_end = next == NULL ? reply->buffer.length : next->at;
+        char *bytes = NULL;
+        size_t length = 0;
+        if (at < text_end) {
+            bytes = reply->buffer.bytes + at;
+            length = text_end - at < budget ? text_end - at : budget;
+            at += length;
+        } else if (next != NULL) {
+            bytes = next->block->bytes + next->offset + of_block;
+            length = next->length - of_block;
+            if (length > budget) {
+                length = budget;
+            }
+            of_block += length;
+            if (of_block == next->length) {
+                of_block = 0;
+                block_index++;
+            }
+            if (length == 0) {
+                continue;
+            }
+        } else {
+            break;
+        }
+        parts[count++] = (struct iovec){.iov_base = bytes, .iov_len = length};
+        budget -= length;
+    }
+    return count;
+}
+
+/* Notes that so many bytes went out. */
+static void output_sent(struct connection *connection, size_t sent) {
+    const struct reply *reply = first_output(connection);
+    connection->sent_bytes += sent;
+    while (sent > 0) {
+        const struct reply_block *next = connection->sent_blocks < reply->blocks_count
+                                             ? &reply->blocks[connection->sent_blocks]
+                                             : NULL;
+        size_t text_end = next == NULL ? reply->buffer.length : next->at;
+        size_t step = 0;
+        if (connection->sent_text < text_end) {
+            size_t left = text_end - connection->sent_text;
+            step = left < sent ? left : sent;
+            connection->sent_text += step;
+        } else {
+            ASSERT(next != NULL);
+            size_t left = next->length - connection->sent_of_block;
+            step = left < sent ? left : sent;
+            connection->sent_of_block += step;
+            if (connection->sent_of_block == next->length) {
+                connection->sent_of_block = 0;
+                connection->sent_blocks++;
+            }
+        }
+        sent -= step;
+    }
+    if (reply != &connection->reply && connection->sent_bytes == reply_bytes(reply)) {
+        drop_first_piece(connection);
+    }
+}
+
+static void give_away(struct connection *connection) {
+    struct detachment *detachment = connection->detachment;
+    connection->detachment = NULL;
+    detachment->take(detachment, &connection->transport);
+}
+
+static void output_finished(struct connection *connection) {
+    connection_pieces_free(connection);
+    reply_clear(&connection->reply);
+    forget_sent(connection);
+    connection->passed_bytes = 0;
+    if (UNLIKELY(connection->quorum != NULL)) {
+        quorum_gate_emptied(connection);
+        if (!quorum_gate_is_empty(connection)) {
+            return;
+        }
+    }
+    connection->soft_limit_since_ms = 0;
+    if ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
+        if (connection->detachment != NULL && !connection->closes) {
+            give_away(connection);
+        }
+        connection_close(connection);
+    }
+}
+
+/* Writes once of what is to be sent next. wanted: how much it would have been. */
+static struct network_result write_next(struct connection *connection, size_t *wanted) {
+    const struct reply *reply = first_output(connection);
+    if (LIKELY(reply->blocks_count == 0)) {
+        size_t left = reply->buffer.length - connection->sent_text;
+        *wanted = left < CONNECTION_WRITE_BYTES_MAX ? left : CONNECTION_WRITE_BYTES_MAX;
+        return transport_write(&connection->transport, reply->buffer.bytes + connection->sent_text,
+                               *wanted);
+    }
+    struct iovec parts[CONNECTION_WRITE_PARTS_MAX];
+    size_t count = output_parts(connection, parts);
+    *wanted = 0;
+    for (size_t i = 0; i < count; i++) {
+        *wanted += parts[i].iov_len;
+    }
+    struct network_result result = transport_write_parts(&connection->transport, parts, count);
+    connection->home->work.written_block_bytes += result.bytes;
+    return result;
+}
+
+void connection_write(struct connection *connection) {
+    /* An answer that is still being gathered from worker to worker must stay whole. */
+    if (connection->is_away || connection->gather.store_count != 0) {
+        return;
+    }
+    if (!connection->is_writable) {
+        put_aside(connection);
+        return;
+    }
+    size_t left = connection_output_bytes(connection);
+    if (left == 0) {
+        output_finished(connection);
+        return;
+    }
+    size_t wanted = 0;
+    struct network_result result = write_next(connection, &wanted);
+    connection->home->writes++;
+    connection->home->work.writes++;
+    if (result.status != NETWORK_MOVED && result.status != NETWORK_WOULD_BLOCK) {
+        connection_close(connection);
+        return;
+    }
+    if (result.bytes > 0) {
+        connection->last_active_ms = connection->home->steady_ms;
+    }
+    connection->written_bytes += result.bytes;
+    connection->home->work.written_bytes += result.bytes;
+    if (LIKELY(result.bytes == left)) {
+        output_finished(connection);
+        return;
+    }
+    output_sent(connection, result.bytes);
+    connection->passed_bytes = connection_output_bytes(connection);
+    put_aside(connection);
+    if (result.bytes == wanted) {
+        connection_mark_output(connection); /* The budget is used up: the next tick goes on. */
+    } else {
+        connection->is_writable = false;
+        transport_watch_change(&connection->transport,
+                               connection->is_reading ? LOOP_READ | LOOP_WRITE : LOOP_WRITE);
+    }
+}
+
+/* ---- pushes and travel ---- */
+
+/* A command of its own is under way: what is in the reply may be a part of its answer. */
+static bool is_busy(const struct connection *connection) {
+    return connection->is_away || connection->is_gated || connection->home->running == connection ||
+           connection->gather.store_count != 0;
+}
+
+void connection_set_protocol(struct connection *connection, int protocol) {
+    connection->reply.protocol = protocol;
+    connection->deferred.protocol = protocol;
+}
+
+struct reply *connection_push_reply(struct connection *connection) {
+    return is_busy(connection) ? &connection->deferred : &connection->reply;
+}
+
+/* Nothing takes the pushes off while it is busy, and that may be long. */
+static void check_deferred_limit(struct connection *connection) {
+    const struct client_output_limit *limit =
+        &connection->home->node->options->client_output_buffer_limit[connection_class(connection)];
+    if (limit->hard_bytes != 0 && reply_bytes(&connection->deferred) >= (size_t)limit->hard_bytes) {
+        connection_close_over_output(connection);
+    }
+}
+
+void connection_pushed(struct connection *connection) {
+    if (is_busy(connection)) {
+        if (!connection->is_away) {
+            connection->flags |= CONNECTION_PUSHED;
+        } /* Else connection_arrived() sees to it. */
+        if (reply_bytes(&connection->deferred) >= CONNECTION_OUTPUT_CHECK_BYTES) {
+            check_deferred_limit(connection);
+        }
+        return;
+    }
+    connection->flags |= CONNECTION_FOLLOWS;
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
+        quorum_gate_mark(connection->home, connection, true);
+    }
+    connection_mark_output(connection);
+    if (connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES) {
+        connection_check_output_limit(connection);
+    }
+}
+
+void connection_take_deferred(struct connection *connection) {
+    if (UNLIKELY(connection->gather.store_count != 0)) {
+        connection->flags |= CONNECTION_PUSHED; /* They follow the gather's last part. */
+        return;
+    }
+    connection->flags &= ~(unsigned)CONNECTION_PUSHED;
+    if (reply_bytes(&connection->deferred) > 0) {
+        bool is_marked = (connection->flags & CONNECTION_QUORUM) != 0;
+        if (UNLIKELY(is_marked)) {
+            quorum_gate_mark(connection->home, connection, false); /* What they come behind. */
+        }
+        connection->flags |= CONNECTION_FOLLOWS;
+        reply_append(&connection->reply, &connection->deferred);
+        reply_free(&connection->deferred);
+        if (UNLIKELY(is_marked)) {
+            quorum_gate_mark(connection->home, connection, true);
+        }
+        connection_mark_output(connection);
+    }
+}
+
+void connection_leave(struct connection *connection) {
+    connection->is_away = true;
+    connection->away_class = connection_class(connection);
+}
+
+void connection_arrived(struct connection *connection) {
+    connection->is_away = false;
+    connection_take_deferred(connection);
+    connection_mark_output(connection);
+}
+
+/* ---- limits ---- */
+
+enum client_class connection_class(const struct connection *connection) {
+    return pubsub_subscriptions(connection) > 0 ? CLIENT_CLASS_PUBSUB : CLIENT_CLASS_NORMAL;
+}
+
+/* The reply may begin with bytes that were sent, but of no more than OUTPUT_PIECE_BYTES_MIN: see
+ * put_aside(). So what is cut is always over the limit. */
+void connection_limit_reply(struct connection *connection) {
+    int64_t most =
+        connection->home->node->options->client_output_buffer_limit[connection_class(connection)]
+            .hard_bytes;
+    connection->reply.bytes_max = most == 0 ? 0 : (size_t)most + OUTPUT_PIECE_BYTES_MIN;
+}
+
+/* Who has yet to log in hears errors only, and may not make the server keep many of them. */
+static bool is_stranger_with_much(const struct connection *connection) {
+    return login_is_missing(connection) &&
+           connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES;
+}
+
+void connection_check_output_limit(struct connection *connection) {
+    int64_t now_ms = connection->home->steady_ms;
+    const struct client_output_limit *limit =
+        &connection->home->node->options->client_output_buffer_limit[connection_class(connection)];
+    size_t bytes = connection_output_bytes(connection) + quorum_gate_bytes(connection);
+    bool is_over = connection->reply.is_cut ||
+                   (limit->hard_bytes != 0 && bytes >= (size_t)limit->hard_bytes) ||
+                   is_stranger_with_much(connection);
+    if (limit->soft_bytes == 0 || bytes < (size_t)limit->soft_bytes) {
+        connection->soft_limit_since_ms = 0;
+    } else if (connection->soft_limit_since_ms == 0) {
+        connection->soft_limit_since_ms = now_ms;
+    } else if (now_ms - connection->soft_limit_since_ms > limit->soft_seconds * 1000) {
+        is_over = true;
+    }
+    if (is_over) {
+        connection_close_over_output(connection);
+    }
+}
+
+void connection_end_over_limit(const struct worker *worker, struct connection *connection) {
+    enum client_class class = connection->home == worker && !connection->is_away
+                                  ? connection_class(connection)
+                                  : connection->away_class;
+    int64_t most = worker->node->options->client_output_buffer_limit[class].hard_bytes;
+    if (connection->reply.is_cut ||
+        (most != 0 && connection_output_bytes(connection) >= (size_t)most)) {
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    }
+}
+
+void connection_close_over_output(struct connection *connection) {
+    static const char reason[] =
+        " scheduled to be closed ASAP for overcoming of output buffer limits.";
+    if (connection->closes) {
+        return;
+    }
+    if (connection->is_away) {
+        /* The rest of it is another worker's for now. */
+        log_warning("Client id=%llu addr=%s%s", (unsigned long long)connection->id,
+                    connection->peer, reason);
+    } else {
+        client_info_log(LOG_WARNING, "Client ", connection, reason);
+    }
+    atomic_fetch_add(&connection->home->node->clients_over_output, 1);
+    connection_close(connection);
+}

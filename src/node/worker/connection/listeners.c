@@ -1,0 +1,250 @@
+#include "node/worker/connection/listeners.h"
+
+#include "base/io/tls/handshakes.h"
+#include "base/logger.h"
+#include "base/memory.h"
+
+#include <errno.h>
+
+struct adoption {
+    struct post post;
+    struct transport transport;
+    bool is_unix;
+    struct worker *target;
+    const char *refusal; /* what a TLS client is told after its handshake; NULL: it is let in */
+};
+
+static void adopt(struct worker *worker, struct post *post) {
+    struct adoption *adoption = (struct adoption *)post;
+    worker_adopt(worker, &adoption->transport, adoption->is_unix);
+    memory_free(adoption);
+}
+
+/* Tells the client why it is not let in. Best effort: the socket is new, so there is room. */
+static void refuse(struct node *node, struct transport *transport, const char *text) {
+    transport_write(transport, text, strlen(text));
+    transport_close(transport);
+    atomic_fetch_add(&node->connections_rejected, 1);
+}
+
+static bool is_protected(const struct node *node, int fd, bool is_unix) {
+    return node->protected_mode && !users_need_login(&node->users) && !is_unix &&
+           !network_peer_is_local(fd);
+}
+
+/* The error for a new client that may not come in, or NULL. */
+static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
+    if (atomic_load(&node->clients) >= (uint64_t)node->options->maxclients) {
+        return "-ERR max number of clients reached\r\n";
+    }
+    if (is_protected(node, fd, is_unix)) {
+        return "-DENIED Redis is running in protected mode: no password is set for the default "
+               "user, so only clients on this machine are let in. To let in others, set a "
+               "password (CONFIG SET requirepass, or requirepass in the config file), or, where "
+               "the network itself is trusted, switch the mode off from this machine with CONFIG "
+               "SET protected-mode no.\r\n";
+    }
+    return NULL;
+}
+
+/* Counts a new client, and answers its home: the workers take turns. */
+static struct worker *admit(struct listeners *listeners) {
+    struct node *node = listeners->worker->node;
+    atomic_fetch_add(&node->clients, 1);
+    atomic_fetch_add(&node->connections_received, 1);
+    struct worker *target = node->workers[listeners->next_worker];
+    listeners->next_worker = (listeners->next_worker + 1) % node->worker_count;
+    return target;
+}
+
+/* Sends a connection to its home. Any thread. */
+static void send_home(struct adoption *adoption, struct transport *transport) {
+    struct worker *target = adoption->target;
+    adoption->post.run = adopt;
+    adoption->transport = transport_take(transport);
+    if (mailbox_push(&target->newcomers, &adoption->post.mail)) {
+        loop_wake(target->loop);
+    }
+}
+
+/* Lets a new client without TLS in, or refuses it. */
+static void welcome(struct listeners *listeners, int fd, bool is_unix) {
+    struct node *node = listeners->worker->node;
+    struct transport transport;
+    transport_open(&transport, fd);
+    const char *refusal = refusal_of(node, fd, is_unix);
+    if (refusal != NULL) {
+        refuse(node, &transport, refusal);
+        return;
+    }
+    struct worker *target = admit(listeners);
+    /* While a script runs long, its thread is that of all workers. */
+    if (target == listeners->worker || node->busy_error != NULL) {
+        worker_adopt(target, &transport, is_unix);
+        return;
+    }
+    struct adoption *adoption = memory_alloc(sizeof(*adoption));
+    *adoption = (struct adoption){.is_unix = is_unix, .target = target};
+    send_home(adoption, &transport);
+}
+
+/* Called on a thread of the handshakes. transport is NULL if the handshake has failed. */
+static void handshake_has_ended(void *context, struct transport *transport) {
+    struct adoption *adoption = context;
+    struct node *node = adoption->target->node;
+    if (adoption->refusal == NULL && transport != NULL) {
+        send_home(adoption, transport);
+        return;
+    }
+    if (adoption->refusal == NULL) {
+        atomic_fetch_sub(&node->clients, 1);
+    } else if (transport != NULL) {
+        refuse(node, transport, adoption->refusal);
+    }
+    memory_free(adoption);
+}
+
+/* Begins the handshake with a new client of the TLS port. */
+static void welcome_tls(struct listeners *listeners, int fd) {
+    struct node *node = listeners->worker->node;
+    const char *refusal = refusal_of(node, fd, false);
+    if (refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
+        network_close(fd);
+        atomic_fetch_add(&node->connections_rejected, 1);
+        return;
+    }
+    struct adoption *adoption = memory_alloc(sizeof(*adoption));
+    *adoption = (struct adoption){
+        .target = refusal == NULL ? admit(listeners) : listeners->worker,
+        .refusal = refusal,
+    };
+    handshakes_add(listeners->handshakes, fd, handshake_has_ended, adoption);
+}
+
+static void pause_all(struct listeners *listeners) {
+    for (uint32_t i = 0; i < listeners->count; i++) {
+        loop_watch_change(listeners->worker->loop, &listeners->items[i].watch, 0);
+    }
+    listeners->is_paused = true;
+}
+
+void listeners_resume(struct listeners *listeners) {
+    if (!listeners->is_paused) {
+        return;
+    }
+    for (uint32_t i = 0; i < listeners->count; i++) {
+        loop_watch_change(listeners->worker->loop, &listeners->items[i].watch, LOOP_READ);
+    }
+    listeners->is_paused = false;
+}
+
+/* Accepts the clients that wait at a listener, up to its share of the tick. */
+static void acceptable(void *context, unsigned events) {
+    struct listener *listener = context;
+    /* A flood at one of them does not shut the others. */
+    const uint32_t share = TICK_ACCEPTS_MAX / listener->owner->count;
+    (void)events;
+    for (uint32_t i = 0; i < share; i++) {
+        int fd = -1;
+        switch (network_accept(listener->fd, &fd)) {
+        case NETWORK_ACCEPTED:
+            listener->owner->worker->work.accepts++;
+            if (listener->kind == LISTENER_TLS) {
+                welcome_tls(listener->owner, fd);
+            } else {
+                welcome(listener->owner, fd, listener->kind == LISTENER_UNIX);
+            }
+            break;
+        case NETWORK_ACCEPT_NONE:
+            return;
+        case NETWORK_ACCEPT_LIMIT:
+        case NETWORK_ACCEPT_ERROR:
+            log_warning("Accepting client connection: %s", strerror(errno));
+            pause_all(listener->owner);
+            return;
+        }
+    }
+}
+
+static void add(enum listener_kind kind, struct listeners *listeners, int fd) {
+    ASSERT(listeners->count < LISTENERS_MAX);
+    struct listener *listener = &listeners->items[listeners->count++];
+    listener->owner = listeners;
+    listener->fd = fd;
+    listener->kind = kind;
+    loop_watch_start(listeners->worker->loop, &listener->watch, fd, LOOP_READ, acceptable,
+                     listener);
+}
+
+void worker_listen(struct worker *worker, const int *fds, size_t count, int unix_fd) {
+    if (worker->listeners == NULL) {
+        worker->listeners = memory_alloc_zeroed(sizeof(struct listeners));
+        worker->listeners->worker = worker;
+    }
+    for (size_t i = 0; i < count; i++) {
+        add(LISTENER_TCP, worker->listeners, fds[i]);
+    }
+    if (unix_fd >= 0) {
+        add(LISTENER_UNIX, worker->listeners, unix_fd);
+    }
+}
+
+bool listeners_add_tls(struct worker *worker, const int *fds, size_t count) {
+    worker_listen(worker, NULL, 0, -1);
+    struct listeners *listeners = worker->listeners;
+    if (listeners->handshakes == NULL) {
+        listeners->handshakes = handshakes_new(worker->node->tls, LISTENERS_HANDSHAKE_MS);
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (listeners->handshakes != NULL) {
+            add(LISTENER_TLS, listeners, fds[i]);
+        } else {
+            network_close(fds[i]);
+        }
+    }
+    return listeners->handshakes != NULL;
+}
+
+static void close_one(struct listener *listener) {
+    loop_watch_stop(listener->owner->worker->loop, &listener->watch);
+    network_close(listener->fd);
+}
+
+void worker_listen_stop_tcp(struct worker *worker) {
+    struct listeners *listeners = worker->listeners;
+    int unix_fds[LISTENERS_MAX];
+    uint32_t unix_count = 0;
+    if (listeners == NULL) {
+        return;
+    }
+    /* A watch may not move while it runs: those that stay are started anew. */
+    for (uint32_t i = 0; i < listeners->count; i++) {
+        struct listener *listener = &listeners->items[i];
+        if (listener->kind == LISTENER_UNIX) {
+            loop_watch_stop(worker->loop, &listener->watch);
+            unix_fds[unix_count++] = listener->fd;
+        } else {
+            close_one(listener);
+        }
+    }
+    listeners->count = 0;
+    listeners->is_paused = false;
+    for (uint32_t i = 0; i < unix_count; i++) {
+        add(LISTENER_UNIX, listeners, unix_fds[i]);
+    }
+}
+
+void worker_listen_stop(struct worker *worker) {
+    struct listeners *listeners = worker->listeners;
+    if (listeners == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < listeners->count; i++) {
+        close_one(&listeners->items[i]);
+    }
+    if (listeners->handshakes != NULL) {
+        handshakes_free(listeners->handshakes);
+    }
+    memory_free(listeners);
+    worker->listeners = NULL;
+}

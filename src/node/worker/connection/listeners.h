@@ -1,0 +1,45 @@
+/* Listeners: worker 0 accepts, and spreads the connections over the workers in turn. The
+ * listeners share TICK_ACCEPTS_MAX evenly. A client of the TLS port first goes through
+ * base/io/tls/handshakes.h, and counts against maxclients meanwhile.
+ */
+#ifndef TARN_WORKER_LISTENERS_H
+#define TARN_WORKER_LISTENERS_H
+
+#include "base/io/network.h"
+#include "node/worker/worker.h"
+
+/* Each address with a plain and a TLS port, and the unix socket. */
+#define LISTENERS_MAX (2 * NETWORK_LISTENERS_MAX + 1)
+#define LISTENERS_HANDSHAKE_MS 30000
+/* A TLS client that is refused hears why only while there are fewer handshakes than this, since it
+ * takes a descriptor beyond those of maxclients. */
+#define LISTENERS_REFUSALS_MAX 8
+
+enum listener_kind { LISTENER_TCP, LISTENER_TLS, LISTENER_UNIX };
+
+_Static_assert(LISTENERS_MAX <= TICK_ACCEPTS_MAX, "each accepts one in a tick");
+
+struct listener {
+    struct listeners *owner;
+    struct loop_watch watch;
+    int fd;
+    enum listener_kind kind;
+};
+
+struct listeners {
+    struct worker *worker;
+    struct listener items[LISTENERS_MAX];
+    struct handshakes *handshakes; /* NULL until there is a TLS port */
+    uint32_t count;
+    uint32_t next_worker;
+    bool is_paused; /* out of descriptors: goes on with the next period */
+};
+
+/* As worker_listen(), for TLS. False with errno: the sockets are closed, because no thread for
+ * handshakes can be started. */
+bool listeners_add_tls(struct worker *worker, const int *fds, size_t count);
+
+/* Accepts again after a pause. */
+void listeners_resume(struct listeners *listeners);
+
+#endif

@@ -1,0 +1,98 @@
+/* Waits: how long a client's commands wait, and for what. Each wait is counted when it ends, or
+ * when its client leaves: for the client, the command, the worker, SLOWLOG and LATENCY.
+ *
+ *   request -> [held before its run] -> run -> [reply held at a gate] -> written
+ *
+ *  1. A request that does not wait reads no clock. It only leaves its command's number in the
+ *     connection's trail, because its arguments are gone when a gate holds the reply.
+ *  2. The replies of a pipeline wait together. The wait counts for each of their commands, once for
+ *     the client, and once in SLOWLOG, under the last command. Of more than WAITS_TRAIL_COMMANDS
+ *     commands, the last ones stand for all.
+ *  3. Waits of one client may overlap. Its sum counts each moment once.
+ *
+ * Thread: the worker that has the connection. Gates hold replies only at home.
+ */
+#ifndef TARN_WORKER_WAITS_H
+#define TARN_WORKER_WAITS_H
+
+#include "base/buffer.h"
+#include "core/execute/wait_causes.h"
+
+#include <stdint.h>
+
+#define WAITS_TRAIL_COMMANDS 32
+#define WAITS_KEY_BYTES_MAX 64
+/* A worker's own write to the log counts as a wait from this length on. */
+#define WAITS_STALL_US 10000
+
+struct connection;
+struct worker;
+
+/* Remembers a connection's latest commands, so that a later wait can be counted for them. The
+ * ring's index is connection.commands, the number of commands that have run. */
+struct wait_trail {
+    uint16_t rows[WAITS_TRAIL_COMMANDS]; /* command_entry.number; a ring */
+    uint64_t key_commands;               /* connection.commands when the key was kept */
+    uint32_t key_length;                 /* of the whole key */
+    char key[WAITS_KEY_BYTES_MAX];       /* the first key of the command that ran last by then */
+};
+
+/* The commands whose replies wait together: from `first` to before `end`. */
+struct wait_batch {
+    struct wait_trail trail;
+    uint64_t first;
+    uint64_t end;
+};
+
+/* Times are those of executor.clock_us(). */
+struct wait_span {
+    enum wait_cause cause;
+    int64_t since_us;
+    int64_t until_us;
+};
+
+struct client_waits {
+    uint64_t answered; /* commands whose replies have passed a gate, or are in a batch */
+    uint64_t run_us;   /* of all commands, estimated from the runs that were timed */
+    struct wait_trail trail;
+    struct wait_span held;  /* of the next request, with CONNECTION_WAITED */
+    int64_t gated_since_us; /* with is_gated */
+    int64_t counted_until_us;
+    uint64_t wait_us[WAIT_CAUSES];
+};
+
+/* ---- requests ---- */
+
+/* The connection's next request cannot run yet. */
+void waits_hold(struct worker *worker, struct connection *connection, enum wait_cause cause);
+/* The next two are for connections with CONNECTION_WAITED. The request is tried again now. */
+void waits_retry(const struct worker *worker, struct connection *connection);
+/* The request has run, or was refused. Counts its wait up to the last try. */
+void waits_end_hold(struct worker *worker, struct connection *connection);
+
+/* ---- replies ---- */
+
+/* All parsed requests have run. If that was only one, keeps its key for SLOWLOG. A pipeline does
+ * not pay for the copy. */
+void waits_keep_key(struct connection *connection);
+/* Returns the commands that ran since the last batch, or since replies passed a gate. */
+struct wait_batch waits_take_batch(struct connection *connection);
+/* Counts a wait of the batch's replies. */
+void waits_count(struct worker *worker, struct connection *connection,
+                 const struct wait_batch *batch, struct wait_span wait);
+/* The log's gate lets the connection's replies go. */
+void waits_end_gated(struct connection *connection);
+/* Counts a slow write of this worker to the log as a wait of every reply of this tick. */
+void waits_count_stall(struct worker *worker, int64_t duration_us);
+
+/* ---- clients ---- */
+
+/* The client leaves: counts the waits at the log's gate and of its next request. At home. */
+void waits_abandon(struct connection *connection);
+/* The wait that the client is in now, without until_us. Its cause may be WAIT_FOR_NOTHING. At home,
+ * or under a stop. */
+struct wait_span waits_current(const struct connection *connection);
+/* Appends the fields of CLIENT LIST, each with a blank before it. At home, or under a stop. */
+void waits_append_fields(struct buffer *text, const struct connection *connection);
+
+#endif

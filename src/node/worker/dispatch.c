@@ -1,0 +1,794 @@
+#include "node/worker/dispatch.h"
+
+#include "core/commands/wait.h"
+#include "node/worker/access/permission.h"
+#include "node/worker/admission.h"
+#include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/hot/hot_keys.h"
+#include "node/worker/notes.h"
+#include "node/worker/pubsub/monitor.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/long_restore.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/slot_load.h"
+#include "node/worker/steps.h"
+#include "node/worker/tracking/tracking.h"
+#include "node/worker/waiter.h"
+
+/* ---- the run ---- */
+
+__attribute__((always_inline)) static inline struct call
+call_of(struct worker *worker, struct connection *connection,
+        const struct queued_command *command) {
+    return (struct call){
+        .environment = &worker->executor.environment,
+        .command = command->command->command,
+        .database = connection->database,
+        .args = command->args,
+        .args_count = command->args_count,
+        .blocks = command->blocks,
+        .reply = &connection->reply,
+        .now_ms = worker->now_ms,
+        .no_touch = (connection->flags & CONNECTION_NO_TOUCH) != 0,
+        .is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0,
+        .keeps_expired = worker_keeps_expired(worker, command->command->command),
+        .reader = tracking_reader(connection, command->command->command),
+    };
+}
+
+/* Arguments that nobody may see. */
+static uint64_t redacted_of(const struct worker *worker, const struct queued_command *command) {
+    return command->command->command->session != NULL ? worker->redacted_args : 0;
+}
+
+static void tell_monitors(struct worker *worker, const struct connection *connection,
+                          const struct queued_command *command) {
+    if (atomic_load(&worker->node->monitors) == 0) {
+        worker_configure_notes(worker); /* The last monitor may have gone. */
+    } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
+        monitor_feed(worker, connection, command, redacted_of(worker, command));
+    }
+}
+
+/* Tells the slow log and the latency monitor of a command that has run. */
+static void note_duration(struct worker *worker, const struct connection *connection,
+                          const struct queued_command *command, int64_t duration_us) {
+    struct node *node = worker->node;
+    unsigned flags = command->command->command->flags;
+    if ((flags & COMMAND_SKIP_SLOWLOG) == 0) {
+        slow_log_note(node, connection, command, redacted_of(worker, command),
+                      (struct slow_cost){.kind = SLOW_DURATION, .amount = duration_us});
+    }
+    int64_t threshold_ms = node->options->latency_monitor_threshold;
+    if (threshold_ms > 0 && duration_us / 1000 >= threshold_ms && node->latency_event != NULL) {
+        node->latency_event(node, (flags & COMMAND_FAST) != 0 ? "fast-command" : "command",
+                            duration_us / 1000);
+    }
+}
+
+/* Tells COMMANDLOG of a request and its reply, if one of them is large. A threshold of -1 is the
+ * largest one here. */
+static inline void note_sizes(struct worker *worker, const struct connection *connection,
+                              const struct queued_command *command, size_t request_bytes,
+                              size_t written_bytes) {
+    struct node *node = worker->node;
+    if (UNLIKELY(request_bytes >= (size_t)node->options->commandlog_request_larger_than) &&
+        request_bytes != 0) {
+        slow_log_note(node, connection, command, redacted_of(worker, command),
+                      (struct slow_cost){SLOW_LARGE_REQUEST, (int64_t)request_bytes});
+    }
+    if (UNLIKELY(written_bytes >= (size_t)node->options->commandlog_reply_larger_than) &&
+        written_bytes != 0) {
+        slow_log_note(node, connection, command, redacted_of(worker, command),
+                      (struct slow_cost){SLOW_LARGE_REPLY, (int64_t)written_bytes});
+    }
+}
+
+/* Answers DISPATCH_HOLD, and notes what the request waits for. */
+static enum dispatch_outcome hold_for(struct worker *worker, enum wait_cause cause) {
+    worker->hold_cause = cause;
+    return DISPATCH_HOLD;
+}
+
+/* The bookkeeping behind a run that began with executor_begin(). Answers as executor_end(). */
+__attribute__((always_inline)) static inline int64_t finish(struct worker *worker,
+                                                            struct connection *connection,
+                                                            const struct queued_command *command,
+                                                            const struct execution_timer *timer) {
+    int64_t duration_us =
+        executor_end(&worker->executor, command->command, &connection->reply, timer);
+    if (UNLIKELY(duration_us != 0)) {
+        worker->is_late |= duration_us >= WORKER_LATE_US;
+        /* The time of EXEC or of a script includes that of its commands. */
+        if ((connection->flags & CONNECTION_IN_GROUP) == 0) {
+            connection->waits.run_us += (uint64_t)duration_us * timer->weight;
+        }
+    }
+    if (UNLIKELY(notes_may_be_due(worker))) {
+        notes_end_command(worker, connection, command, redacted_of(worker, command));
+    }
+    if (UNLIKELY(hot_keys_count_down(worker))) {
+        hot_keys_note(worker, &(struct hot_run){.connection = connection,
+                                                .command = command,
+                                                .reply_at = timer->reply_at,
+                                                .duration_us = duration_us});
+    }
+    if (UNLIKELY(duration_us >= worker->note_from_us)) {
+        tell_monitors(worker, connection, command);
+        note_duration(worker, connection, command, duration_us);
+    }
+    return duration_us;
+}
+
+static struct session session_of(struct worker *worker, struct connection *connection,
+                                 const struct queued_command *command) {
+    worker->redacted_args = 0;
+    return (struct session){
+        .worker = worker,
+        .connection = connection,
+        .command = command->command,
+        .args = command->args,
+        .args_count = command->args_count,
+        .reply = &connection->reply,
+    };
+}
+
+/* False: it waits, and such a run counts for nothing. */
+static bool run_session(struct worker *worker, struct connection *connection,
+                        const struct queued_command *command, struct session *session) {
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    struct slot_script script = slot_load_begin_script(worker, command);
+    *session = session_of(worker, connection, command);
+    command->command->command->session(session);
+    if (session->waits || session->needs_stop || session->blocked != NULL) {
+        return false;
+    }
+    timer.ignores_error = session->is_no_error;
+    int64_t duration_us = finish(worker, connection, command, &timer);
+    slot_load_end_script(&script, (uint64_t)duration_us * timer.weight);
+    return true;
+}
+
+static bool may_be_long(const struct queued_command *command) {
+    return executor_may_be_long(command->command->command, command->args_count);
+}
+
+/* A script's command that names the script's first key: its slot and hash are known. */
+static void know_key(struct call *call, const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    const struct request *script = &list->items[list->next];
+    uint32_t index = (uint32_t)call->command->keys[0].begin;
+    if (script->first_key != 0 && index != 0 && index < call->args_count &&
+        span_equal(call->args[index], request_args(connection, script)[script->first_key])) {
+        call->first_key = index;
+        call->first_slot = script->first_slot;
+        call->first_hash = script->first_hash;
+    }
+}
+
+/* Notes what the reply waits for after a data command that is no request with one key. With a
+ * quorum, a command of EXEC with one key waits only for its slot, as the same command does
+ * alone. */
+static inline void gate_other_run(const struct worker *worker, struct connection *connection,
+                                  const struct queued_command *command) {
+    const struct command_entry *entry = command->command;
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && entry->has_one_key &&
+        entry->first_key != 0 && entry->first_key < command->args_count) {
+        gate_look(worker, connection, slot_of_key(command->args[entry->first_key]));
+    } else {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+}
+
+/* The common case: a data command whose stores are usable. known: what is known of its first
+ * key. */
+__attribute__((always_inline)) static inline void run_data(struct worker *worker,
+                                                           struct connection *connection,
+                                                           const struct queued_command *command,
+                                                           const struct request *known) {
+    struct call call = call_of(worker, connection, command);
+    call.is_confined = permission_confines(connection, command);
+    if (LIKELY(known != NULL)) {
+        call.first_key = known->first_key;
+        call.first_slot = known->first_slot;
+        call.first_hash = known->first_hash;
+    } else if ((connection->flags & CONNECTION_IN_SCRIPT) != 0) {
+        know_key(&call, connection);
+    }
+    size_t reply_before = reply_bytes(&connection->reply);
+    struct execution_timer timer = executor_begin(&worker->executor, command->command,
+                                                  &connection->reply, may_be_long(command));
+    executor_run(&worker->executor, &call);
+    if (LIKELY(known != NULL && request_has_one_key(known))) {
+        gate_look(worker, connection, known->first_slot);
+    } else {
+        gate_other_run(worker, connection, command);
+    }
+    int64_t duration_us = finish(worker, connection, command, &timer);
+    slot_load_count(
+        worker, &(struct slot_run){.command = command,
+                                   .known = known,
+                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .is_timed = timer.started_us != 0,
+                                   .duration_us = duration_us,
+                                   .weight = timer.weight});
+}
+
+/* Runs MGET or EXISTS in one store after the other: steps.h. If that fails, nothing of the run is
+ * left. */
+static enum dispatch_outcome run_in_steps(struct worker *worker, struct connection *connection,
+                                          const struct queued_command *command) {
+    struct call call = call_of(worker, connection, command);
+    struct execution_timer timer = executor_begin(&worker->executor, command->command,
+                                                  &connection->reply, may_be_long(command));
+    if (!steps_run(worker, &call)) {
+        connection->commands--;
+        return DISPATCH_AGAIN;
+    }
+    connection->flags |= CONNECTION_FOLLOWS;
+    finish(worker, connection, command, &timer);
+    return DISPATCH_DONE;
+}
+
+/* Runs a RESTORE with a large payload for a bounded time. Only its last run counts as a command. */
+static enum dispatch_outcome run_restore(struct worker *worker, struct connection *connection,
+                                         const struct queued_command *command,
+                                         const struct request *request) {
+    struct call call = call_of(worker, connection, command);
+    call.restoring = long_restore_resume(worker, connection, request);
+    size_t reply_before = reply_bytes(&connection->reply);
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    executor_run(&worker->executor, &call);
+    if (call.restoring->is_unfinished) {
+        connection->commands--;
+        long_restore_pause(worker, connection->requests->restore);
+        return hold_for(worker, WAIT_FOR_NOTHING);
+    }
+    connection->flags |= CONNECTION_FOLLOWS;
+    int64_t duration_us = finish(worker, connection, command, &timer);
+    slot_load_count(
+        worker, &(struct slot_run){.command = command,
+                                   .known = request,
+                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .duration_us = duration_us,
+                                   .weight = timer.weight});
+    return DISPATCH_DONE;
+}
+
+/* ---- gathers ---- */
+
+/* A gather's runs but the last are not counted: it is one command. */
+static void run_gather_part(struct worker *worker, struct connection *connection,
+                            const struct queued_command *command, struct gather *gather) {
+    if (command->command->command->session != NULL) {
+        struct session session = session_of(worker, connection, command);
+        session.gather = gather;
+        command->command->command->session(&session);
+        return;
+    }
+    struct call call = call_of(worker, connection, command);
+    call.gather = gather;
+    command->command->command->run(&call);
+}
+
+/* Runs all parts at once. DBSIZE and KEYS have all stores. PUBLISH comes here if the other workers
+ * stand still, or from a script if no other worker has subscribers: route_reach(). */
+static void run_gather(struct worker *worker, struct connection *connection,
+                       const struct queued_command *command) {
+    const struct node *node = worker->node;
+    bool is_alone = worker_is_alone(worker);
+    bool is_pubsub = (command->command->command->flags & COMMAND_PUBSUB) != 0;
+    ASSERT(is_pubsub || worker->locks.usable == node_all_workers(node));
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    struct gather gather = {
+        .store_count = is_alone || !is_pubsub ? node->worker_count : 1,
+        .mark = reply_mark_here(&connection->reply),
+    };
+    if (is_pubsub && gather.store_count > 1) {
+        notices_exchange(node); /* Events of earlier writes come before the message. */
+    }
+    for (; gather.store_index < gather.store_count; gather.store_index++) {
+        struct worker *part = is_alone ? node->workers[gather.store_index] : worker;
+        run_gather_part(part, connection, command, &gather);
+    }
+    finish(worker, connection, command, &timer);
+}
+
+/* Runs the next part of PUBLISH or its like: that of this worker's subscribers. */
+static enum dispatch_outcome gather_step(struct worker *worker, struct connection *connection,
+                                         const struct queued_command *command,
+                                         const struct route *route, struct reply_mark *mark) {
+    const struct node *node = worker->node;
+    struct gather *gather = &connection->gather;
+    if (gather->store_count == 0) {
+        *gather = (struct gather){
+            .store_count = node->worker_count,
+            .mark = reply_mark_here(&connection->reply),
+        };
+    }
+    *mark = gather->mark;
+    uint32_t next = pubsub_next_worker(node, route->target + 1);
+    gather->store_index = next == node->worker_count ? node->worker_count - 1 : route->target;
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    run_gather_part(worker, connection, command, gather);
+    if (!gather_is_last(gather)) {
+        gather->store_index = next;
+        return DISPATCH_AGAIN;
+    }
+    gather->store_count = 0;
+    finish(worker, connection, command, &timer);
+    return DISPATCH_DONE;
+}
+
+/* ---- one command ---- */
+
+static void run(struct worker *worker, struct connection *connection,
+                const struct queued_command *command, const struct request *known) {
+    const struct command *row = command->command->command;
+    if (UNLIKELY((row->flags & COMMAND_GATHERS) != 0)) {
+        run_gather(worker, connection, command);
+    } else if (row->session == NULL) {
+        run_data(worker, connection, command, known);
+    } else {
+        struct session session;
+        bool is_done = run_session(worker, connection, command, &session);
+        ASSERT(is_done);
+    }
+}
+
+/* With `save` rules and without a log, FLUSHALL answers once a snapshot of the empty data is on
+ * disk. Returns the wait for that, or NULL if the reply can leave at once. */
+static struct blocked *save_after_flush(struct connection *connection) {
+    const struct node *node = connection->home->node;
+    return node->save_after_flush == NULL ? NULL : node->save_after_flush(connection);
+}
+
+void dispatch_queued(struct worker *worker, struct connection *connection,
+                     const struct queued_command *queued) {
+    notes_watch_group(worker);
+    run(worker, connection, queued, NULL);
+    if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
+        save_after_flush(connection);
+    }
+}
+
+/* False: its reply comes later, and such a run counts for nothing. It waits for a key, or for what
+ * it has put into *blocked. */
+static bool run_data_or_wait(struct worker *worker, struct connection *connection,
+                             const struct queued_command *command, struct blocked **blocked) {
+    struct call_waiting waiting = {.note = BUFFER_EMPTY};
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    struct call call = call_of(worker, connection, command);
+    call.waiting = &waiting;
+    size_t reply_before = reply_bytes(&connection->reply);
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    executor_run(&worker->executor, &call);
+    connection->flags |= CONNECTION_FOLLOWS;
+    if (waiting.is_wanted) {
+        if (waiter_begin(worker, connection, command, &waiting)) {
+            return false;
+        }
+        reply_error(&connection->reply, "OOM there is not enough memory to wait for this key");
+    }
+    if ((command->command->command->rules & RULE_FLUSHES_ALL) != 0 &&
+        connection->reply.buffer.bytes[mark.at] != '-' &&
+        (*blocked = save_after_flush(connection)) != NULL) {
+        (*blocked)->ran_us = worker->executor.clock_us() - timer.started_us;
+        reply_rewind(&connection->reply, mark);
+        return false;
+    }
+    buffer_free(&waiting.note);
+    int64_t duration_us = finish(worker, connection, command, &timer);
+    slot_load_count(
+        worker, &(struct slot_run){.command = command,
+                                   .written_bytes = reply_bytes(&connection->reply) - reply_before,
+                                   .is_timed = timer.started_us != 0,
+                                   .duration_us = duration_us,
+                                   .weight = timer.weight});
+    return true;
+}
+
+/* A command that may have to wait. Monitors see it when it begins. */
+static enum dispatch_outcome run_waiting(struct worker *worker, struct connection *connection,
+                                         const struct queued_command *command) {
+    struct session session = {.blocked = NULL};
+    bool is_done = command->command->command->session != NULL
+                       ? run_session(worker, connection, command, &session)
+                       : run_data_or_wait(worker, connection, command, &session.blocked);
+    if (is_done) {
+        return DISPATCH_DONE;
+    }
+    connection->commands--;
+    if (session.waits) {
+        return hold_for(worker, WAIT_FOR_STORE);
+    }
+    if ((connection->flags & CONNECTION_WAITED) != 0) {
+        waits_end_hold(worker, connection);
+    }
+    if (session.blocked != NULL) {
+        if (!queued_command_copy(&session.blocked->command, command)) {
+            /* Only the slow log and CLIENT LIST miss the arguments. */
+            session.blocked->command = (struct queued_command){.command = command->command};
+        }
+        session.blocked->redacted_args = worker->redacted_args;
+        blocking_begin(connection, session.blocked);
+    }
+    if (worker->note_from_us == 0) {
+        tell_monitors(worker, connection, command);
+    }
+    return DISPATCH_BLOCK;
+}
+
+static struct queued_command command_of(const struct connection *connection,
+                                        const struct request *request) {
+    return (struct queued_command){
+        .command = request->command,
+        .args = request_args(connection, request),
+        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
+        .args_count = request->args_count,
+    };
+}
+
+/* EXEC with a script among its commands, or a script. */
+static bool runs_script(const struct connection *connection, const struct command *row) {
+    return (row->rules & RULE_RUNS_SCRIPT) != 0 ||
+           ((row->rules & RULE_RUNS_QUEUE) != 0 &&
+            transaction_has_rule(connection, RULE_RUNS_SCRIPT));
+}
+
+/* A script runs beside other workers for as long as it can: node/scripts/isolation.h. */
+static enum dispatch_outcome run_script(struct worker *worker, struct connection *connection,
+                                        const struct queued_command *command) {
+    bool was_alone = worker_is_alone(worker);
+    bool needs_token = !was_alone && (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
+    if (needs_token && !write_token_take(worker)) {
+        connection->commands--;
+        return hold_for(worker, WAIT_FOR_STORE);
+    }
+    struct session session;
+    connection->commands -= !run_session(worker, connection, command, &session);
+    if (needs_token) {
+        write_token_give_back(worker);
+    }
+    if (UNLIKELY(!was_alone && worker->is_alone)) {
+        stop_give_back(worker);
+    }
+    if (UNLIKELY(session.needs_stop)) {
+        return DISPATCH_STOP;
+    }
+    return session.waits ? hold_for(worker, WAIT_FOR_STORE) : DISPATCH_DONE;
+}
+
+/* ASKING holds for the next command, which may be MULTI: then up to EXEC. */
+static void end_asking(struct connection *connection) {
+    if (!connection_in_multi(connection) &&
+        (connection->last_command == NULL ||
+         (connection->last_command->command->rules & RULE_ASKS) == 0)) {
+        connection->flags &= ~(unsigned)CONNECTION_ASKING;
+    }
+}
+
+/* CLIENT REPLY OFF and SKIP: what the command wrote is taken back. */
+static void apply_reply_mode(const struct worker *worker, struct connection *connection,
+                             struct reply_mark mark) {
+    if (connection_is_silent(connection) && (connection->flags & CONNECTION_REPLY_SETTLED) == 0) {
+        reply_rewind(&connection->reply, mark);
+    }
+    if ((connection->flags & CONNECTION_QUORUM) != 0) {
+        quorum_gate_end_request(worker, connection, mark);
+    }
+    connection->flags &= ~(unsigned)(CONNECTION_REPLY_SKIP | CONNECTION_REPLY_SETTLED);
+    end_asking(connection);
+    tracking_end_request(connection);
+    if ((connection->flags & CONNECTION_REPLY_SKIP_NEXT) != 0) {
+        connection->flags &= ~(unsigned)CONNECTION_REPLY_SKIP_NEXT;
+        connection->flags |= CONNECTION_REPLY_SKIP;
+    }
+    /* Pushes come all the same, behind the reply. */
+    if ((connection->flags & CONNECTION_PUSHED) != 0 && connection->home == worker) {
+        connection_take_deferred(connection);
+    }
+}
+
+/* What only tells of the node or the connection has no need of a quorum. */
+static bool shows_data(const struct command *row) {
+    return row->session == NULL || (row->rules & (RULE_MOVES_KEYS | RULE_RUNS_SCRIPT)) != 0 ||
+           ((row->flags & COMMAND_GATHERS) != 0 && (row->flags & COMMAND_PUBSUB) == 0);
+}
+
+static bool shows_no_data(const struct command_entry *entry) {
+    return !shows_data(entry->command);
+}
+
+/* Whether a queued command needs no wait for the whole log. run_data() notes the wait of a data
+ * command, and a session command such as PING or SELECT has nothing to wait for. */
+static bool notes_own_wait(const struct command_entry *entry) {
+    const struct command *row = entry->command;
+    return (row->flags & COMMAND_GATHERS) == 0 &&
+           (row->session == NULL || ((row->flags & COMMAND_FAST) != 0 &&
+                                     (row->flags & COMMAND_PUBSUB) == 0 && !shows_data(row)));
+}
+
+/* Whether the node is a primary of a cluster, whose replies about data need its lease. A node that
+ * is loading has no lease, and only runs commands that show no data, such as WATCH. */
+static inline bool serves_under_lease(const struct worker *worker) {
+    const struct node *node = worker->node;
+    return UNLIKELY(node->cluster != NULL) && node->cluster->is_primary &&
+           (LIKELY(!worker->lacks_lease) || !atomic_load(&node->is_loading));
+}
+
+/* Notes what the reply of EXEC has to wait for: as much as the queued commands would alone, and the
+ * whole log if keys are watched. */
+__attribute__((noinline)) static void note_queue_reply(const struct worker *worker,
+                                                       struct connection *connection) {
+    if (serves_under_lease(worker) && admission_queue_relies_on_lease(worker, connection)) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    const bool has_quorum = (connection->flags & CONNECTION_QUORUM) != 0;
+    const bool watches = transaction_watches(connection);
+    if (!has_quorum || watches || !transaction_all(connection, notes_own_wait)) {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+    const bool runs = connection_in_multi(connection) && !connection->transaction->is_aborted;
+    if (has_quorum && runs && (watches || !transaction_all(connection, shows_no_data))) {
+        /* A transaction may read as well as write. */
+        connection->flags |= CONNECTION_SHOWS_DATA | CONNECTION_READS;
+    }
+}
+
+/* Notes what the command's reply has to wait for, as far as its row tells: the table "When a reply
+ * may leave" in ARCHITECTURE.md. */
+static inline void note_reply(const struct worker *worker, struct connection *connection,
+                              const struct command *row) {
+    if (serves_under_lease(worker) && cluster_needs_lease(row) &&
+        LIKELY(!cluster_reads_without_lease(worker, row))) {
+        connection->flags |= CONNECTION_SERVED;
+    }
+    if (UNLIKELY(row->session != NULL || (row->flags & COMMAND_GATHERS) != 0)) {
+        connection->flags |= CONNECTION_FOLLOWS;
+    }
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0) && shows_data(row)) {
+        connection->flags |= CONNECTION_SHOWS_DATA;
+        /* A script may read as well as write. */
+        if ((row->rules & RULE_RUNS_SCRIPT) != 0) {
+            connection->flags |= CONNECTION_READS;
+        }
+    }
+}
+
+static enum dispatch_outcome execute(struct worker *worker, struct connection *connection,
+                                     const struct request *request, bool is_stopped,
+                                     const struct route *route, struct reply_mark *mark) {
+    unsigned flags = request->command->command->flags;
+    struct queued_command command = command_of(connection, request);
+    gate_begin_group(worker);
+    if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0)) {
+        note_queue_reply(worker, connection);
+    } else {
+        note_reply(worker, connection, request->command->command);
+    }
+    if (UNLIKELY((flags & COMMAND_GATHERS) != 0) && (flags & COMMAND_PUBSUB) != 0 && !is_stopped &&
+        worker->node->worker_count > 1) {
+        return gather_step(worker, connection, &command, route, mark);
+    }
+    if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
+        return run_waiting(worker, connection, &command);
+    }
+    if (runs_script(connection, request->command->command)) {
+        return run_script(worker, connection, &command);
+    }
+    if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
+        return run_in_steps(worker, connection, &command);
+    }
+    if (UNLIKELY(long_restore_is_wanted(request))) {
+        return run_restore(worker, connection, &command, request);
+    }
+    run(worker, connection, &command, request);
+    return DISPATCH_DONE;
+}
+
+/* Adds a request to the queue of MULTI. A full server refuses only commands that need memory, as it
+ * does outside of MULTI. client-query-buffer-limit bounds the queue itself. */
+static void queue(struct worker *worker, struct connection *connection,
+                  const struct request *request) {
+    if ((request->command->command->flags & COMMAND_NO_MULTI) != 0) {
+        admission_reject(worker, connection, request->command,
+                         "ERR Command not allowed inside a transaction");
+        return;
+    }
+    struct queued_command queued = command_of(connection, request);
+    if (UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
+        (queued_command_flags(worker, &queued) & COMMAND_DENY_OOM) != 0) {
+        admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
+        return;
+    }
+    if (UNLIKELY(!transaction_queue(connection->transaction, &queued))) {
+        admission_reject(worker, connection, request->command, PARSER_OUT_OF_MEMORY);
+        return;
+    }
+    reply_status(&connection->reply, "QUEUED");
+    /* A session command has not said yet which arguments are secret. */
+    if (request->command->command->session == NULL) {
+        note_sizes(worker, connection, &queued, request->bytes, 0);
+    }
+}
+
+/* EXEC: what its commands want of the cluster's map is settled before they run, so that a stop does
+ * not wait for it. False: it is not yet. */
+static bool plan_queue(struct worker *worker, struct connection *connection) {
+    const struct node *node = worker->node;
+    if (connection->plan == NULL) {
+        if (node->plan_queue == NULL || !connection_in_multi(connection) ||
+            connection->transaction->is_aborted ||
+            !transaction_has_rule(connection, RULE_CHANGES_MAP)) {
+            return true;
+        }
+        connection->plan = node->plan_queue(worker, connection);
+    }
+    return connection->plan->kind->is_there(connection, connection->plan);
+}
+
+/* Makes room in memory for the request. False: it does not run now, and *outcome says why. */
+static bool make_room(struct worker *worker, struct connection *connection,
+                      const struct request *request, bool is_stopped,
+                      enum dispatch_outcome *outcome) {
+    enum admission admission = admission_for_memory(worker, connection, request);
+    *outcome = admission == ADMISSION_REFUSED ? DISPATCH_DONE : DISPATCH_HOLD;
+    /* While the others stand still for it, it has waited before. */
+    return admission == ADMISSION_GRANTED || (admission == ADMISSION_HELD && is_stopped);
+}
+
+/* What becomes of a request that was admitted. */
+static enum dispatch_outcome proceed(struct worker *worker, struct connection *connection,
+                                     const struct request *request, bool is_stopped,
+                                     const struct route *route, struct reply_mark *mark) {
+    if (UNLIKELY(route->kind == ROUTE_TRAVEL || route->kind == ROUTE_WAIT)) {
+        return route->kind == ROUTE_TRAVEL ? DISPATCH_TRAVEL : hold_for(worker, WAIT_FOR_STORE);
+    }
+    if (UNLIKELY(request_is_queued(connection, request))) {
+        queue(worker, connection, request);
+        return DISPATCH_DONE;
+    }
+    if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0) &&
+        !plan_queue(worker, connection)) {
+        return hold_for(worker, WAIT_FOR_CLUSTER);
+    }
+    enum dispatch_outcome outcome;
+    if (UNLIKELY(!make_room(worker, connection, request, is_stopped, &outcome))) {
+        return outcome;
+    }
+    if (route->kind == ROUTE_STOP) {
+        return DISPATCH_STOP;
+    }
+    if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
+        connection_count_command(connection, request->command);
+    }
+    size_t bytes_before = reply_bytes(&connection->reply);
+    size_t text_before = mark->at;
+    outcome = execute(worker, connection, request, is_stopped, route, mark);
+    if (LIKELY(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK)) {
+        struct queued_command command = command_of(connection, request);
+        /* A gather has moved the mark back to where its first part wrote. */
+        note_sizes(worker, connection, &command, request->bytes,
+                   reply_bytes(&connection->reply) - bytes_before + (text_before - mark->at));
+    }
+    return outcome;
+}
+
+/* The command has its reply. Does what few connections need then. */
+static inline void end_reply(struct worker *worker, struct connection *connection,
+                             struct reply_mark mark) {
+    const unsigned unusual = CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP |
+                             CONNECTION_REPLY_SKIP_NEXT | CONNECTION_PUSHED | CONNECTION_QUORUM |
+                             CONNECTION_ASKING | CONNECTION_CACHING | CONNECTION_WAITED;
+    if (UNLIKELY((connection->flags & unusual) != 0)) {
+        if ((connection->flags & CONNECTION_WAITED) != 0) {
+            waits_end_hold(worker, connection);
+        }
+        apply_reply_mode(worker, connection, mark);
+    }
+}
+
+/* Admits and runs any request. Out of line, so that dispatch_plain() stays short. */
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_any(struct worker *worker, struct connection *connection, const struct request *request,
+             bool is_stopped, const struct route *route) {
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    enum dispatch_outcome outcome = DISPATCH_DONE;
+    /* An error must not follow the first parts of a gather's reply. */
+    switch (UNLIKELY(connection->gather.store_count != 0)
+                ? ADMISSION_GRANTED
+                : admission_decide(worker, connection, request)) {
+    case ADMISSION_GRANTED:
+        outcome = proceed(worker, connection, request, is_stopped, route, &mark);
+        break;
+    case ADMISSION_REFUSED:
+        break;
+    case ADMISSION_SUSPENDED:
+        return DISPATCH_SUSPEND;
+    case ADMISSION_HELD:
+        return DISPATCH_HOLD;
+    }
+    if (LIKELY(outcome == DISPATCH_DONE)) {
+        end_reply(worker, connection, mark);
+    }
+    return outcome;
+}
+
+/* Runs a data command that is admitted, is not queued, and has its stores. It takes the same steps
+ * as in dispatch_any(), without the questions that such a command answers with no. */
+static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
+                                                   struct connection *connection,
+                                                   const struct request *request, bool is_stopped) {
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    enum dispatch_outcome outcome;
+    if (LIKELY(worker->node->store_options->maxmemory == 0) ||
+        make_room(worker, connection, request, is_stopped, &outcome)) {
+        struct queued_command command = command_of(connection, request);
+        connection_count_command(connection, request->command);
+        gate_begin_group(worker);
+        note_reply(worker, connection, request->command->command);
+        size_t bytes_before = reply_bytes(&connection->reply);
+        run_data(worker, connection, &command, request);
+        note_sizes(worker, connection, &command, request->bytes,
+                   reply_bytes(&connection->reply) - bytes_before);
+    } else if (outcome == DISPATCH_HOLD) {
+        return outcome;
+    }
+    end_reply(worker, connection, mark);
+    return DISPATCH_DONE;
+}
+
+enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
+                                       const struct request *request, bool is_stopped,
+                                       const struct route *route) {
+    if (UNLIKELY(worker->is_late)) {
+        worker_read_clock(worker);
+    }
+    connection->last_command = request->command;
+    if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&
+               admission_is_plain(worker, connection, request))) {
+        return dispatch_plain(worker, connection, request, is_stopped);
+    }
+    return dispatch_any(worker, connection, request, is_stopped, route);
+}
+
+void dispatch_answer(struct worker *worker, struct connection *connection,
+                     void (*answer)(struct connection *connection)) {
+    const struct blocked *blocked = connection->blocked;
+    const struct queued_command *command = &blocked->command;
+    struct reply_mark mark = reply_mark_here(&connection->reply);
+    if (blocking_is_for_job(blocked)) {
+        note_reply(worker, connection, command->command->command);
+    }
+    struct execution_timer timer =
+        executor_begin(&worker->executor, command->command, &connection->reply, false);
+    timer.started_us -= timer.started_us == 0 ? 0 : blocked->ran_us;
+    worker->redacted_args = blocked->redacted_args;
+    size_t bytes_before = reply_bytes(&connection->reply);
+    answer(connection);
+    note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
+    int64_t duration_us =
+        executor_end(&worker->executor, command->command, &connection->reply, &timer);
+    connection->waits.run_us += (uint64_t)duration_us * timer.weight;
+    if (UNLIKELY(duration_us >= worker->note_from_us)) {
+        note_duration(worker, connection, command, duration_us);
+    }
+    /* Asked first, because end_reply() ends CLIENT CACHING. */
+    const uint64_t reader = tracking_reader(connection, command->command->command);
+    end_reply(worker, connection, mark);
+    if (UNLIKELY(reader != 0)) {
+        tracking_end_wait(connection, command, reader);
+    }
+    connection_count_command(connection, command->command);
+    worker->work.requests++;
+}

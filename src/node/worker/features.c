@@ -1,0 +1,56 @@
+#include "node/worker/features.h"
+
+#include "base/assertion.h"
+
+void features_init(struct features *features) {
+    int failed = pthread_mutex_init(&features->mutex, NULL);
+    ASSERT(failed == 0);
+    for (int side = 0; side < FEATURES_SIDES; side++) {
+        features->limits[side] =
+            (struct features_limit){.used = FEATURES_KNOWN, .known = FEATURES_KNOWN};
+    }
+}
+
+void features_free(struct features *features) {
+    pthread_mutex_destroy(&features->mutex);
+}
+
+void features_limit(struct features *features, enum features_side side,
+                    const struct features_limit *limit) {
+    pthread_mutex_lock(&features->mutex);
+    features->limits[side] = *limit;
+    /* The node is in another cluster now. */
+    if (side == FEATURES_OF_CLUSTER && limit->used < atomic_load(&features->allowed)) {
+        atomic_store(&features->allowed, limit->used);
+    }
+    if (side == FEATURES_OF_CLUSTER && atomic_load(&features->wanted) <= limit->used) {
+        atomic_store(&features->wanted, 0);
+    }
+    pthread_mutex_unlock(&features->mutex);
+}
+
+static enum features_answer ask_side(const struct features_limit *limit, unsigned level,
+                                     struct buffer *error) {
+    if (limit->known >= level) {
+        return limit->used >= level ? FEATURES_GRANTED : FEATURES_WAIT;
+    }
+    buffer_format(error,
+                  "ERR Nodes of an older version cannot read what this command writes. Upgrade "
+                  "them first: %s",
+                  limit->behind);
+    return FEATURES_REFUSED;
+}
+
+enum features_answer features_ask(struct features *features, unsigned level, struct buffer *error) {
+    enum features_answer answer = FEATURES_GRANTED;
+    pthread_mutex_lock(&features->mutex);
+    for (int side = 0; side < FEATURES_SIDES && answer == FEATURES_GRANTED; side++) {
+        answer = ask_side(&features->limits[side], level, error);
+    }
+    atomic_uint *noted = answer == FEATURES_GRANTED ? &features->allowed : &features->wanted;
+    if (answer != FEATURES_REFUSED && atomic_load(noted) < level) {
+        atomic_store(noted, level);
+    }
+    pthread_mutex_unlock(&features->mutex);
+    return answer;
+}

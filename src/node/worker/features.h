@@ -1,0 +1,53 @@
+/* Features: whether commands may write what earlier versions of Tarn cannot read
+ * (core/store/features.h): once the other nodes of the cluster know it, or, without a cluster, all
+ * replicas do.
+ *
+ *   admission --features_ask()--> limits <--features_limit()-- cluster's thread, replicator's
+ *   thread
+ *
+ * What has been allowed once stays so: an older replica that comes then cannot read the data, and
+ * is refused itself (core/replication/feed.h).
+ *
+ * Thread: any. Lifecycle: features_init(), features_free().
+ */
+#ifndef TARN_WORKER_FEATURES_H
+#define TARN_WORKER_FEATURES_H
+
+#include "base/buffer.h"
+#include "core/store/features.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+/* Who has a say. */
+enum features_side { FEATURES_OF_CLUSTER, FEATURES_OF_REPLICAS, FEATURES_SIDES };
+
+#define FEATURES_NAMES_BYTES 512
+
+struct features_limit {
+    unsigned used;  /* levels up to this one may be written */
+    unsigned known; /* those up to this one, too, as soon as somebody needs them */
+    char behind[FEATURES_NAMES_BYTES]; /* addresses of nodes that know less than this version */
+};
+
+struct features {
+    atomic_uint allowed; /* commands have been allowed to write levels up to this one */
+    atomic_uint wanted;  /* a command waits for this level */
+    pthread_mutex_t mutex;
+    struct features_limit limits[FEATURES_SIDES];
+};
+
+void features_init(struct features *features);
+void features_free(struct features *features);
+
+void features_limit(struct features *features, enum features_side side,
+                    const struct features_limit *limit);
+
+enum features_answer {
+    FEATURES_GRANTED,
+    FEATURES_WAIT,    /* all know it, and the cluster is about to agree: ask again */
+    FEATURES_REFUSED, /* the error, which is appended, names the nodes to upgrade */
+};
+enum features_answer features_ask(struct features *features, unsigned level, struct buffer *error);
+
+#endif

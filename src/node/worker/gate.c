@@ -1,0 +1,347 @@
+#include "node/worker/gate.h"
+
+#include "base/io/clock.h"
+#include "core/commands/effect_codec.h"
+#include "node/worker/blocking.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/notes.h"
+#include "node/worker/slots/replica_expiry.h"
+
+/* A read may change something too: it lets go of what has expired. */
+bool gate_is_write(const struct call *call) {
+    return call->command != NULL &&
+           (call->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+}
+
+static void note_slot(struct worker *worker, uint16_t slot) {
+    uint64_t *changed = &worker->node->slots[slot].changed;
+    if (*changed != GATE_SLOT_OPEN) {
+        *changed = GATE_SLOT_OPEN;
+        worker->changed_slots[worker->changed_count++] = slot;
+    }
+}
+
+static void record(void *context, const struct call *call, const struct place *place,
+                   const struct effect *effect) {
+    struct worker *worker = context;
+    if (worker->running != NULL && gate_is_write(call)) {
+        worker->running->flags |= CONNECTION_HAS_WRITTEN | CONNECTION_WROTE;
+    }
+    struct effect_record entry = {
+        .effect = *effect, .slot = EFFECT_NODE_SLOT, .is_joined = worker->group_is_open};
+    worker->group_is_open = true;
+    if (LIKELY(place != NULL)) {
+        entry.key = place->key;
+        entry.database = place->database;
+        entry.slot = place->slot;
+        note_slot(worker, place->slot);
+        notes_count_key(worker, call, place, effect);
+    } else {
+        worker->has_changed_all = true;
+    }
+    if (effect_write(&worker->batch.bytes, &entry)) {
+        oplog_batch_add_block(&worker->batch, effect->block);
+    }
+}
+
+/* Observes an effect on a replica: logs it unless the log is a copy of the primary's, and remembers
+ * the expiries that the replica's own clients set. */
+static void record_of_replica(void *context, const struct call *call, const struct place *place,
+                              const struct effect *effect) {
+    const struct worker *worker = context;
+    if (worker->node->log != NULL && !worker->node->is_replica) {
+        record(context, call, place, effect);
+    }
+    if (place != NULL && !call->is_of_primary) {
+        replica_expiry_note(worker->node, place, effect);
+    }
+}
+
+void gate_configure(struct worker *worker) {
+    struct call_observer *observer = &worker->executor.environment.observer;
+    observer->context = worker;
+    observer->effect = worker->node->log == NULL ? NULL : record;
+    observer->databases = worker->node->log == NULL ? NULL : notes_count_databases;
+    if (node_is_led(worker->node)) {
+        observer->effect = record_of_replica;
+    } else {
+        replica_expiry_forget(worker);
+    }
+    ASSERT(worker->changed_count == 0 && !worker->has_changed_all);
+    struct node *node = worker->node;
+    const struct store *store = worker->store;
+    worker->locks.changed = 0;
+    for (uint32_t i = 0; i < store->slot_count; i++) {
+        node->slots[store->slot_first + i].changed = 0;
+    }
+    node->all_changed = node->log == NULL ? 0 : oplog_end_position(node->log);
+    LIST_FOR_EACH(link, &worker->connections) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        connection->last_change = connection->last_change == 0 ? 0 : node->all_changed;
+    }
+    quorum_gate_void(worker);
+    read_leases_follow_log(node);
+}
+
+/* What was appended must be seen by a reader whose wish to be told is not seen here. */
+void gate_tell_reader(struct node *node) {
+    if (node->log_grew == NULL) {
+        return;
+    }
+    atomic_thread_fence(memory_order_seq_cst);
+    if (atomic_load_explicit(&node->log_is_awaited, memory_order_relaxed) &&
+        atomic_exchange(&node->log_is_awaited, false)) {
+        node->log_grew(node);
+    }
+}
+
+/* The recorded effects stand before this position of the log: notes that for what they changed. */
+static void settle(struct worker *worker, uint64_t position) {
+    struct node *node = worker->node;
+    worker->group_is_open = false;
+    worker->appended = position;
+    for (uint32_t i = 0; i < worker->changed_count; i++) {
+        node->slots[worker->changed_slots[i]].changed = position;
+    }
+    worker->changed_count = 0;
+    if (UNLIKELY(worker->has_changed_all)) {
+        worker->has_changed_all = false;
+        node->all_changed = position;
+    }
+}
+
+void gate_add(struct worker *worker) {
+    if (oplog_batch_bytes(&worker->batch) != 0) {
+        settle(worker, oplog_add(worker->node->log, &worker->batch));
+    }
+}
+
+/* The worker may write the frame itself. If the disk stalls it there, no gate sees the wait. */
+void gate_append(struct worker *worker) {
+    struct node *node = worker->node;
+    bool has_effects = oplog_batch_bytes(&worker->batch) != 0;
+    if (!has_effects &&
+        (node->log == NULL || LIKELY(worker->appended <= oplog_end_position(node->log)))) {
+        return;
+    }
+    int64_t began_us = clock_coarse_us();
+    if (has_effects) {
+        settle(worker, oplog_append(node->log, &worker->batch, OPLOG_NOW));
+    } else {
+        oplog_seal(node->log, OPLOG_NOW);
+    }
+    int64_t took_us = clock_coarse_us() - began_us;
+    if (UNLIKELY(took_us > WAITS_STALL_US) && node->log_gates) {
+        waits_count_stall(worker, took_us);
+    }
+    if (node->worker_count == 1) {
+        gate_tell_reader(node);
+    } else {
+        gate_progress(node); /* Replies of other workers may wait for what this one has written. */
+    }
+}
+
+static void note_for_quorum(struct connection *connection) {
+    if ((connection->flags & CONNECTION_QUORUM) != 0) {
+        connection->flags |= CONNECTION_SHOWS_DATA;
+    }
+}
+
+void gate_note_data(struct connection *connection) {
+    connection->flags |= CONNECTION_FOLLOWS;
+    note_for_quorum(connection);
+}
+
+void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot) {
+    gate_look(worker, connection, slot);
+    note_for_quorum(connection);
+}
+
+void gate_await_begin(struct node *node) {
+    quorum_await_begin(&node->quorum);
+    if (node->log_grew != NULL) {
+        node->log_grew(node);
+    }
+}
+
+void gate_await_end(struct node *node) {
+    quorum_await_end(&node->quorum);
+}
+
+static bool log_gates(const struct node *node) {
+    return node->log != NULL && node->log_gates;
+}
+
+static bool may_leave(const struct worker *worker, const struct connection *connection) {
+    const struct oplog *log = worker->node->log;
+    return LIKELY(oplog_safe_position(log) >= connection->gate) ||
+           ((connection->flags & CONNECTION_HAS_WRITTEN) == 0 && oplog_error(log) != 0);
+}
+
+/* Output waits for the log. Answers its error once that is so old that who waits is told, or 0. */
+static int due_error(struct worker *worker) {
+    int error = log_gates(worker->node) ? oplog_error(worker->node->log) : 0;
+    if (error == 0) {
+        worker->gated_due_us = DEADLINE_NEVER;
+        return 0;
+    }
+    if (worker->gated_due_us == DEADLINE_NEVER) {
+        worker->gated_due_us = deadline_us_in(GATE_FAILURE_MS);
+        deadlines_add(worker, worker->gated_due_us);
+    }
+    return worker->gated_due_us <= clock_monotonic_us() ? error : 0;
+}
+
+/* The connection's output so far waits for nothing any more. */
+static void let_pass(struct connection *connection) {
+    connection->waits.answered = connection->commands;
+    connection->gate = 0;
+    connection->flags &= ~(unsigned)(CONNECTION_HAS_WRITTEN | CONNECTION_FOLLOWS);
+}
+
+bool gate_holds(struct worker *worker, struct connection *connection) {
+    const struct node *node = worker->node;
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
+        return quorum_gate_holds(worker, connection);
+    }
+    if (!log_gates(node)) {
+        gate_note_change(worker, connection);
+        let_pass(connection);
+        return false;
+    }
+    /* What was let go before and did not fit into the socket goes on. */
+    if (connection->passed_bytes > 0 &&
+        connection_output_bytes(connection) <= connection->passed_bytes) {
+        return false;
+    }
+    gate_carry(worker, connection);
+    if (LIKELY(may_leave(worker, connection))) {
+        let_pass(connection);
+        return false;
+    }
+    if (connection->gather.store_count != 0) {
+        return true; /* The last reply is not whole. Its end brings the connection here again. */
+    }
+    /* Asks to be woken, then looks again: the log may have gone on in between. */
+    atomic_store(&worker->awaits_log, true);
+    if (may_leave(worker, connection)) {
+        let_pass(connection);
+        return false;
+    }
+    connection->is_gated = true;
+    connection->waits.gated_since_us = worker->executor.clock_us();
+    list_push_back(&worker->gated, &connection->write_link);
+    due_error(worker); /* It may have failed before, and tell of nothing new. */
+    return true;
+}
+
+static void deny(struct worker *worker, struct reply *reply, int error) {
+    size_t at = reply->buffer.length;
+    reply_error_format(reply, "MISCONF Errors writing to the AOF file: %s: the outcome is unknown",
+                       strerror(error));
+    executor_count_error(&worker->executor,
+                         span_of(reply->buffer.bytes + at + 1, reply->buffer.length - at - 3));
+}
+
+struct reply_mark gate_first_held(const struct connection *connection) {
+    const struct reply *reply = &connection->reply;
+    const size_t held_bytes = connection_output_bytes(connection) - connection->passed_bytes;
+    const size_t all_bytes = reply_bytes(reply);
+    struct reply_mark mark = {.at = held_bytes < all_bytes ? all_bytes - held_bytes : 0};
+    while (mark.blocks_count < reply->blocks_count &&
+           reply->blocks[mark.blocks_count].at < mark.at) {
+        mark.at -= reply->blocks[mark.blocks_count++].length;
+    }
+    return mark;
+}
+
+void gate_deny_each(struct connection *connection, const struct reply *held, int error) {
+    for (struct reply_mark begin = {0}, next; begin.at < held->buffer.length; begin = next) {
+        next = reply_skip(held, begin);
+        char type = held->buffer.bytes[begin.at];
+        if (type == '-' || type == '>') {
+            reply_append_part(&connection->reply, held, begin, next);
+        } else {
+            deny(connection->home, &connection->reply, error);
+        }
+    }
+}
+
+/* Replaces each reply that waits for the log by an error. */
+static void deny_answers(struct connection *connection, int error) {
+    struct reply *reply = &connection->reply;
+    const struct reply_mark first = gate_first_held(connection);
+    struct reply held;
+    reply_init(&held, reply->protocol);
+    reply_append_part(&held, reply, first, reply_mark_here(reply));
+    reply_rewind(reply, first);
+    gate_deny_each(connection, &held, error);
+    reply_free(&held);
+}
+
+/* Ends the connection's wait at the gate, and writes its output. */
+static void let_go(struct connection *connection) {
+    waits_end_gated(connection);
+    list_remove(&connection->write_link);
+    connection->is_gated = false;
+    let_pass(connection);
+    connection->passed_bytes = connection_output_bytes(connection);
+    if (connection->closes) {
+        return;
+    }
+    if (UNLIKELY(connection->quorum != NULL)) {
+        quorum_gate_configure(connection); /* A quorum may have been set during the wait. */
+    }
+    connection_write(connection);
+    if (!connection->closes && (connection->flags & CONNECTION_PUSHED) != 0) {
+        connection_take_deferred(connection);
+    }
+    if (connection->blocked != NULL && connection->blocked->is_over) {
+        blocking_finish(connection);
+    }
+}
+
+void gate_open_step(struct worker *worker) {
+    worker->gated_may_go = false;
+    if (LIKELY(list_is_empty(&worker->gated))) {
+        return;
+    }
+    const struct node *node = worker->node;
+    atomic_store(&worker->awaits_log, true);
+    int error = due_error(worker);
+    for (struct list *link = worker->gated.next; link != &worker->gated;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
+        link = link->next;
+        bool must_wait = !connection->closes && log_gates(node) && !may_leave(worker, connection);
+        if (must_wait && error == 0) {
+            continue;
+        }
+        if (worker_has_no_writes_left(worker)) {
+            worker->gated_may_go = true;
+            break;
+        }
+        if (must_wait) {
+            deny_answers(connection, error);
+        }
+        let_go(connection);
+    }
+    if (list_is_empty(&worker->gated)) {
+        atomic_store(&worker->awaits_log, false);
+        worker->gated_due_us = DEADLINE_NEVER;
+    }
+}
+
+void gate_progress(void *context) {
+    struct node *node = context;
+    gate_tell_reader(node);
+    /* The progress must be seen by a worker whose wish to be woken is not seen here. */
+    atomic_thread_fence(memory_order_seq_cst);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct worker *worker = node->workers[i];
+        if (worker != NULL && atomic_load_explicit(&worker->awaits_log, memory_order_relaxed) &&
+            atomic_exchange(&worker->awaits_log, false)) {
+            loop_wake(worker->loop);
+        }
+    }
+}

@@ -1,0 +1,130 @@
+/* Gate: what a tick changed goes into the log, and no reply leaves before the log holds what it
+ * shows.
+ *
+ *   execute -> effects -> batch -> append -> [position is safe?] -> write
+ *                                             \-> gated: waits for the log's progress
+ *
+ * With several workers, the batch goes into the log's open frame whenever a worker releases its
+ * stores. The first worker whose replies need that frame appends it.
+ *
+ * A reply waits for what it looked at, its own and others' changes alike: so a read shows nothing
+ * that a crash could take back. For a command of one key that is the last change of the key's slot;
+ * all other output waits for the last change of the stores that its worker has used
+ * (CONNECTION_FOLLOWS). While its output waits for the log, a connection runs no further requests,
+ * and pushes for it are deferred. Output that waits for other members of a quorum, too, goes
+ * through the quorum gate instead, behind which requests run on (quorum_gate.h).
+ *
+ * While the log cannot be written or synced, only answers to changes wait: new changes are refused,
+ * and reads go on, with what they would show had the disk not failed. After GATE_FAILURE_MS an
+ * error comes in the place of what waits, and says that the outcome is unknown: the change was made
+ * here, and is written first when the disk takes writes again. That goes for all answers of one
+ * pipeline that wait together.
+ *
+ * node->log is NULL while nothing reads a log. It is set and cleared under a stop of all workers.
+ */
+#ifndef TARN_WORKER_GATE_H
+#define TARN_WORKER_GATE_H
+
+#include "node/worker/connection/quorum_gate.h"
+
+/* Shorter troubles of the disk are not told to those whose changes are under way. */
+#define GATE_FAILURE_MS 1000
+
+/* Has this worker's effects recorded, or not, as node->log says, whose positions may be of another
+ * log than before. Under a stop, for each worker. */
+void gate_configure(struct worker *worker);
+
+/* The effects to come are not of the group of those before: another request, another key that
+ * goes. */
+static inline void gate_begin_group(struct worker *worker) {
+    worker->group_is_open = false;
+    worker->group_is_watched = false;
+}
+
+/* The call is of a command that may write: a client that is told of an effect of others need not
+ * know what became of it. */
+bool gate_is_write(const struct call *call);
+
+/* Moves what was recorded into the log's open frame, before the worker releases its stores. */
+void gate_add(struct worker *worker);
+/* Appends what was recorded, and the open frame if this worker's replies wait for it. */
+void gate_append(struct worker *worker);
+/* Somebody may wait for what replicas report, until gate_await_end(). Their links listen at once
+ * from now on. */
+void gate_await_begin(struct node *node);
+void gate_await_end(struct node *node);
+
+/* Others may have appended what this worker's replies show from here on. */
+static inline void gate_follow(struct worker *worker) {
+    if (worker->node->log != NULL) {
+        worker->appended = oplog_open_position(worker->node->log);
+    }
+}
+
+/* In node.slots, changed: by the worker that has the store, and not in the log yet. */
+#define GATE_SLOT_OPEN UINT64_MAX
+
+static inline void gate_raise(struct connection *connection, uint64_t position) {
+    if (connection->gate < position) {
+        connection->gate = position;
+    }
+}
+
+/* A command of one key has run, and may have changed its slot. */
+static inline void gate_look(const struct worker *worker, struct connection *connection,
+                             uint16_t slot) {
+    const struct node *node = worker->node;
+    uint64_t changed = node->slots[slot].changed;
+    if (changed == GATE_SLOT_OPEN || worker->has_changed_all) {
+        connection->flags |= CONNECTION_FOLLOWS;
+    } else {
+        gate_raise(connection, changed > node->all_changed ? changed : node->all_changed);
+    }
+}
+
+/* What the connection has changed has been appended. */
+static inline void gate_note_change(const struct worker *worker, struct connection *connection) {
+    if ((connection->flags & CONNECTION_WROTE) != 0) {
+        connection->flags &= ~(unsigned)CONNECTION_WROTE;
+        connection->last_change = worker->appended;
+    }
+}
+
+/* The connection leaves for another worker, or its output is to leave: the tick has been
+ * appended. */
+static inline void gate_carry(const struct worker *worker, struct connection *connection) {
+    gate_note_change(worker, connection);
+    if ((connection->flags & CONNECTION_FOLLOWS) != 0) {
+        connection->flags &= ~(unsigned)CONNECTION_FOLLOWS;
+        gate_raise(connection, worker->appended);
+    }
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
+        quorum_gate_settle(worker, connection);
+    }
+}
+
+/* Makes the running request's reply wait like a read of several keys. For a reply that shows data,
+ * although the command's row does not say so. */
+void gate_note_data(struct connection *connection);
+/* The same for a reply that shows only one slot, whose store the worker has locked. */
+void gate_note_slot(const struct worker *worker, struct connection *connection, uint16_t slot);
+
+/* Something is there for whoever reads the log, or asks replicas. */
+void gate_tell_reader(struct node *node);
+
+/* True: the connection's output must wait; it has been put among those that do. */
+bool gate_holds(struct worker *worker, struct connection *connection);
+/* Lets go of what is safe now: it is written. */
+void gate_open_step(struct worker *worker);
+
+/* Returns where the output begins that has not passed the gate. Earlier bytes wait only for the
+ * socket. They must stay as they are, because the transport may have encrypted them already. */
+struct reply_mark gate_first_held(const struct connection *connection);
+/* Appends a MISCONF error to the connection's output for each reply in `held`. Errors and pushes
+ * are appended unchanged. At home. */
+void gate_deny_each(struct connection *connection, const struct reply *held, int error);
+
+/* The log made progress: wakes the workers that wait for it. Any thread. */
+void gate_progress(void *node);
+
+#endif

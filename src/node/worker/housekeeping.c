@@ -1,0 +1,165 @@
+#include "node/worker/housekeeping.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/worker/connection/client_eviction.h"
+#include "node/worker/connection/listeners.h"
+#include "node/worker/hot/hot_keys.h"
+#include "node/worker/notes.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/serving.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/digesting.h"
+#include "node/worker/slots/loading.h"
+#include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/slot_notices.h"
+#include "node/worker/tracking/tracking.h"
+#include "node/worker/worker.h"
+
+#include <stdio.h>
+#include <sys/prctl.h>
+
+void housekeeping_start(struct worker *worker) {
+    char name[16];
+    snprintf(name, sizeof(name), "worker-%u", worker->index);
+    prctl(PR_SET_NAME, name);
+    worker->memory = memory_thread_find();
+}
+
+/* An idle connection gives back what it keeps for speed. */
+static void trim(struct connection *connection) {
+    struct reply *reply = &connection->reply;
+    if (reply_bytes(reply) == 0 && reply->buffer.capacity > REPLY_KEPT_BYTES) {
+        reply_free(reply);
+    }
+}
+
+/* Closes the connection if its client has left, is idle for too long, or is over its output
+ * limit. */
+static void sweep_one(struct worker *worker, struct connection *connection) {
+    int64_t timeout_ms = worker->node->options->timeout * 1000;
+    if (connection->is_away) {
+        return;
+    }
+    /* What it sent behind the held request waits unread, so the loop does not tell of its end. */
+    if (connection_is_kept(connection) && !connection->is_reading) {
+        connection_close_if_left(connection);
+        if (connection->closes) {
+            return;
+        }
+    }
+    connection_check_output_limit(connection);
+    if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
+        connection_class(connection) == CLIENT_CLASS_NORMAL &&
+        (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection)) {
+        log_verbose("Closing idle client");
+        connection_close(connection);
+        return;
+    }
+    trim(connection);
+}
+
+/* Looks at a tenth of the connections per period: one timer instead of one per connection. */
+static void sweep(struct worker *worker) {
+    uint32_t count = worker->connections_count / (1000 / HOUSEKEEPING_PERIOD_MS);
+    count = count < HOUSEKEEPING_SWEEP_MIN ? HOUSEKEEPING_SWEEP_MIN : count;
+    for (uint32_t i = 0; i < count && !list_is_empty(&worker->connections); i++) {
+        /* The first goes to the end: the list itself remembers where the sweep is. */
+        struct list *link = list_pop_front(&worker->connections);
+        list_push_back(&worker->connections, link);
+        sweep_one(worker, LIST_ENTRY(link, struct connection, link));
+    }
+}
+
+/* Once a worker has nothing to do, what it keeps for speed is of no use. */
+static void rest(struct worker *worker) {
+    bool rests = worker->executor.commands_processed ==
+                 atomic_load_explicit(&worker->commands_seen, memory_order_relaxed);
+    if (rests && !worker->rests) {
+        memory_forget_freed();
+    }
+    worker->rests = rests;
+}
+
+static void publish_counters(struct worker *worker) {
+    atomic_store_explicit(&worker->commands_seen, worker->executor.commands_processed,
+                          memory_order_relaxed);
+    atomic_store_explicit(&worker->changes_seen, worker->executor.changes, memory_order_relaxed);
+    atomic_store_explicit(&worker->read_bytes_seen, worker->read_bytes, memory_order_relaxed);
+    atomic_store_explicit(&worker->written_bytes_seen, worker->written_bytes, memory_order_relaxed);
+    atomic_store_explicit(&worker->ticks_seen, worker->ticks, memory_order_relaxed);
+    atomic_store_explicit(&worker->busy_us_seen, worker->busy_ns / 1000, memory_order_relaxed);
+}
+
+/* Whether the next tick is to go on with the store's housekeeping at once. */
+static bool has_chores(const struct worker *worker) {
+    return !list_is_empty(&worker->store->graveyard) || worker->evicts_on ||
+           serving_is_due(worker) || cutting_has_work(worker) || loading_has_work(worker) ||
+           digesting_has_work(worker);
+}
+
+void housekeeping_of_store(struct worker *worker, bool is_urgent) {
+    if (UNLIKELY(worker->node->worker_count > 1) &&
+        !locks_take_own(worker, is_urgent || worker->cut != NULL || worker->loader != NULL)) {
+        return;
+    }
+    if (!list_is_empty(&worker->store->graveyard)) {
+        store_bury_step(worker->store, TICK_BURIED_ELEMENTS_MAX);
+    }
+    if (UNLIKELY(atomic_load_explicit(&worker->node->is_loading, memory_order_relaxed))) {
+        loading_step(worker);
+    } else if (LIKELY(!worker->log_has_failed)) {
+        removal_expire_step(worker);
+        removal_evict_step(worker);
+        if (UNLIKELY(worker->drop_due_ms != 0)) {
+            moved_slots_step(worker);
+        }
+    }
+    shapes_fit(&worker->store->shapes, worker->store->heap.used_bytes);
+    tracking_step(worker, worker->store);
+    if (!digesting_step(worker)) {
+        cutting_step(worker);
+    }
+    if (worker->cron_is_due) {
+        removal_publish(worker);
+    }
+    if (has_chores(worker)) {
+        atomic_store(&worker->has_chores, true);
+    }
+    locks_release(worker);
+}
+
+void housekeeping_tick(struct worker *worker) {
+    worker_publish_memory(worker);
+    if (!worker->cron_is_due) {
+        return;
+    }
+    worker->cron_is_due = false;
+    worker->cron_runs++;
+    worker->steady_ms = clock_monotonic_us() / 1000;
+    sweep(worker);
+    if (worker->listeners != NULL) {
+        listeners_resume(worker->listeners);
+    }
+    notices_settle_losses(worker);
+    client_eviction_step(worker);
+    hot_keys_cron(worker);
+    rest(worker);
+    publish_counters(worker);
+    if (worker->index == 0) {
+        if (worker->node->measure_memory != NULL) {
+            worker->node->measure_memory(worker->node);
+        }
+        if (worker->node->cluster != NULL) {
+            slot_notices_look(worker->node);
+            notes_look(worker);
+        } else {
+            notes_pay_padding(worker);
+        }
+        if (worker->node->cron != NULL) {
+            worker->node->cron(worker->node);
+        }
+    }
+}

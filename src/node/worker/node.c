@@ -1,0 +1,123 @@
+#include "node/worker/node.h"
+
+#include "base/io/clock.h"
+#include "base/io/files.h"
+#include "base/io/memory_disk.h"
+#include "base/memory.h"
+#include "node/worker/worker.h"
+
+#include <errno.h>
+
+int node_disk_error(const struct node *node) {
+    int error = node->log == NULL || !node->log_gates ? 0 : oplog_error(node->log);
+    if (node_log_is_at_max(node) || file_lacks_room(error)) {
+        return ENOSPC;
+    }
+    if (error == 0 && atomic_load(&node->refuses_writes)) {
+        return atomic_load(&node->refuses_for_room) ? ENOSPC : EIO;
+    }
+    return error;
+}
+
+uint64_t node_heap_bytes(const struct node *node) {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        bytes += atomic_load_explicit(&node->workers[i]->heap_bytes, memory_order_relaxed);
+    }
+    return bytes;
+}
+
+uint64_t node_used_memory(const struct node *node) {
+    return node_heap_bytes(node) +
+           atomic_load_explicit(&node->memory_other_bytes, memory_order_relaxed);
+}
+
+uint64_t node_counted_memory(const struct node *node) {
+    return node_heap_bytes(node) +
+           atomic_load_explicit(&node->memory_counted_bytes, memory_order_relaxed);
+}
+
+bool node_is_over_memory_by(const struct node *node, int64_t bytes) {
+    int64_t limit = node->store_options->maxmemory;
+    return limit != 0 && (int64_t)node_counted_memory(node) > limit + bytes;
+}
+
+/* ---- measuring ---- */
+
+uint64_t node_log_memory(const struct node *node) {
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        bytes += atomic_load_explicit(&node->workers[i]->batch_bytes, memory_order_relaxed);
+    }
+    if (node->log != NULL) {
+        struct oplog_figures figures;
+        oplog_figures_read(node->log, &figures);
+        bytes += figures.pending_bytes + figures.unsynced_bytes + figures.spare_bytes;
+    }
+    return bytes;
+}
+
+uint64_t node_log_memory_all(const struct node *node) {
+    uint64_t bytes = node_log_memory(node);
+    return node->log_memory == NULL ? bytes : bytes + memory_disk_bytes(node->log_memory);
+}
+
+/* Memory that workers allocate and that is not data: for images and for the log. The server's other
+ * threads have an arena of their own, which memory_totals_read() tells apart. */
+static uint64_t own_bytes_of_workers(const struct node *node) {
+    return atomic_load_explicit(&node->cutting_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&node->former_log_bytes, memory_order_relaxed) +
+           node_log_memory_all(node);
+}
+
+static int64_t thread_bytes(const struct node *node) {
+    int64_t bytes = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        bytes += atomic_load_explicit(&node->workers[i]->thread_bytes, memory_order_relaxed);
+    }
+    return bytes;
+}
+
+/* With the mutex. Other threads free images and log buffers meanwhile. What the allocator has still
+ * counted must not seem to be data: that would evict keys. So the server's own bytes are read
+ * before and after the allocator's figures, and the higher number is left out. */
+static void measure_memory(struct node *node) {
+    int64_t begin_us = clock_monotonic_us();
+    int64_t thread = thread_bytes(node);
+    uint64_t held = 0;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        held += atomic_load_explicit(&node->workers[i]->heap_held_bytes, memory_order_relaxed);
+    }
+    uint64_t own_before = own_bytes_of_workers(node);
+    struct memory_totals totals;
+    memory_totals_read(&totals);
+    uint64_t own_after = own_bytes_of_workers(node);
+    uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
+    uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
+    atomic_store_explicit(&node->memory_other_bytes, other, memory_order_relaxed);
+    atomic_store_explicit(&node->memory_counted_bytes, other > own ? other - own : 0,
+                          memory_order_relaxed);
+    /* Last, since these two make others believe the figures. */
+    atomic_store_explicit(&node->memory_measured_thread, thread, memory_order_release);
+    atomic_store_explicit(&node->memory_measured_us, begin_us, memory_order_release);
+}
+
+void node_measure_memory(struct node *node) {
+    int64_t now_us = clock_monotonic_us();
+    pthread_mutex_lock(&node->memory_mutex);
+    /* Nothing to do if another worker has measured while this one waited for the mutex. */
+    if (atomic_load_explicit(&node->memory_measured_us, memory_order_relaxed) <= now_us) {
+        measure_memory(node);
+    }
+    pthread_mutex_unlock(&node->memory_mutex);
+}
+
+void node_refresh_memory(struct node *node) {
+    int64_t measured_us = atomic_load_explicit(&node->memory_measured_us, memory_order_acquire);
+    int64_t measured = atomic_load_explicit(&node->memory_measured_thread, memory_order_acquire);
+    if (node->measure_memory != NULL &&
+        (clock_monotonic_us() - measured_us >= NODE_MEMORY_KEPT_US ||
+         measured - thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {
+        node->measure_memory(node);
+    }
+}

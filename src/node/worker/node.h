@@ -1,0 +1,250 @@
+/* Node: what the workers of one process share. Constant after startup, but for atomics and what is
+ * written under a stop of all workers.
+ */
+#ifndef TARN_WORKER_NODE_H
+#define TARN_WORKER_NODE_H
+
+#include "base/io/background.h"
+#include "core/access/users.h"
+#include "core/commands/command.h"
+#include "core/oplog/oplog.h"
+#include "core/replication/quorum.h"
+#include "core/store/keyspace.h"
+#include "node/worker/access/denial_log.h"
+#include "node/worker/connection/client_links.h"
+#include "node/worker/features.h"
+#include "node/worker/session/slow_log.h"
+#include "node/worker/stop.h"
+#include "node/worker/worker_options.h"
+#include "node/worker/write_token.h"
+
+#include <stdatomic.h>
+
+struct command;
+struct connection;
+struct server;
+struct worker;
+struct disk;
+struct oplog;
+struct cluster;
+struct scripts;
+struct cutting;
+struct loading;
+struct applying;
+struct digesting;
+struct hot_keys;
+struct hot_tracking;
+struct key_holds;
+struct slot_load;
+struct tls;
+struct tls_options;
+struct trackers;
+struct transport;
+
+/* Room for a word, the longest name of a host, and a port. */
+#define NODE_REDIRECTION_BYTES 288
+
+/* CLIENT PAUSE. */
+enum pause_mode { PAUSE_NONE, PAUSE_WRITE, PAUSE_ALL };
+
+/* One image at a time: whose turn it is; cutting.h. */
+struct cutting_turn {
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    bool is_taken;
+    uint32_t waiting;
+};
+
+/* Figures of a slot that each request needs. */
+struct node_slot {
+    uint64_t changed; /* log position behind the slot's last change: gate.h */
+    /* Of requests and their replies: slot_load.h. */
+    uint32_t read_bytes;
+    uint32_t written_bytes;
+};
+
+struct node {
+    struct keyspace *keyspace;
+    const struct command_table *commands;
+    const struct worker_options *options;
+    const struct store_options *store_options;
+    const struct tls_options *tls_options;
+    struct tls *tls; /* base/io/tls/tls.h */
+    struct background *background;
+    uint32_t worker_count;
+    struct worker *workers[KEYSPACE_STORES_MAX];
+    struct stop stop;
+    struct write_token write_token;
+    struct server *server;   /* for the server layer's session commands */
+    struct scripts *scripts; /* for node/scripts/ */
+    struct cluster *cluster; /* NULL: the node is in none: cluster.h */
+    /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
+     * answers what EXEC waits for before it runs. The worker is woken when that is there. The
+     * server layer's. */
+    struct blocked *(*plan_queue)(struct worker *worker, struct connection *connection);
+    /* Called after FLUSHALL. Answers the wait for the snapshot that the reply needs, or NULL. Set
+     * by the server layer; NULL where there is none. */
+    struct blocked *(*save_after_flush)(struct connection *connection);
+    /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. On any worker. The server
+     * layer's. */
+    void (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
+    struct users users; /* written under a stop */
+    struct denial_log denials;
+    bool protected_mode; /* written under a stop */
+    struct slow_log slow_log;
+    struct hot_keys *hot_keys;         /* NULL: keys are not sampled */
+    struct hot_tracking *hot_tracking; /* of the last HOTKEYS START, or NULL; under a stop */
+    struct features features;
+    struct oplog *log;             /* NULL: nothing reads a log; written under a stop */
+    const struct disk *log_memory; /* where the log is if it is in memory, or NULL; likewise */
+    atomic_bool log_gates; /* replies wait for the log: appendonly is on; written under a stop */
+    struct node_slot slots[SLOTS]; /* each for the worker that has its store */
+    struct slot_load *slot_loads;  /* what clients cost in each; NULL: not counted: slot_load.h */
+    uint64_t all_changed; /* log position behind the last change of node scope; under a stop */
+    struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
+    /* Replicas that read the log and report nothing, so that no quorum counts them: those that said
+     * SYNC, such as redis-cli --replica. */
+    atomic_uint_least32_t silent_replicas;
+    struct loading *loading;         /* what the node begins with, while it is loaded, or NULL */
+    int64_t loading_refuses_from_us; /* monotonic clock: requests wait until then */
+    struct cutting *cutting;         /* of the snapshot being taken, or NULL; under a stop */
+    struct cutting_turn cutting_turn;
+    struct applying *applying;   /* NULL: it has not been a replica; written under a stop */
+    struct digesting *digesting; /* NULL: nobody compares; set before the workers run */
+    struct trackers *trackers;   /* NULL: no client has tracked; written under a stop */
+    struct key_holds *key_holds; /* keys whose writes wait; NULL: none ever do */
+    atomic_bool is_replica;      /* the log is another node's; written under a stop */
+    uint64_t demotions;          /* how often it has become a replica; changes under a stop */
+    /* The data is that of a redis-server, the log its own; written under a stop, never together
+     * with is_replica. */
+    atomic_bool follows_redis;
+    /* The error that names the primary, or "": redirection.h. Written under a stop. */
+    char redirection[NODE_REDIRECTION_BYTES];
+    /* A command or another event took long enough for latency-monitor-threshold: for the server
+     * layer's LATENCY; or NULL. Called by any worker, at any time. */
+    void (*latency_event)(struct node *node, const char *event, int64_t duration_ms);
+    /* Why the connection may not run this COMMAND_PROTECTED command, or NULL: the server layer's
+     * answer; NULL allows all. Called by any worker, at any time. */
+    const char *(*protected_refusal)(const struct node *node, const struct connection *connection,
+                                     const struct command *command);
+    /* Appends why the log must not grow now, and what helps: sentences. The server layer's; called
+     * by any worker while node_log_is_at_max(). */
+    void (*describe_shortage)(struct node *node, struct buffer *text);
+    /* The log has grown, or more of it is written, and log_is_awaited was set: for who reads it; or
+     * somebody begins to wait for what replicas report. By
+     * any worker or thread of the log, must not wait; NULL: nobody does. Written before the workers
+     * start. */
+    void (*log_grew)(struct node *node);
+    atomic_bool log_is_awaited;
+    struct client_links links; /* without read: there are none; written before the workers start */
+    /* A client's input begins with a request for the metrics. True: the server layer has taken the
+     * transport. Called on the connection's home; NULL: every client speaks RESP. */
+    bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
+    /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS, for the server layer; or NULL. */
+    void (*cron)(struct node *node);
+
+    /* A script runs long: what others are answered; else NULL. By the worker that runs it, while
+     * all others stand still. */
+    const char *busy_error;
+
+    atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
+    atomic_uint_least64_t next_client_id;
+    atomic_uint_least32_t clients; /* connected */
+    atomic_uint_least64_t connections_received;
+    atomic_uint_least64_t connections_rejected;
+    atomic_uint_least32_t monitors;             /* connections in MONITOR mode */
+    atomic_uint_least64_t monitor_workers;      /* bits of the workers that are their home */
+    atomic_uint_least64_t subscriber_workers;   /* bits of the workers with any topic: pubsub.h */
+    atomic_uint_least64_t evicted_clients;      /* closed for maxmemory-clients */
+    atomic_uint_least64_t clients_over_output;  /* closed for client-output-buffer-limit */
+    atomic_uint_least64_t clients_over_query;   /* and for client-query-buffer-limit */
+    atomic_uint_least32_t blocked_clients;      /* blocking.h, CLIENT PAUSE */
+    atomic_uint_least32_t blocked_with_timeout; /* those of them that do not wait without end */
+    atomic_uint_least64_t quorum_timeouts;      /* replies whose outcome was unknown */
+    atomic_uint_least64_t quorum_messages_lost; /* pushes left out for want of a quorum */
+    atomic_uint_least64_t link_read_bytes;      /* from the primary, and ... */
+    atomic_uint_least64_t link_written_bytes;   /* ... to replicas */
+    atomic_int pause_mode;                      /* enum pause_mode */
+    atomic_int_least64_t pause_until_ms;        /* clock_monotonic_us() / 1000 */
+    /* Refreshes the next two, which the stores' heaps are not part of: node_measure_memory().
+     * Called by any worker; NULL: they stay as they are. */
+    void (*measure_memory)(struct node *node);
+    atomic_uint_least64_t memory_other_bytes;    /* in use */
+    atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */
+    pthread_mutex_t memory_mutex;                /* taken by the worker that measures */
+    atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
+    atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
+    atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
+    atomic_uint_least64_t former_log_bytes; /* of a log that node.log left, until it is closed */
+    atomic_bool active_expire_is_off;       /* DEBUG SET-ACTIVE-EXPIRE 0 */
+    atomic_bool is_loading;                 /* the data is not whole yet: LOADING */
+    /* From this position of the log on writes are refused: the disk is full, or log-size-max is
+     * reached; 0: nowhere. */
+    atomic_uint_least64_t log_end_max;
+    atomic_uint_least64_t deletions_end; /* up to which those with RULE_DELETES go on then */
+    atomic_bool is_cut_off;              /* a replica whose link is down: perhaps MASTERDOWN */
+    atomic_bool is_incomplete;           /* a replica that waits for images: LOADING */
+    atomic_bool refuses_writes;          /* the last snapshot failed: MISCONF */
+    atomic_bool lacks_base; /* a promoted node's copied data is not on disk yet: replica_copy.h */
+    atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
+    atomic_bool refuses_for_room; /* it lacked room, which deletions give */
+};
+
+/* What happens to the data is another node's business: clients may not change it, nothing expires
+ * by itself. */
+static inline bool node_is_led(const struct node *node) {
+    return node->is_replica || node->follows_redis;
+}
+
+/* The slot's store, in a set of stores. */
+static inline uint64_t node_store_bit(const struct node *node, uint16_t slot) {
+    return UINT64_C(1) << node->keyspace->owners[slot];
+}
+
+/* A bit for each worker, or for each store. */
+static inline uint64_t node_all_workers(const struct node *node) {
+    return UINT64_MAX >> (KEYSPACE_STORES_MAX - node->worker_count);
+}
+_Static_assert(KEYSPACE_STORES_MAX == 64, "sets of workers are 64 bits");
+
+/* The log must not grow now: what wants to write to it is refused, or waits. */
+static inline bool node_log_is_at_max(const struct node *node) {
+    uint64_t max = atomic_load_explicit(&node->log_end_max, memory_order_relaxed);
+    return max != 0 && node->log != NULL && oplog_end_position(node->log) >= max;
+}
+
+/* 0, or the errno for which the node keeps no writes now: ENOSPC if its disk is full, or the log
+ * has reached log-size-max; else the disk fails. Any thread. */
+int node_disk_error(const struct node *node);
+
+/* Bytes that the data takes, as the workers published them last. Any thread. */
+uint64_t node_heap_bytes(const struct node *node);
+/* Bytes in use: what INFO calls used_memory. */
+uint64_t node_used_memory(const struct node *node);
+/* Bytes in use for data and clients: what maxmemory limits. What the server needs for itself is not
+ * among them: log, images, RDB files, links to other nodes. Redis leaves out its buffers for
+ * replicas and for the append only file. */
+uint64_t node_counted_memory(const struct node *node);
+/* The latter is more than maxmemory, or so many bytes more than that. */
+bool node_is_over_memory_by(const struct node *node, int64_t bytes);
+static inline bool node_is_over_memory(const struct node *node) {
+    return node_is_over_memory_by(node, 0);
+}
+
+/* The memory outside the stores' heaps is measured again after this time. Measuring takes some tens
+ * of microseconds. */
+#define NODE_MEMORY_KEPT_US 2000
+/* It is measured earlier if the workers have freed so much since. */
+#define NODE_MEMORY_FREED_BYTES ((int64_t)32 * 1024)
+
+/* Bytes of the log that are in memory because they are not on disk yet, or will be used again. */
+uint64_t node_log_memory(const struct node *node);
+/* The same, and the log itself if it is a log in memory. */
+uint64_t node_log_memory_all(const struct node *node);
+/* Measures what is in use beside the stores' heaps. For node->measure_memory. */
+void node_measure_memory(struct node *node);
+/* Has it measured unless the last figure is still good. Before a decision against a client or a
+ * key, which a figure of the past must not cause. */
+void node_refresh_memory(struct node *node);
+
+#endif

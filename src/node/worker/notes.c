@@ -1,0 +1,283 @@
+#include "node/worker/notes.h"
+
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/pubsub/monitor.h"
+
+#include <ctype.h>
+
+/* ---- change notes ---- */
+
+static bool writes_change_notes(const struct node *node) {
+    return node->log != NULL && node->log_gates && !node->is_replica;
+}
+
+/* Adds the note to the worker's open group, or as a new group if there is none. */
+static void add_change(struct worker *worker, const struct note_change *change) {
+    if (!writes_change_notes(worker->node)) {
+        return;
+    }
+    struct buffer room = BUFFER_EMPTY;
+    const struct effect_record record = {
+        .effect = note_effect(&(struct note){.kind = NOTE_CHANGE, .change = *change}, &room),
+        .slot = EFFECT_NODE_SLOT,
+        .is_joined = worker->group_is_open,
+    };
+    effect_write(&worker->batch.bytes, &record);
+    buffer_free(&room);
+    worker->group_is_open = true;
+}
+
+void notes_write_change(struct worker *worker, const struct note_change *change) {
+    gate_begin_group(worker);
+    add_change(worker, change);
+    gate_begin_group(worker);
+}
+
+void notes_describe_client(const struct connection *connection, struct note_change *change,
+                           struct buffer *room) {
+    const size_t client_at = room->length;
+    note_append_word(room, span_of_string(connection->peer));
+    const size_t name_at = room->length;
+    if (connection->name != NULL) {
+        note_append_word(room, span_of_string(connection->name));
+    }
+    const size_t user_at = room->length;
+    note_append_word(room, span_of_string(connection->user->name));
+    change->client = span_of(room->bytes + client_at, name_at - client_at);
+    change->name = span_of(room->bytes + name_at, user_at - name_at);
+    change->user = span_of(room->bytes + user_at, room->length - user_at);
+}
+
+static const char *name_of(enum databases_change change) {
+    return change == DATABASES_ALL_FLUSHED ? "FLUSHALL"
+           : change == DATABASES_FLUSHED   ? "FLUSHDB"
+                                           : "SWAPDB";
+}
+
+/* The gravest change of a group names its note. The keys of a flush are the removed ones. */
+void notes_count_databases(void *context, const struct call *call, enum databases_change change,
+                           uint64_t keys) {
+    struct worker *worker = context;
+    notes_watch_group(worker);
+    if (worker->databases_change == DATABASES_SWAPPED && change != DATABASES_SWAPPED) {
+        worker->databases_keys = 0;
+    }
+    if (change > worker->databases_change || (change == DATABASES_FLUSHED && keys > 0)) {
+        worker->flushed_database = call->database;
+    }
+    if (change > worker->databases_change) {
+        worker->databases_change = change;
+    }
+    if (change != DATABASES_SWAPPED || worker->databases_change == DATABASES_SWAPPED) {
+        worker->databases_keys += keys;
+    }
+}
+
+/* A flush inside EXEC or a script is noted under its own name. Its arguments name the command
+ * around it. Those of FLUSHDB end with the database, unless that is 0. */
+static void add_databases_change(struct worker *worker, const struct note_change *origin) {
+    struct buffer arguments = BUFFER_EMPTY;
+    struct note_change change = *origin;
+    change.command = span_of_string(name_of(worker->databases_change));
+    change.keys = worker->databases_keys;
+    if (span_equal(change.command, origin->command)) {
+        buffer_append_span(&arguments, origin->arguments);
+    } else {
+        buffer_append_string(&arguments, "(in ");
+        buffer_append_span(&arguments, origin->command);
+        buffer_append_string(&arguments, origin->arguments.length == 0 ? "" : " ");
+        buffer_append_span(&arguments, origin->arguments);
+        buffer_append_byte(&arguments, ')');
+    }
+    if (worker->databases_change == DATABASES_FLUSHED && worker->flushed_database != 0) {
+        buffer_format(&arguments, "%s(db %u)", arguments.length == 0 ? "" : " ",
+                      worker->flushed_database);
+    }
+    change.arguments = buffer_span(&arguments);
+    add_change(worker, &change);
+    buffer_free(&arguments);
+}
+
+/* A group that flushes and also changes many keys gets both notes. Readers take the keys of the
+ * first one for those of the flush. */
+void notes_end_group(struct worker *worker, const struct note_change *origin) {
+    if (worker->databases_change != DATABASES_KEPT) {
+        add_databases_change(worker, origin);
+    }
+    struct note_change change = *origin;
+    change.keys =
+        writes_change_notes(worker->node) ? key_tally_count(&worker->group_keys).written : 0;
+    if (change.keys > NOTE_KEYS_MIN) {
+        add_change(worker, &change);
+    }
+    gate_begin_group(worker);
+    key_tally_free(&worker->group_keys);
+    worker->group_is_watched = false;
+}
+
+void notes_describe_command(const struct span *args, uint32_t args_count,
+                            struct note_change *change, struct buffer *room) {
+    note_append_word(room, args[0]);
+    const size_t name_length = room->length;
+    for (size_t i = 0; i < name_length; i++) {
+        room->bytes[i] = (char)toupper((unsigned char)room->bytes[i]);
+    }
+    note_append_arguments(room, args + 1, args_count - 1);
+    change->command = span_of(room->bytes, name_length);
+    change->arguments = span_of(room->bytes + name_length, room->length - name_length);
+}
+
+/* A command that is answered while a script is busy must leave the script's group alone. */
+void notes_end_command(struct worker *worker, const struct connection *connection,
+                       const struct queued_command *command, uint64_t redacted) {
+    if ((connection->flags & CONNECTION_IN_GROUP) != 0 || worker->node->busy_error != NULL) {
+        return;
+    }
+    struct span args[1 + NOTE_ARGUMENTS_MAX] = {span_of_string(command->command->full_name)};
+    for (uint32_t i = 1; i < command->args_count && i <= NOTE_ARGUMENTS_MAX; i++) {
+        args[i] =
+            argument_is_redacted(redacted, i) ? span_of_string(REDACTED_TEXT) : command->args[i];
+    }
+    struct buffer command_room = BUFFER_EMPTY;
+    struct buffer client_room = BUFFER_EMPTY;
+    struct note_change origin = {.keys = 0};
+    notes_describe_command(args, command->args_count, &origin, &command_room);
+    notes_describe_client(connection, &origin, &client_room);
+    notes_end_group(worker, &origin);
+    buffer_free(&command_room);
+    buffer_free(&client_room);
+}
+
+void notes_flush_all(struct worker *worker, const struct note_change *origin) {
+    const struct keyspace *keyspace = worker->node->keyspace;
+    struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
+    gate_begin_group(worker);
+    for (uint32_t i = 0; i < keyspace->database_count; i++) {
+        if (keyspace_keys(keyspace, i) > 0) {
+            call_emit_to_database(
+                &call, &(struct effect){.kind = EFFECT_DATABASE_FLUSH, .number = (int64_t)i});
+        }
+    }
+    if (call.changes > 0) {
+        notes_count_databases(worker, &call, DATABASES_ALL_FLUSHED, call.changes);
+        notes_end_group(worker, origin);
+    }
+    worker->executor.changes += call.changes;
+}
+
+/* ---- slots notes ---- */
+
+/* The note gets a frame of its own, outside of any worker's batch. */
+void notes_write_slots(struct node *node) {
+    const struct cluster *cluster = node->cluster;
+    if (node->log == NULL || node_is_led(node) || !cluster->is_primary) {
+        return;
+    }
+    struct buffer room = BUFFER_EMPTY;
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    const struct note note = {
+        .kind = NOTE_SLOTS, .slots = cluster->noted, .slots_after = cluster->whole};
+    effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(&note, &room),
+                                                       .slot = EFFECT_NODE_SLOT});
+    atomic_store(&node->cluster->noted_position, oplog_append(node->log, &batch, OPLOG_NOW));
+    oplog_batch_free(&batch);
+    buffer_free(&room);
+    gate_progress(node);
+}
+
+static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
+    cluster->noted = *slots;
+    atomic_store(&cluster->is_noted, true);
+}
+
+void notes_trust_map(const struct node *node, bool is_log_empty) {
+    if (node->cluster != NULL && (is_log_empty || atomic_load(&node->cluster->is_noted))) {
+        set_noted(node->cluster, &node->cluster->whole);
+    }
+}
+
+/* Notes which slots the node imports by hand. True: one of them is new. */
+static bool follow_imports(struct cluster *cluster) {
+    struct slot_set importing = {.bits = {0}};
+    bool has_new = false;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (cluster->map->slots[slot].importer == cluster->myself) {
+            slot_set_add(&importing, slot);
+            has_new |= !slot_set_has(&cluster->importing, slot);
+        }
+    }
+    cluster->importing = importing;
+    return has_new;
+}
+
+/* A writer's note is written even if the log is at its maximum: it must precede the next write. */
+void notes_follow_map(struct node *node, struct cluster *cluster, const struct slot_set *before,
+                      bool is_writer) {
+    if (!is_writer) {
+        /* A primary of an earlier version writes no notes, so the map must tell of losses. */
+        struct slot_set lost = *before;
+        slot_set_remove_all(&lost, &cluster->whole);
+        slot_set_remove_all(&cluster->noted, &lost);
+        return;
+    }
+    if (follow_imports(cluster) || memcmp(&cluster->noted, &cluster->whole, SLOT_SET_BYTES) != 0) {
+        notes_write_slots(node);
+    }
+    set_noted(cluster, &cluster->whole);
+}
+
+void notes_learn(const struct node *node, const struct effect *effect) {
+    struct note note;
+    if (node->cluster != NULL && note_read(effect, &note) && note.kind == NOTE_SLOTS) {
+        set_noted(node->cluster, &note.slots_after);
+    }
+}
+
+/* Whether the worker may append a note that no request has caused. */
+static bool may_write_unasked(const struct worker *worker) {
+    return worker->node->log != NULL && !worker->is_paused && !worker->log_has_failed &&
+           !worker->lacks_lease && !node_log_is_at_max(worker->node);
+}
+
+/* Writes nothing while a client waits for replicas. A GETACK follows each frame then, so the log
+ * would owe padding again at once. */
+void notes_pay_padding(const struct worker *worker) {
+    struct node *node = worker->node;
+    if (!may_write_unasked(worker) || !oplog_owes_padding(node->log) || node_is_led(node) ||
+        quorum_is_awaited(&node->quorum)) {
+        return;
+    }
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    note_write_padding(&batch.bytes, 0);
+    oplog_append(node->log, &batch, OPLOG_NOW);
+    oplog_batch_free(&batch);
+    gate_progress(node);
+}
+
+/* This note only saves a reader time. So it leaves the log alone while writes are paused or
+ * refused. */
+void notes_look(const struct worker *worker) {
+    struct node *node = worker->node;
+    if (!may_write_unasked(worker)) {
+        return;
+    }
+    const uint64_t noted_position = atomic_load(&node->cluster->noted_position);
+    if (oplog_end_position(node->log) - noted_position >= NOTES_DISTANCE_BYTES) {
+        notes_write_slots(node);
+    }
+}
+
+void notes_whole_slots(const struct node *node, struct slot_set *slots) {
+    slot_set_fill(slots);
+    if (node->cluster != NULL) {
+        slot_set_keep(slots, &node->cluster->whole);
+        slot_set_keep(slots, &node->cluster->noted);
+    }
+}
+
+bool notes_is_whole_slot(const struct node *node, uint16_t slot) {
+    const struct cluster *cluster = node->cluster;
+    return cluster == NULL ||
+           (slot_set_has(&cluster->whole, slot) && slot_set_has(&cluster->noted, slot));
+}

@@ -1,0 +1,240 @@
+#include "node/worker/route.h"
+
+#include "base/memory.h"
+#include "core/commands/keyspace/keyspace_scan.h"
+#include "node/worker/cluster.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/applying.h"
+#include "node/worker/steps.h"
+
+#define KEYS_AT_ONCE 64
+
+/* ---- what a command needs ---- */
+
+static uint64_t stores_of(const struct node *node, const struct span *args, const uint32_t *indexes,
+                          int count) {
+    uint64_t stores = 0;
+    for (int i = 0; i < count; i++) {
+        stores |= node_store_bit(node, slot_of_key(args[indexes[i]]));
+    }
+    return stores;
+}
+
+uint64_t route_key_stores(const struct node *node, const struct command *command,
+                          const struct span *args, uint32_t args_count) {
+    if (command->reads_any_key != NULL && command->reads_any_key(args, args_count)) {
+        return node_all_workers(node);
+    }
+    uint32_t indexes[KEYS_AT_ONCE];
+    int count = command_keys(command, args, args_count, indexes, KEYS_AT_ONCE);
+    if (LIKELY(count <= KEYS_AT_ONCE)) {
+        return stores_of(node, args, indexes, count);
+    }
+    uint32_t *all = memory_try_alloc((size_t)count * sizeof(*all));
+    if (all == NULL) {
+        return node_all_workers(node);
+    }
+    command_keys(command, args, args_count, all, count);
+    uint64_t stores = stores_of(node, args, all, count);
+    memory_free(all);
+    return stores;
+}
+
+/* ---- requests ---- */
+
+/* Has the request run on the worker with this index. */
+static void to_worker(const struct worker *worker, uint32_t index, struct route *route) {
+    route->kind = index == worker->index ? ROUTE_HERE : ROUTE_TRAVEL;
+    route->target = index;
+}
+
+/* EXEC runs with the stores of its keys, and at home if a queued command needs that. Returns
+ * whether it does. On a replica, EXEC with a script runs in a stop: node/scripts/isolation.h. */
+static bool plan_exec(const struct worker *worker, const struct connection *connection,
+                      struct route *route) {
+    struct transaction_needs needs = transaction_needs(worker->node, connection);
+    route->stores = needs.stores;
+    if (needs.stop ||
+        (worker->node->is_replica && transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
+        route->kind = ROUTE_STOP;
+    } else if (needs.home || needs.stores == 0) {
+        to_worker(worker, connection->home->index, route);
+    }
+    return needs.home;
+}
+
+/* DBSIZE and KEYS need all stores at once, so that they show one moment. The next part of PUBLISH
+ * needs a worker with subscribers. */
+static void plan_gather(const struct worker *worker, const struct connection *connection,
+                        const struct command *command, struct route *route) {
+    const struct node *node = worker->node;
+    if ((command->flags & COMMAND_PUBSUB) == 0) {
+        route->stores = node_all_workers(node);
+        return;
+    }
+    uint32_t part = connection->gather.store_count == 0 ? pubsub_next_worker(node, 0)
+                                                        : connection->gather.store_index;
+    to_worker(worker, part == node->worker_count ? worker->index : part, route);
+}
+
+/* The stores that SCAN or CLUSTERSCAN needs, as far as the locked stores tell. */
+static uint64_t stores_of_scan(const struct worker *worker, const struct connection *connection,
+                               const struct request *request) {
+    const struct scan_request scan = {
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+        .database = connection->database,
+    };
+    return scan_stores(worker->node->keyspace, &scan, worker->locks.usable);
+}
+
+/* Fills in the route as if no store were busy. Returns whether the request can run on no other
+ * worker than its home. */
+static bool plan(const struct worker *worker, const struct connection *connection,
+                 struct request *request, struct route *route) {
+    const struct node *node = worker->node;
+    const struct command *command = request->command->command;
+    const struct span *args = request_args(connection, request);
+    if (UNLIKELY(request_is_queued(connection, request))) {
+        if (node->cluster != NULL && !cluster_serves(node->cluster, request)) {
+            route->stores = cluster_stores_to_queue(worker, connection, request);
+        }
+    } else if (UNLIKELY((command->flags & COMMAND_ALL_WORKERS) != 0)) {
+        route->kind = ROUTE_STOP;
+    } else if (LIKELY(request_has_one_key(request))) {
+        route->stores = node_store_bit(node, request->first_slot);
+    } else if ((command->flags & COMMAND_GATHERS) != 0) {
+        plan_gather(worker, connection, command, route);
+    } else if ((command->rules & RULE_RUNS_QUEUE) != 0) {
+        return plan_exec(worker, connection, route);
+    } else if (command->session != NULL && (command->flags & COMMAND_BY_KEYS) == 0) {
+        to_worker(worker, connection->home->index, route);
+    } else if ((command->flags & COMMAND_BY_CURSOR) != 0) {
+        route->stores = stores_of_scan(worker, connection, request);
+        route->is_scan = true;
+    } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request)) {
+        request->tries++;
+        route->kind = ROUTE_IN_STEPS;
+    } else {
+        route->stores = route_key_stores(node, command, args, request->args_count);
+    }
+    return false;
+}
+
+/* Whether the request may do without the worker's own store, and needs others. A connection that
+ * has travelled goes home then: the worker of a busy store has enough to do. */
+static bool needs_only_others(const struct worker *worker, const struct route *route) {
+    return route->kind == ROUTE_IN_STEPS || (route->kind == ROUTE_HERE && route->stores != 0 &&
+                                             (route->stores & worker_bit(worker)) == 0);
+}
+
+/* Finds the route of a request that could not lock the store `busy`. */
+static void avoid(struct worker *worker, struct request *request, uint64_t busy, bool needs_home,
+                  struct route *route) {
+    bool has_several = busy != route->stores;
+    if (busy == worker_bit(worker)) {
+        route->kind = ROUTE_WAIT;
+    } else if (locks_is_stalled(worker->node->workers[locks_first(busy)])) {
+        route->kind = ROUTE_WAIT;
+        deadlines_add(worker, deadline_us_in(LOCKS_STALLED_MS));
+    } else if (needs_home || (has_several && ++request->tries >= ROUTE_TRIES_MAX)) {
+        route->kind = ROUTE_STOP;
+    } else {
+        to_worker(worker, locks_first(busy), route);
+    }
+    request->awaits_store |= route->kind == ROUTE_WAIT;
+}
+
+/* Before a command that may take long: releases the stores that it does not need, and lets other
+ * workers see since when it runs. */
+static void note_length(struct worker *worker, const struct connection *connection,
+                        const struct request *request, uint64_t stores) {
+    bool is_short = executor_is_short(request->command->command, request->args_count) ||
+                    request_is_queued(connection, request);
+    if (!is_short && (worker->locks.taken & ~stores) != 0) {
+        locks_release(worker);
+    }
+    if (UNLIKELY(worker->is_late)) {
+        worker_read_clock(worker);
+    }
+    atomic_int_least64_t *since_ms = &worker->locks.long_since_ms;
+    int64_t now_ms = is_short ? 0 : worker->now_ms;
+    if (atomic_load_explicit(since_ms, memory_order_relaxed) != now_ms) {
+        atomic_store_explicit(since_ms, now_ms, memory_order_relaxed);
+    }
+}
+
+/* Locks the stores. On a replica, all of them then show the same moment of the primary. Returns 0,
+ * or the bit of a store that stayed busy. */
+static inline uint64_t take_stores(struct worker *worker, uint64_t stores) {
+    uint64_t busy = (stores & ~worker->locks.usable) == 0 ? 0 : locks_take(worker, stores);
+    if (UNLIKELY(worker->node->is_replica) && busy == 0) {
+        applying_catch_up(worker, stores);
+    }
+    return busy;
+}
+
+/* A scan learns from the stores that it has locked whether it needs the next store, too. Locks one
+ * more until they are enough. Returns as take_stores(). */
+static uint64_t widen_scan(struct worker *worker, const struct connection *connection,
+                           const struct request *request, struct route *route) {
+    for (;;) {
+        uint64_t more = stores_of_scan(worker, connection, request) & ~route->stores;
+        if (more == 0) {
+            return 0;
+        }
+        route->stores |= more;
+        uint64_t busy = take_stores(worker, route->stores);
+        if (busy != 0) {
+            return busy;
+        }
+    }
+}
+
+void route_find(struct worker *worker, const struct connection *connection, struct request *request,
+                struct route *route) {
+    *route = (struct route){.kind = ROUTE_HERE};
+    if (UNLIKELY(request->command == NULL ||
+                 !command_arity_fits(request->command->command, request->args_count))) {
+        return; /* It is refused. */
+    }
+    bool needs_home = plan(worker, connection, request, route);
+    if (UNLIKELY(connection->home != worker) && needs_only_others(worker, route)) {
+        to_worker(worker, connection->home->index, route);
+    }
+    if (route->kind != ROUTE_HERE) {
+        return;
+    }
+    note_length(worker, connection, request, route->stores);
+    uint64_t busy = take_stores(worker, route->stores);
+    if (UNLIKELY(route->is_scan) && busy == 0) {
+        busy = widen_scan(worker, connection, request, route);
+    }
+    if (UNLIKELY(busy != 0)) {
+        avoid(worker, request, busy, needs_home, route);
+    }
+}
+
+/* ---- commands of scripts ---- */
+
+enum route_kind route_reach(struct worker *worker, const struct queued_command *queued) {
+    const struct node *node = worker->node;
+    const struct command *command = queued->command->command;
+    if ((command->flags & (COMMAND_ALL_WORKERS | COMMAND_BY_CURSOR)) != 0) {
+        return ROUTE_STOP;
+    }
+    if ((command->flags & COMMAND_GATHERS) != 0) {
+        bool is_here = (command->flags & COMMAND_PUBSUB) != 0 &&
+                       (atomic_load(&node->subscriber_workers) & ~worker_bit(worker)) == 0;
+        return is_here ? ROUTE_HERE : ROUTE_STOP;
+    }
+    if (command->session != NULL) { /* TIME looks at nothing that is another worker's. */
+        return (command->flags & COMMAND_FAST) != 0 && !queued->command->has_one_key ? ROUTE_HERE
+                                                                                     : ROUTE_STOP;
+    }
+    uint64_t stores = route_key_stores(node, command, queued->args, queued->args_count);
+    return locks_try(worker, stores) && applying_is_in_view(worker, stores) ? ROUTE_HERE
+                                                                            : ROUTE_WAIT;
+}

@@ -1,0 +1,23 @@
+/* The entries of the slow log (slow_log.h), for readers that are no clients. Thread: any. */
+#ifndef TARN_WORKER_SLOW_COMMANDS_H
+#define TARN_WORKER_SLOW_COMMANDS_H
+
+#include "node/worker/session/slow_log.h"
+
+/* An entry as SLOWLOG GET shows it. */
+struct slow_command {
+    int64_t time_s;
+    int64_t duration_us;
+    struct span args[SLOW_LOG_ARGUMENTS_MAX];
+    uint32_t args_count;
+    struct span client;
+    struct span client_name;
+};
+
+/* Visits the newest entries, the newest first. `visit` runs with the log's mutex, so it must be
+ * quick, and must not keep the spans. */
+void slow_log_visit(struct slow_log *log, uint32_t count_max,
+                    void (*visit)(void *context, const struct slow_command *command),
+                    void *context);
+
+#endif

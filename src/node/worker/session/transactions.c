@@ -1,0 +1,361 @@
+#include "node/worker/session/transactions.h"
+
+#include "base/memory.h"
+#include "node/worker/admission.h"
+#include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
+#include "node/worker/dispatch.h"
+
+/* ---- what EXEC needs ---- */
+
+/* Adds what one queued command needs. */
+static void add_needs(const struct node *node, const struct queued_command *queued,
+                      struct transaction_needs *needs) {
+    const struct command *command = queued->command->command;
+    if ((command->flags & (COMMAND_ALL_WORKERS | COMMAND_GATHERS | COMMAND_BY_CURSOR)) != 0) {
+        needs->stop = true;
+    } else if (command->session != NULL && (command->flags & COMMAND_BY_KEYS) == 0 &&
+               (command->rules & RULE_MOVES_KEYS) == 0) {
+        needs->home = true;
+    } else {
+        needs->stores |= route_key_stores(node, command, queued->args, queued->args_count);
+    }
+}
+
+struct transaction_needs transaction_needs(const struct node *node,
+                                           const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    struct transaction_needs needs = {.stores = 0};
+    for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
+        needs.stores |= node_store_bit(node, transaction->watched[i].slot);
+    }
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        add_needs(node, &transaction->commands[i], &needs);
+    }
+    return needs;
+}
+
+unsigned transaction_flags(const struct worker *worker, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    unsigned any = 0;
+    unsigned all = TRANSACTION_ALL_FLAGS;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        unsigned flags = queued_command_flags(worker, &transaction->commands[i]);
+        any |= flags;
+        all &= flags;
+    }
+    return (any & ~(unsigned)TRANSACTION_ALL_FLAGS) | all;
+}
+
+bool transaction_has_rule(const struct connection *connection, unsigned rule) {
+    const struct transaction *transaction = connection->transaction;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        if ((transaction->commands[i].command->command->rules & rule) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool transaction_all(const struct connection *connection,
+                     bool (*test)(const struct command_entry *entry)) {
+    const struct transaction *transaction = connection->transaction;
+    if (transaction == NULL) {
+        return false;
+    }
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        if (!test(transaction->commands[i].command)) {
+            return false;
+        }
+    }
+    return transaction->commands_count > 0;
+}
+
+bool transaction_watches(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->watched_count > 0;
+}
+
+bool transaction_writes_have_rule(const struct connection *connection, unsigned rule) {
+    const struct transaction *transaction = connection->transaction;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        const struct command *command = transaction->commands[i].command->command;
+        if ((command->flags & COMMAND_WRITE) != 0 && (command->rules & rule) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- watched keys ---- */
+
+struct unwatch {
+    struct post post;
+    uint32_t database;
+    struct span key; /* owned */
+};
+
+static void key_free(struct span key) {
+    memory_free((void *)(uintptr_t)key.bytes);
+}
+
+static void unwatch_run(struct worker *worker, struct post *post) {
+    struct unwatch *unwatch = (struct unwatch *)post;
+    watch_drop(&worker->store->watches, &worker->store->heap, unwatch->database, unwatch->key);
+    key_free(unwatch->key);
+    memory_free(unwatch);
+}
+
+/* Ends the watches: at once in the stores that are usable for the worker, else by a post. */
+static void unwatch_all(struct worker *worker, struct transaction *transaction) {
+    struct node *node = worker->node;
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        struct watched_key *watched = &transaction->watched[i];
+        struct worker *owner = node->workers[node->keyspace->owners[watched->slot]];
+        if (worker_has_slot(worker, watched->slot)) {
+            watch_drop(&owner->store->watches, &owner->store->heap, watched->database,
+                       watched->key);
+            continue;
+        }
+        struct unwatch *unwatch = memory_alloc_zeroed(sizeof(*unwatch));
+        unwatch->post.run = unwatch_run;
+        unwatch->database = watched->database;
+        unwatch->key = watched->key;
+        watched->key = span_of(NULL, 0);
+        worker_post_to_store(owner, &unwatch->post);
+    }
+    transaction_unwatch(transaction);
+}
+
+void transaction_drop(struct worker *worker, struct connection *connection) {
+    if (connection->plan != NULL) {
+        connection->plan->kind->release(connection->plan);
+        connection->plan = NULL;
+    }
+    unwatch_all(worker, connection->transaction);
+    transaction_free(connection->transaction);
+    memory_free(connection->transaction);
+    connection->transaction = NULL;
+}
+
+static struct transaction *transaction_of(struct connection *connection) {
+    if (connection->transaction == NULL) {
+        connection->transaction = memory_alloc(sizeof(struct transaction));
+        transaction_init(connection->transaction);
+    }
+    return connection->transaction;
+}
+
+/* A key changed since WATCH, or its time has come since. */
+static bool watch_is_broken(const struct node *node, const struct watched_key *watched,
+                            int64_t now_ms) {
+    const struct store *store = keyspace_store(node->keyspace, watched->slot);
+    if (watch_version(&store->watches, watched->database, watched->key) != watched->version) {
+        return true;
+    }
+    return watched->was_there && !store_has(store, watched->database, watched->key, now_ms);
+}
+
+bool transaction_has_lost(const struct worker *worker, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
+        const struct watched_key *watched = &transaction->watched[i];
+        if (watch_is_broken(worker->node, watched, worker->now_ms) ||
+            (worker->node->cluster != NULL && cluster_lost_watched_key(worker, watched))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the commands ---- */
+
+static void multi_command(struct session *session) {
+    struct connection *connection = session->connection;
+    if (connection_in_multi(connection)) {
+        reply_error(session->reply, "ERR MULTI calls can not be nested");
+        return;
+    }
+    transaction_of(connection)->is_open = true;
+    reply_ok(session->reply);
+}
+
+static void discard_command(struct session *session) {
+    struct connection *connection = session->connection;
+    if (!connection_in_multi(connection)) {
+        reply_error(session->reply, "ERR DISCARD without MULTI");
+        return;
+    }
+    transaction_drop(session->worker, connection);
+    reply_ok(session->reply);
+}
+
+/* As in Redis, CLIENT REPLY holds from the queued command that it is on: EXEC's header and the
+ * replies before it have been given. Nor is there a reply behind that of a command that has killed
+ * the connection, or has filled its output. */
+static void run_queue(struct session *session, const struct transaction *transaction) {
+    struct connection *connection = session->connection;
+    struct reply_mark mark = reply_mark_here(session->reply);
+    reply_array(session->reply, transaction->commands_count);
+    bool was_killed = false;
+    for (uint32_t i = 0;; i++) {
+        if (UNLIKELY(connection_is_silent(connection) || was_killed)) {
+            reply_rewind(session->reply, mark);
+        }
+        if (i == transaction->commands_count) {
+            break;
+        }
+        mark = reply_mark_here(session->reply);
+        was_killed = (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0;
+        if (admission_for_user(session->worker, connection, &transaction->commands[i])) {
+            dispatch_queued(session->worker, connection, &transaction->commands[i]);
+        }
+        connection_check_reply(session->worker, connection);
+    }
+    if (connection_is_silent(connection)) {
+        connection->flags |= CONNECTION_REPLY_SETTLED;
+    }
+}
+
+static void exec_command(struct session *session) {
+    struct connection *connection = session->connection;
+    struct transaction *transaction = connection->transaction;
+    if (!connection_in_multi(connection)) {
+        reply_error(session->reply, "ERR EXEC without MULTI");
+        return;
+    }
+    if (transaction->is_aborted) {
+        reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
+    } else if (transaction_has_lost(session->worker, connection)) {
+        reply_null_array(session->reply);
+    } else {
+        unwatch_all(session->worker, transaction);
+        connection->transaction = NULL; /* The commands run outside of MULTI. */
+        connection->flags |= CONNECTION_IN_EXEC;
+        session->worker->time_us = 0;
+        run_queue(session, transaction);
+        connection->flags &= ~(unsigned)CONNECTION_IN_EXEC;
+        session->worker->redacted_args = 0; /* Theirs are not EXEC's. */
+        connection->transaction = transaction;
+    }
+    transaction_drop(session->worker, connection);
+}
+
+/* False: there is no memory for it. */
+static bool watch_one(struct session *session, struct transaction *transaction, struct span key) {
+    struct watched_key watched = {
+        .key = key,
+        .database = session->connection->database,
+        .slot = slot_of_key(key),
+    };
+    if (transaction_watched(transaction, watched.database, watched.key) != NULL) {
+        return true;
+    }
+    struct store *store = keyspace_store(session_node(session)->keyspace, watched.slot);
+    watched.version = watch_add(&store->watches, &store->heap, watched.database, watched.key);
+    if (watched.version == WATCH_NO_MEMORY) {
+        return false;
+    }
+    watched.was_there = store_has(store, watched.database, watched.key, session->worker->now_ms);
+    if (!transaction_watch(transaction, &watched)) {
+        watch_drop(&store->watches, &store->heap, watched.database, watched.key);
+        return false;
+    }
+    return true;
+}
+
+static void watch_command(struct session *session) {
+    struct connection *connection = session->connection;
+    if (connection_in_multi(connection)) {
+        reply_error(session->reply, "ERR WATCH inside MULTI is not allowed");
+        return;
+    }
+    struct transaction *transaction = transaction_of(connection);
+    for (uint32_t i = 1; i < session->args_count; i++) {
+        if (!watch_one(session, transaction, session->args[i])) {
+            reply_error(session->reply, "OOM there is not enough memory to watch this key");
+            return;
+        }
+    }
+    reply_ok(session->reply);
+}
+
+static void unwatch_command(struct session *session) {
+    struct connection *connection = session->connection;
+    if (connection->transaction != NULL && !connection->transaction->is_open) {
+        transaction_drop(session->worker, connection);
+    }
+    reply_ok(session->reply);
+}
+
+const struct command transaction_commands[] = {
+    {
+        .name = "multi",
+        .arity = 1,
+        .flags =
+            COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST | COMMAND_ALLOW_BUSY,
+        .rules = RULE_NEVER_QUEUED,
+        .categories = CATEGORY_TRANSACTION,
+        .session = multi_command,
+        .group = "transactions",
+        .since = "1.2.0",
+        .complexity = "O(1)",
+        .summary = "Starts a transaction: what follows is queued until EXEC.",
+        .syntax = "",
+    },
+    {
+        .name = "exec",
+        .arity = 1,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_SKIP_SLOWLOG,
+        .rules = RULE_NEVER_QUEUED | RULE_RUNS_QUEUE,
+        .categories = CATEGORY_TRANSACTION,
+        .session = exec_command,
+        .group = "transactions",
+        .since = "1.2.0",
+        .complexity = "Depends on commands in the transaction",
+        .summary = "Runs the queued commands at once, unless a watched key has changed.",
+        .syntax = "",
+    },
+    {
+        .name = "discard",
+        .arity = 1,
+        .flags =
+            COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST | COMMAND_ALLOW_BUSY,
+        .rules = RULE_NEVER_QUEUED,
+        .categories = CATEGORY_TRANSACTION,
+        .session = discard_command,
+        .group = "transactions",
+        .since = "2.0.0",
+        .complexity = "O(N), when N is the number of queued commands",
+        .summary = "Forgets the queued commands and ends the transaction.",
+        .syntax = "",
+    },
+    {
+        .name = "watch",
+        .arity = -2,
+        .flags = COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST |
+                 COMMAND_ALLOW_BUSY | COMMAND_BY_KEYS,
+        .rules = RULE_NEVER_QUEUED,
+        .categories = CATEGORY_TRANSACTION,
+        .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
+        .session = watch_command,
+        .group = "transactions",
+        .since = "2.2.0",
+        .complexity = "O(1) for every key.",
+        .summary = "Lets the next EXEC run only if these keys do not change until then.",
+        .syntax = "key [key ...]",
+    },
+    {
+        .name = "unwatch",
+        .arity = 1,
+        .flags =
+            COMMAND_NO_SCRIPT | COMMAND_LOADING | COMMAND_STALE | COMMAND_FAST | COMMAND_ALLOW_BUSY,
+        .categories = CATEGORY_TRANSACTION,
+        .session = unwatch_command,
+        .group = "transactions",
+        .since = "2.2.0",
+        .complexity = "O(1)",
+        .summary = "Forgets all watched keys.",
+        .syntax = "",
+    },
+    {0},
+};

@@ -1,0 +1,811 @@
+#include "node/worker/slots/applying.h"
+
+#include "base/bytes.h"
+#include "base/memory.h"
+#include "core/commands/effect_codec.h"
+#include "core/commands/replay.h"
+#include "core/oplog/segment.h"
+#include "core/replication/slot_difference.h"
+#include "core/store/image/image.h"
+#include "node/worker/notes.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/slots/digesting.h"
+#include "node/worker/tracking/tracking.h"
+
+/* Before each frame of a part: position and length. */
+#define FRAME_HEAD_BYTES 16
+#define LANE_PARTS (APPLYING_PARTS_MAX + APPLYING_RESERVE_PARTS)
+
+enum part_kind { PART_FRAMES, PART_IMAGE, PART_SLOTS, PART_AWAIT, PART_KEEP, PART_REPLACE };
+
+struct part {
+    struct list link;
+    enum part_kind kind;
+    bool is_joint;
+    bool needs_stop;       /* it is joint, and has effects of node scope */
+    atomic_uint remaining; /* workers that have not taken it yet */
+    uint64_t workers;      /* bits: whom it concerns */
+    uint64_t number;       /* in the order of handing over, from 1 */
+    uint64_t end;          /* position behind its frames */
+    struct buffer bytes;   /* frames, an image chunk, a set of slots, message_slots, or one
+                            * and its image */
+};
+
+/* One store's parts, oldest first: the link's thread puts, and a worker that has the store
+ * takes. */
+struct lane {
+    struct applier *applier;
+    atomic_size_t taken;
+    atomic_size_t put;
+    struct part *parts[LANE_PARTS];
+    uint64_t position;     /* of the data, the worker's */
+    uint64_t end;          /* of the frame that is being applied */
+    uint64_t number;       /* of the last part with frames that the store has taken */
+    struct worker *worker; /* the store's */
+    struct worker *taker;  /* the worker whose thread applies the part, or one that stands still */
+    struct slot_set kept;  /* applying_keep() */
+    bool keeps;            /* some */
+    uint64_t view; /* the frontier for the request that `worker` runs; only that thread uses it */
+};
+
+struct applying {
+    struct node *node;
+    void (*progress)(void *context);
+    void (*kept)(void *context, struct applying_kept *kept);
+    void *context;
+    struct lane *lanes;
+    struct visit visit; /* for joint parts */
+    atomic_bool is_visiting;
+    _Atomic(const struct trackers *) trackers; /* the node's, or NULL */
+    atomic_bool has_events;                    /* keyspace events are switched on */
+    pthread_mutex_t handing_over;              /* a part goes into all its lanes, or into none */
+    atomic_uint_least64_t released; /* the number of the last part that is in all its lanes */
+    atomic_uint_least64_t frontier;
+
+    /* The link's thread. */
+    struct list parts; /* handed over, oldest first */
+    size_t parts_count;
+    uint64_t parts_handed_over; /* so far */
+    size_t bytes;
+    struct part *open;    /* frames are joined to it */
+    uint64_t position;    /* up to which all is applied */
+    uint64_t handed_over; /* position behind the last frame in a lane; with handing_over */
+
+    pthread_mutex_t mutex; /* of what failed */
+    struct slot_set suspects;
+    struct buffer report;
+    atomic_bool has_failed;
+};
+
+/* ---- lifecycle ---- */
+
+/* Does for an effect of the primary what a command does behind its own: counts it, notes its
+ * position, and tells listeners. Effects of node scope come once for each lane, under a stop. */
+static void effect_applied(void *context, const struct effect_record *record) {
+    struct lane *lane = context;
+    struct worker *worker = lane->worker;
+    struct node *node = worker->node;
+    if (record->effect.kind == EFFECT_SLOT_DIGEST) {
+        digesting_begin(worker, &(struct digest_request){
+                                    .slot = record->slot,
+                                    .has_keys = record->effect.has_keys,
+                                    .seed = (uint64_t)record->effect.number,
+                                });
+        return;
+    }
+    if (note_is(&record->effect)) {
+        notes_learn(node, &record->effect);
+        return;
+    }
+    if (record->effect.kind == EFFECT_MESSAGE) {
+        pubsub_deliver(worker, record->effect.number == 0 ? PUBSUB_CHANNEL : PUBSUB_SHARD_CHANNEL,
+                       record->effect.field, record->effect.value);
+        return;
+    }
+    tracking_applied(lane->taker, lane->worker->store, record);
+    if (record->slot == EFFECT_NODE_SLOT) {
+        node->all_changed = lane->end;
+        worker->executor.changes += worker->index == 0;
+        return;
+    }
+    node->slots[record->slot].changed = lane->end;
+    lane->taker->executor.changes++;
+    struct call_environment *environment = &lane->taker->executor.environment;
+    if (UNLIKELY(environment->observer.event_classes != 0)) {
+        struct call call = {.environment = environment, .database = record->database};
+        call_notify_effect(&call, &record->effect, record->key);
+    }
+}
+
+static void run_joint(void *context);
+
+/* Copies what the link's thread must know of listeners, since that thread does not stand still. */
+static void copy_listeners(struct applying *applying, const struct worker *worker) {
+    atomic_store(&applying->has_events, worker->executor.environment.observer.event_classes != 0);
+    atomic_store(&applying->trackers, worker->node->trackers);
+}
+
+void applying_note_listeners(const struct worker *worker) {
+    if (worker->node->applying != NULL) {
+        copy_listeners(worker->node->applying, worker);
+    }
+}
+
+struct applying *applying_new(struct node *node, void (*progress)(void *context), void *context) {
+    struct applying *applying = memory_alloc_zeroed(sizeof(*applying));
+    applying->node = node;
+    applying->progress = progress;
+    applying->context = context;
+    applying->visit.run = run_joint;
+    applying->visit.context = applying;
+    copy_listeners(applying, node->workers[0]);
+    list_init(&applying->parts);
+    pthread_mutex_init(&applying->handing_over, NULL);
+    pthread_mutex_init(&applying->mutex, NULL);
+    applying->lanes = memory_alloc_zeroed(node->worker_count * sizeof(struct lane));
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct lane *lane = &applying->lanes[i];
+        lane->worker = node->workers[i];
+        lane->applier = applier_new(lane->worker->store);
+        applier_observe(lane->applier, effect_applied, lane);
+    }
+    return applying;
+}
+
+void applying_on_kept(struct applying *applying,
+                      void (*kept)(void *context, struct applying_kept *kept)) {
+    applying->kept = kept;
+}
+
+static void part_free(struct part *part) {
+    buffer_free(&part->bytes);
+    memory_free(part);
+}
+
+void applying_free(struct applying *applying) {
+    if (applying == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        applier_free(applying->lanes[i].applier);
+    }
+    memory_free(applying->lanes);
+    for (struct list *link; (link = list_pop_front(&applying->parts)) != NULL;) {
+        part_free(LIST_ENTRY(link, struct part, link));
+    }
+    if (applying->open != NULL) {
+        part_free(applying->open);
+    }
+    buffer_free(&applying->report);
+    pthread_mutex_destroy(&applying->handing_over);
+    pthread_mutex_destroy(&applying->mutex);
+    memory_free(applying);
+}
+
+/* ---- handing over ---- */
+
+static struct part *part_new(enum part_kind kind, uint64_t workers) {
+    struct part *part = memory_alloc_zeroed(sizeof(*part));
+    part->kind = kind;
+    part->workers = workers;
+    return part;
+}
+
+static void lane_put(struct applying *applying, uint32_t i, struct part *part) {
+    struct lane *lane = &applying->lanes[i];
+    size_t put = atomic_load_explicit(&lane->put, memory_order_relaxed);
+    size_t taken = atomic_load_explicit(&lane->taken, memory_order_acquire);
+    ASSERT(put - taken < LANE_PARTS);
+    lane->parts[put % LANE_PARTS] = part;
+    atomic_store_explicit(&lane->put, put + 1, memory_order_release);
+}
+
+/* Puts the part into the lanes of its stores, and wakes their workers. Worker 0 sees to a joint
+ * part. */
+static void hand_over(struct applying *applying, struct part *part) {
+    if (part->is_joint) {
+        part->workers = node_all_workers(applying->node);
+    }
+    uint32_t concerned = (uint32_t)__builtin_popcountll(part->workers);
+    atomic_init(&part->remaining, concerned);
+    list_push_back(&applying->parts, &part->link);
+    applying->parts_count++;
+    part->number = ++applying->parts_handed_over;
+    applying->bytes += part->bytes.length;
+    uint64_t workers = part->workers;
+    uint64_t woken = part->is_joint ? 1 : workers;
+    pthread_mutex_lock(&applying->handing_over);
+    if (part->kind == PART_FRAMES) {
+        applying->handed_over = part->end;
+    }
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        if ((workers >> i & 1) != 0) {
+            lane_put(applying, i, part);
+        }
+    }
+    atomic_store_explicit(&applying->released, applying->parts_handed_over, memory_order_release);
+    pthread_mutex_unlock(&applying->handing_over);
+    for (; woken != 0; woken &= woken - 1) {
+        worker_ask_chores(applying->node->workers[locks_first(woken)]);
+    }
+}
+
+void applying_begin(struct applying *applying, uint64_t position) {
+    ASSERT(applying_is_idle(applying));
+    applying->position = position;
+    applying->handed_over = position;
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        applying->lanes[i].position = position;
+    }
+}
+
+void applying_forget_images(struct applying *applying) {
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        applier_forget_images(applying->lanes[i].applier);
+    }
+}
+
+bool applying_has_room(const struct applying *applying) {
+    return applying->bytes < APPLYING_BYTES_MAX && applying->parts_count < APPLYING_PARTS_MAX;
+}
+
+bool applying_is_idle(const struct applying *applying) {
+    return list_is_empty(&applying->parts) && applying->open == NULL;
+}
+
+void applying_flush(struct applying *applying) {
+    struct part *part = applying->open;
+    if (part != NULL) {
+        applying->open = NULL;
+        hand_over(applying, part);
+    }
+}
+
+static void hand_over_slots(struct applying *applying, enum part_kind kind,
+                            const struct slot_set *slots) {
+    applying_flush(applying);
+    struct part *part = part_new(kind, node_all_workers(applying->node));
+    buffer_append(&part->bytes, slots, sizeof(*slots));
+    hand_over(applying, part);
+}
+
+void applying_await(struct applying *applying, const struct slot_set *slots) {
+    hand_over_slots(applying, PART_AWAIT, slots);
+}
+
+void applying_keep(struct applying *applying, const struct slot_set *slots) {
+    hand_over_slots(applying, PART_KEEP, slots);
+}
+
+/* Whom the records of a chunk concern; those behind damage are left out. */
+static uint64_t chunk_workers(const struct node *node, struct span chunk) {
+    if (node->worker_count == 1) {
+        return 1;
+    }
+    struct image_reader reader;
+    struct image_record record;
+    uint64_t workers = 0;
+    image_reader_init(&reader, chunk);
+    enum image_status status;
+    while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
+        workers |= node_store_bit(node, record.slot);
+    }
+    workers |= reader.has_libraries ? node_store_bit(node, 0) : 0;
+    return status == IMAGE_END ? workers : node_all_workers(node);
+}
+
+void applying_image(struct applying *applying, struct span chunk) {
+    applying_flush(applying);
+    uint64_t workers = chunk_workers(applying->node, chunk);
+    if (workers == 0) {
+        return;
+    }
+    struct part *part = part_new(PART_IMAGE, workers);
+    buffer_append_span(&part->bytes, chunk);
+    hand_over(applying, part);
+}
+
+void applying_slot(struct applying *applying, uint16_t slot, uint64_t position) {
+    const struct message_slot row = {.slot = slot, .position = position};
+    if (applying->open == NULL || applying->open->kind != PART_SLOTS) {
+        applying_flush(applying);
+        applying->open = part_new(PART_SLOTS, 0);
+    }
+    applying->open->workers |= node_store_bit(applying->node, slot);
+    buffer_append(&applying->open->bytes, &row, sizeof(row));
+}
+
+void applying_replace(struct applying *applying, const struct message_slot *slot,
+                      struct span image) {
+    applying_flush(applying);
+    struct part *part = part_new(PART_REPLACE, node_store_bit(applying->node, slot->slot));
+    buffer_append(&part->bytes, slot, sizeof(*slot));
+    buffer_append_span(&part->bytes, image);
+    hand_over(applying, part);
+}
+
+struct concern {
+    uint64_t workers; /* bits */
+    bool is_joint;    /* a group concerns several */
+    bool is_of_node;  /* an effect does */
+};
+
+/* Whom a frame concerns. False: it is damaged. */
+static bool frame_concerns(const struct node *node, struct span content, struct concern *concern) {
+    struct effect_record record;
+    enum effect_read_status status;
+    uint64_t group = 0;
+    while ((status = effect_read(&content, &record)) == EFFECT_READ_DONE) {
+        bool is_of_all = record.slot == EFFECT_NODE_SLOT;
+        uint64_t bits = is_of_all ? node_all_workers(node) : node_store_bit(node, record.slot);
+        group = record.is_joined ? group | bits : bits;
+        concern->workers |= bits;
+        concern->is_of_node |= is_of_all;
+        concern->is_joint = concern->is_joint || (group & (group - 1)) != 0;
+    }
+    return status == EFFECT_READ_END;
+}
+
+/* Whether a client may be listening to the keyspace events or invalidations of several stores. */
+static bool pushes_need_order(const struct applying *applying) {
+    const struct node *node = applying->node;
+    const struct trackers *trackers = atomic_load(&applying->trackers);
+    return node->worker_count > 1 &&
+           ((trackers != NULL && atomic_load(&trackers->open_count) != 0) ||
+            (atomic_load(&applying->has_events) && atomic_load(&node->subscriber_workers) != 0));
+}
+
+bool applying_frame(struct applying *applying, const struct message_frame *frame,
+                    struct buffer *report) {
+    struct concern concern = {0};
+    if (!frame_concerns(applying->node, frame->part, &concern)) {
+        buffer_format(report, "the frame at position %llu holds bytes that are no effects",
+                      (unsigned long long)frame->position);
+        return false;
+    }
+    struct part *part = applying->open;
+    if (part == NULL || part->kind != PART_FRAMES || part->bytes.length >= APPLYING_JOINED_BYTES) {
+        applying_flush(applying);
+        part = part_new(PART_FRAMES, 0);
+        applying->open = part;
+    }
+    part->workers |= concern.workers;
+    part->is_joint = part->is_joint || concern.is_joint || pushes_need_order(applying);
+    part->needs_stop |= concern.is_joint && concern.is_of_node;
+    char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);
+    bytes_store_u64(head, frame->position);
+    bytes_store_u64(head + 8, frame->part.length);
+    buffer_commit(&part->bytes, FRAME_HEAD_BYTES);
+    buffer_append_span(&part->bytes, frame->part);
+    part->end = frame->position + OPLOG_FRAME_HEADER_BYTES + frame->part.length;
+    return true;
+}
+
+uint64_t applying_reap(struct applying *applying) {
+    while (!list_is_empty(&applying->parts)) {
+        struct part *part = LIST_ENTRY(applying->parts.next, struct part, link);
+        if (atomic_load_explicit(&part->remaining, memory_order_acquire) > 0) {
+            break;
+        }
+        list_remove(&part->link);
+        applying->parts_count--;
+        applying->bytes -= part->bytes.length;
+        if (part->kind == PART_FRAMES) {
+            applying->position = part->end;
+        }
+        part_free(part);
+    }
+    return applying->position;
+}
+
+/* ---- what does not fit ---- */
+
+static void suspect(struct applying *applying, const struct slot_set *slots,
+                    const struct buffer *report) {
+    pthread_mutex_lock(&applying->mutex);
+    slot_set_add_all(&applying->suspects, slots);
+    if (applying->report.length == 0) {
+        buffer_append_span(&applying->report, buffer_span(report));
+    }
+    atomic_store(&applying->has_failed, true);
+    pthread_mutex_unlock(&applying->mutex);
+}
+
+static void suspect_frame(const struct lane *lane, struct span content, struct slot_set *slots) {
+    struct effect_record record;
+    while (effect_read(&content, &record) == EFFECT_READ_DONE) {
+        for (uint16_t slot = 0; record.slot == EFFECT_NODE_SLOT && slot < SLOTS; slot++) {
+            if (store_owns(lane->worker->store, slot)) {
+                slot_set_add(slots, slot);
+            }
+        }
+        if (record.slot < SLOTS && store_owns(lane->worker->store, record.slot)) {
+            slot_set_add(slots, record.slot);
+        }
+    }
+}
+
+/* Records behind damage cannot be told: all of the store's slots are. */
+static void suspect_chunk(const struct lane *lane, struct span chunk, struct slot_set *slots) {
+    struct image_reader reader;
+    struct image_record record;
+    enum image_status status;
+    image_reader_init(&reader, chunk);
+    while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
+        slot_set_add(slots, record.slot);
+    }
+    const struct store *store = lane->worker->store;
+    for (uint32_t i = 0; status != IMAGE_END && i < store->slot_count; i++) {
+        slot_set_add(slots, (uint16_t)(store->slot_first + i));
+    }
+}
+
+uint64_t applying_mark(struct applying *applying) {
+    applying_flush(applying);
+    return applying->parts_handed_over;
+}
+
+bool applying_has_passed(const struct applying *applying, uint64_t mark) {
+    return applying->parts_handed_over - applying->parts_count >= mark;
+}
+
+bool applying_take_failure(struct applying *applying, struct slot_set *suspects,
+                           struct buffer *report) {
+    if (!atomic_load(&applying->has_failed)) {
+        return false;
+    }
+    pthread_mutex_lock(&applying->mutex);
+    slot_set_add_all(suspects, &applying->suspects);
+    slot_set_clear(&applying->suspects);
+    buffer_append_span(report, buffer_span(&applying->report));
+    buffer_clear(&applying->report);
+    atomic_store(&applying->has_failed, false);
+    pthread_mutex_unlock(&applying->mutex);
+    return true;
+}
+
+/* ---- taking ---- */
+
+static void raise_frontier(struct applying *applying, uint64_t number) {
+    uint64_t frontier = atomic_load(&applying->frontier);
+    while (frontier < number &&
+           !atomic_compare_exchange_weak(&applying->frontier, &frontier, number)) {
+    }
+}
+
+/* Applies the part's frames to the stores of so many lanes: of one, or of all in one pass. The
+ * frontier moves first, so it is there before a client can see an effect. */
+static void take_frames(struct applying *applying, struct lane *lanes, uint32_t count,
+                        const struct part *part) {
+    const uint8_t *owners = count == 1 ? NULL : applying->node->keyspace->owners;
+    struct replay *replays[KEYSPACE_STORES_MAX];
+    raise_frontier(applying, part->number);
+    for (uint32_t i = 0; i < count; i++) {
+        replays[i] = applier_replay(lanes[i].applier);
+        lanes[i].number = part->number;
+    }
+    struct span rest = buffer_span(&part->bytes);
+    while (rest.length > 0) {
+        uint64_t position = bytes_load_u64(rest.bytes);
+        size_t length = (size_t)bytes_load_u64(rest.bytes + 8);
+        struct span content = span_of(rest.bytes + FRAME_HEAD_BYTES, length);
+        rest = span_of(content.bytes + length, rest.length - FRAME_HEAD_BYTES - length);
+        struct buffer report = BUFFER_EMPTY;
+        for (uint32_t i = 0; i < count; i++) {
+            lanes[i].end = position + OPLOG_FRAME_HEADER_BYTES + length;
+        }
+        if (UNLIKELY(!replay_frame_to_stores(replays, owners, position, content, &report))) {
+            struct slot_set slots = {{0}};
+            for (uint32_t i = 0; i < count; i++) {
+                suspect_frame(&lanes[i], content, &slots);
+            }
+            suspect(applying, &slots, &report);
+        }
+        buffer_free(&report);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        lanes[i].position = part->end;
+    }
+}
+
+static void take_image(struct applying *applying, struct lane *lane, const struct part *part) {
+    struct buffer report = BUFFER_EMPTY;
+    if (UNLIKELY(!applier_image(lane->applier, buffer_span(&part->bytes), &report))) {
+        struct slot_set slots = {{0}};
+        suspect_chunk(lane, buffer_span(&part->bytes), &slots);
+        suspect(applying, &slots, &report);
+    }
+    buffer_free(&report);
+}
+
+static void keep_slot(const struct applying *applying, struct lane *lane,
+                      const struct message_slot *row) {
+    if (LIKELY(!lane->keeps) || !slot_set_has(&lane->kept, row->slot) ||
+        !store_owns(lane->worker->store, row->slot)) {
+        return;
+    }
+    struct applying_kept kept = {.slot = row->slot, .position = row->position};
+    kept.keys = slot_difference(lane->worker->store, row->slot, &kept.effects);
+    slot_set_remove(&lane->kept, row->slot);
+    lane->keeps = !slot_set_is_empty(&lane->kept);
+    if (kept.keys > 0 && applying->kept != NULL) {
+        applying->kept(applying->context, &kept);
+    } else {
+        buffer_free(&kept.effects);
+    }
+}
+
+static void take_slot(const struct applying *applying, struct lane *lane,
+                      const struct message_slot *row) {
+    keep_slot(applying, lane, row);
+    applier_slot(lane->applier, row->slot, row->position);
+    /* Who copies this node's changed slots is to have this one. */
+    if (store_owns(lane->worker->store, row->slot)) {
+        lane->worker->node->slots[row->slot].changed = row->position;
+        tracking_slot_replaced(lane->taker, row->slot);
+    }
+}
+
+static void take_slots(const struct applying *applying, struct lane *lane,
+                       const struct part *part) {
+    for (size_t at = 0; at < part->bytes.length; at += sizeof(struct message_slot)) {
+        struct message_slot row;
+        memcpy(&row, part->bytes.bytes + at, sizeof(row));
+        take_slot(applying, lane, &row);
+    }
+}
+
+static void take_replace(struct applying *applying, struct lane *lane, const struct part *part) {
+    struct buffer report = BUFFER_EMPTY;
+    struct message_slot row;
+    struct slot_set slots = {{0}};
+    memcpy(&row, part->bytes.bytes, sizeof(row));
+    struct span image = span_of(part->bytes.bytes + sizeof(row), part->bytes.length - sizeof(row));
+    slot_set_add(&slots, row.slot);
+    applier_await(lane->applier, &slots);
+    if (UNLIKELY(!applier_image(lane->applier, image, &report))) {
+        suspect(applying, &slots, &report);
+    } else {
+        take_slot(applying, lane, &row);
+    }
+    lane->taker->executor.changes++;
+    buffer_free(&report);
+}
+
+/* The lane is done with its first part, which may be freed from here on. The part's invalidations
+ * leave first, because the primary may confirm its writes as soon as they count as applied. */
+static void pass(struct applying *applying, struct lane *lane, struct part *part) {
+    if (lane->taker->has_leaving && applying->node->trackers != NULL) {
+        notices_send(lane->taker);
+    }
+    atomic_fetch_add_explicit(&lane->taken, 1, memory_order_release);
+    if (atomic_fetch_sub_explicit(&part->remaining, 1, memory_order_acq_rel) == 1) {
+        applying->progress(applying->context);
+    }
+}
+
+/* Applies the lane's first part to its store, which is usable. */
+static void take(struct applying *applying, struct lane *lane, struct part *part) {
+    switch (part->kind) {
+    case PART_FRAMES:
+        take_frames(applying, lane, 1, part);
+        break;
+    case PART_IMAGE:
+        take_image(applying, lane, part);
+        break;
+    case PART_SLOTS:
+        take_slots(applying, lane, part);
+        break;
+    case PART_REPLACE:
+        take_replace(applying, lane, part);
+        break;
+    case PART_KEEP: {
+        struct slot_set slots;
+        memcpy(&slots, part->bytes.bytes, sizeof(slots));
+        slot_set_add_all(&lane->kept, &slots);
+        lane->keeps = true;
+        break;
+    }
+    case PART_AWAIT: {
+        struct slot_set slots;
+        memcpy(&slots, part->bytes.bytes, sizeof(slots));
+        applier_await(lane->applier, &slots);
+        break;
+    }
+    }
+    pass(applying, lane, part);
+}
+
+/* The lane's first part, or NULL if the lane is empty. A part counts once it is in all its lanes,
+ * because the other stores must be able to catch up with it. */
+static struct part *lane_next(const struct lane *lane) {
+    size_t taken = atomic_load_explicit(&lane->taken, memory_order_relaxed);
+    size_t put = atomic_load_explicit(&lane->put, memory_order_acquire);
+    if (taken == put) {
+        return NULL;
+    }
+    struct part *part = lane->parts[taken % LANE_PARTS];
+    const atomic_uint_least64_t *released = &lane->worker->node->applying->released;
+    return part->number <= atomic_load_explicit(released, memory_order_acquire) ? part : NULL;
+}
+
+/* Whether the worker, whose store is usable, has a part to apply. */
+static bool has_work(const struct worker *worker) {
+    const struct applying *applying = worker->node->applying;
+    if (LIKELY(applying == NULL)) {
+        return false;
+    }
+    const struct part *part = lane_next(&applying->lanes[worker->index]);
+    return part != NULL &&
+           (!part->is_joint || (worker->index == 0 && !atomic_load(&applying->is_visiting)));
+}
+
+/* ---- what requests see ---- */
+
+/* The lane's first part if its number is at most `number`, or else NULL. */
+static struct part *lane_next_up_to(const struct lane *lane, uint64_t number) {
+    struct part *part = lane_next(lane);
+    return part != NULL && part->number <= number ? part : NULL;
+}
+
+void applying_catch_up(struct worker *worker, uint64_t stores) {
+    struct applying *applying = worker->node->applying;
+    ASSERT((stores & ~worker->locks.usable) == 0);
+    if (applying == NULL) {
+        return;
+    }
+    const uint64_t frontier = atomic_load(&applying->frontier);
+    if (applying->lanes[worker->index].view != frontier) { /* Spares a shared cache line. */
+        applying->lanes[worker->index].view = frontier;
+    }
+    for (; stores != 0; stores &= stores - 1) {
+        struct lane *lane = &applying->lanes[locks_first(stores)];
+        for (struct part *part; (part = lane_next_up_to(lane, frontier)) != NULL;) {
+            ASSERT(!part->is_joint); /* No store passes a joint part before the others. */
+            lane->taker = worker;
+            take(applying, lane, part);
+        }
+    }
+}
+
+/* Whether each of the stores has taken its parts up to this number, and no later frames. */
+static bool stores_are_at(const struct applying *applying, uint64_t stores, uint64_t number) {
+    for (; stores != 0; stores &= stores - 1) {
+        const struct lane *lane = &applying->lanes[locks_first(stores)];
+        if (lane->number > number || lane_next_up_to(lane, number) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool applying_is_in_view(const struct worker *worker, uint64_t stores) {
+    const struct applying *applying = worker->node->applying;
+    return LIKELY(!worker->node->is_replica) || applying == NULL ||
+           stores_are_at(applying, stores, applying->lanes[worker->index].view);
+}
+
+bool applying_is_caught_up(const struct node *node, uint64_t stores) {
+    const struct applying *applying = node->applying;
+    return applying == NULL || stores_are_at(applying, stores, atomic_load(&applying->frontier));
+}
+
+/* ---- all lanes together ---- */
+
+/* Applies the joint part that is first in all lanes. */
+static void take_joint(struct applying *applying, struct part *joint) {
+    const uint32_t count = applying->node->worker_count;
+    const bool is_one_pass = !joint->needs_stop;
+    if (is_one_pass) {
+        take_frames(applying, applying->lanes, count, joint);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        ASSERT(lane_next(&applying->lanes[i]) == joint);
+        (is_one_pass ? pass : take)(applying, &applying->lanes[i], joint);
+    }
+}
+
+/* Applies the next part of each lane that has one of its own, or else the joint part that all have
+ * come to. Answers the bytes and one more for each part, or 0 if nothing could be applied. */
+static size_t take_round(struct applying *applying, bool is_stopped) {
+    struct part *joint = NULL;
+    bool is_everywhere = true;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        struct part *part = lane_next(&applying->lanes[i]);
+        if (part != NULL && part->is_joint) {
+            joint = part;
+            continue;
+        }
+        is_everywhere = false;
+        if (part != NULL) {
+            bytes += part->bytes.length + 1;
+            take(applying, &applying->lanes[i], part);
+        }
+    }
+    if (joint != NULL && is_everywhere && (is_stopped || !joint->needs_stop)) {
+        bytes += joint->bytes.length + 1;
+        take_joint(applying, joint);
+    }
+    return bytes;
+}
+
+/* Applies what stands in all lanes: so many bytes, and the round that passes them. The taker has
+ * locked all stores; NULL: all workers stand still. Wakes the workers for whom something is left.
+ * Answers the bytes. */
+static size_t drain(struct applying *applying, struct worker *taker, size_t bytes_max) {
+    const struct node *node = applying->node;
+    size_t bytes = 0;
+    if (taker == NULL) {
+        notices_exchange(node); /* Each worker now tells its listeners directly, behind these. */
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        applying->lanes[i].taker = taker == NULL ? node->workers[i] : taker;
+    }
+    for (size_t more = 1; more != 0 && bytes < bytes_max; bytes += more) {
+        more = take_round(applying, taker == NULL);
+    }
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (has_work(node->workers[i])) {
+            worker_ask_chores(node->workers[i]);
+        }
+    }
+    return bytes;
+}
+
+/* The visit of a stop: for a joint part that worker 0 could not apply with locks. */
+static void run_joint(void *context) {
+    struct applying *applying = context;
+    atomic_store(&applying->is_visiting, false);
+    drain(applying, NULL, TICK_APPLY_BYTES_MAX);
+}
+
+/* Worker 0 has come to a joint part. It applies that with the locks of all stores, or has a stop do
+ * it. */
+static void step_joint(struct applying *applying, struct worker *worker) {
+    if (atomic_load(&applying->is_visiting)) {
+        return;
+    }
+    if (locks_take(worker, node_all_workers(worker->node)) != 0 ||
+        drain(applying, worker, TICK_APPLY_BYTES_MAX) == 0) {
+        atomic_store(&applying->is_visiting, true);
+        stop_post(worker->node, &applying->visit);
+    }
+}
+
+void applying_step(struct worker *worker) {
+    struct applying *applying = worker->node->applying;
+    if (LIKELY(applying == NULL)) {
+        return;
+    }
+    struct lane *lane = &applying->lanes[worker->index];
+    struct part *part;
+    size_t bytes = 0;
+    lane->taker = worker;
+    while (bytes < TICK_APPLY_BYTES_MAX && (part = lane_next(lane)) != NULL && !part->is_joint) {
+        bytes += part->bytes.length;
+        take(applying, lane, part);
+    }
+    if (bytes < TICK_APPLY_BYTES_MAX && part != NULL && worker->index == 0) {
+        step_joint(applying, worker);
+    } else if (has_work(worker)) {
+        atomic_store(&worker->has_chores, true);
+    }
+}
+
+uint64_t applying_drain(struct node *node) {
+    struct applying *applying = node->applying;
+    pthread_mutex_lock(&applying->handing_over);
+    drain(applying, NULL, SIZE_MAX);
+    uint64_t position = applying->handed_over;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        applying->lanes[i].position = position;
+    }
+    pthread_mutex_unlock(&applying->handing_over);
+    return position;
+}
+
+uint64_t applying_position(const struct worker *worker) {
+    return worker->node->applying->lanes[worker->index].position;
+}

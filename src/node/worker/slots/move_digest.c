@@ -1,0 +1,51 @@
+#include "node/worker/slots/move_digest.h"
+
+#include "core/store/image/digest.h"
+#include "core/store/slot_memory.h"
+#include "node/worker/slots/digesting.h"
+
+static size_t weight_of(struct store *store, uint16_t slot) {
+    const struct table *table = store_table(store, 0, slot);
+    return table == NULL || table->element_count == 0
+               ? 0
+               : store_slot_bytes(store, slot) + table->element_count * MOVE_DIGEST_KEY_BYTES;
+}
+
+bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16_t slot,
+                       uint64_t seed) {
+    struct store *store = worker->store;
+    const size_t weight = weight_of(store, slot);
+    if (weight <= MOVE_DIGEST_AT_ONCE_BYTES) {
+        *digest = (struct move_digest){.sum = digest_slot(store, slot, seed), .bytes = weight};
+        return true;
+    }
+    worker->wants_cut_gap = store->open_cut != NULL;
+    if (worker->wants_cut_gap) {
+        return false;
+    }
+    *digest = (struct move_digest){
+        .pieces = slot_digest_new(&(struct slot_digest_plan){
+            .store = store, .seed = seed, .step_bytes = DIGESTING_STEP_BYTES, .slot = slot}),
+        .bytes = DIGESTING_STEP_BYTES,
+    };
+    return true;
+}
+
+bool move_digest_step(struct move_digest *digest) {
+    struct cut_work work = {0};
+    if (digest->pieces != NULL && slot_digest_step(digest->pieces, &work)) {
+        struct slot_digest_result result;
+        slot_digest_result(digest->pieces, &result);
+        digest->sum = result.sum;
+        slot_digest_free(digest->pieces);
+        digest->pieces = NULL;
+    }
+    digest->bytes = work.bytes;
+    return digest->pieces == NULL;
+}
+
+void move_digest_end(struct move_digest *digest, struct worker *worker) {
+    slot_digest_free(digest->pieces);
+    digest->pieces = NULL;
+    worker->wants_cut_gap = false;
+}

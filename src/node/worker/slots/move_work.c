@@ -1,0 +1,495 @@
+#include "node/worker/slots/move_work.h"
+
+#include "base/memory.h"
+#include "core/commands/image_effects.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/notes.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/move_digest.h"
+#include "node/worker/slots/move_payload.h"
+#include "node/worker/slots/moved_slots.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/store_task.h"
+
+#include <stdio.h>
+
+/* Skipping a slot, bucket or record takes this much of a step's budget. */
+#define LOOK_BYTES ((size_t)16)
+
+/* A payload, in the list of those that some lane still needs. */
+struct part {
+    struct part *next;
+    uint32_t lanes; /* that are not done with it */
+    enum move_payload_kind kind;
+    size_t counted_bytes; /* 0: it is a check */
+    uint64_t number;      /* the seed of a digest, or the batch's memory */
+    struct span content;
+    char bytes[];
+};
+
+struct lane {
+    struct store_task task;
+    struct move_work *work;
+    struct part *part; /* the oldest one that it is not done with, or NULL; with the mutex */
+    bool has_begun;
+    uint32_t flush_count; /* of the store, when it began */
+
+    /* The lane's position in that part. */
+    bool is_inside;
+    struct span rest;
+    struct image_reader image;
+    uint32_t slot;   /* that is being emptied */
+    uint32_t bucket; /* in that slot */
+    struct move_digest digest;
+    struct buffer key;
+
+    /* Of the step that runs. */
+    struct call call;
+    size_t spent_bytes;
+};
+
+struct move_work {
+    struct move_work_plan plan;
+    struct slot_set slots;
+    uint32_t slots_count;
+    struct lane *lanes;
+    uint32_t lanes_count;
+    atomic_bool is_over;       /* stopped or failed */
+    uint64_t positions[SLOTS]; /* of digests; each is written by its slot's lane */
+
+    pthread_mutex_t mutex; /* of what follows */
+    struct part *first;
+    struct part *last;
+    uint32_t digests_count;
+    uint32_t checks_count; /* that wait */
+    struct move_work_progress progress;
+};
+
+/* How a lane's turn at a part ended. */
+enum outcome { PART_DONE, PART_GOES_ON, PART_RESTS };
+
+/* The first failure counts. */
+static enum outcome fail(struct move_work *work, bool is_final, const char *what,
+                         const char *detail) {
+    struct move_work_progress *progress = &work->progress;
+    pthread_mutex_lock(&work->mutex);
+    if (!progress->has_failed) {
+        progress->has_failed = true;
+        progress->is_final = is_final;
+        snprintf(progress->error, sizeof(progress->error), "%s%s", what, detail);
+    }
+    pthread_mutex_unlock(&work->mutex);
+    atomic_store(&work->is_over, true);
+    work->plan.progress(work->plan.context);
+    return PART_RESTS;
+}
+
+static enum outcome fail_as_damaged(struct move_work *work) {
+    return fail(work, false, "got damaged data", "");
+}
+
+static enum outcome fail_to_apply(struct move_work *work, enum effect_replay_status status) {
+    return fail(work, status == EFFECT_REPLAY_OUT_OF_MEMORY,
+                "cannot apply the data: ", effect_replay_reason(status));
+}
+
+static bool has_budget(const struct lane *lane) {
+    return lane->spent_bytes + lane->call.changes * MOVE_WORK_EFFECT_BYTES < MOVE_WORK_STEP_BYTES;
+}
+
+/* Fails the work unless the slot is of the batch, and is not this shard's own. */
+static bool may_change(const struct lane *lane, uint32_t slot) {
+    const struct cluster *cluster = lane->work->plan.node->cluster;
+    if (slot >= SLOTS || !slot_set_has(&lane->work->slots, (uint16_t)slot)) {
+        fail_as_damaged(lane->work);
+        return false;
+    }
+    if (cluster->map->slots[slot].owner == cluster->map->nodes[cluster->myself].shard) {
+        fail(lane->work, false, "owns the slots already", "");
+        return false;
+    }
+    return true;
+}
+
+/* ---- emptying ---- */
+
+static void note_entry(void *element, void *context) {
+    *(const struct entry **)context = element;
+}
+
+/* Deletes a key of the lane's bucket, or goes on to the next bucket. */
+static void delete_one(struct lane *lane, const struct table *table) {
+    const struct entry *entry = NULL;
+    lane->bucket %= table->bucket_count;
+    table_visit_bucket(table, lane->bucket, note_entry, (void *)&entry);
+    if (entry == NULL) {
+        lane->bucket++;
+        return;
+    }
+    buffer_clear(&lane->key);
+    buffer_append_span(&lane->key, entry_key(entry));
+    lane->spent_bytes += lane->key.length;
+    gate_begin_group(lane->task.worker);
+    const enum effect_replay_status status = image_effects_replay(
+        &lane->call, &(struct effect_record){.effect = {.kind = EFFECT_KEY_DELETE},
+                                             .key = buffer_span(&lane->key),
+                                             .slot = (uint16_t)lane->slot});
+    ASSERT(status == EFFECT_REPLAY_DONE);
+}
+
+static enum outcome empty_slots(struct lane *lane) {
+    const struct store *store = lane->task.worker->store;
+    for (; has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
+        lane->slot = slot_set_next(&lane->work->slots, lane->slot);
+        if (lane->slot >= store->slot_first + store->slot_count) {
+            return PART_DONE;
+        }
+        if (!may_change(lane, lane->slot)) {
+            return PART_RESTS;
+        }
+        const struct table *table = store_table(store, 0, (uint16_t)lane->slot);
+        if (table == NULL || table->element_count == 0) {
+            lane->slot++;
+        } else {
+            delete_one(lane, table);
+        }
+    }
+    return PART_GOES_ON;
+}
+
+/* ---- images and effects ---- */
+
+static enum outcome load_image(struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    while (has_budget(lane)) {
+        struct image_record record;
+        const enum image_status status = image_read(&lane->image, &record);
+        if (status != IMAGE_DONE) {
+            return status == IMAGE_END ? PART_DONE : fail_as_damaged(lane->work);
+        }
+        if (!may_change(lane, record.slot)) {
+            return PART_RESTS;
+        }
+        if (!store_owns(worker->store, record.slot)) {
+            lane->spent_bytes += LOOK_BYTES;
+            continue;
+        }
+        lane->spent_bytes += record.key.key.length + record.value.length;
+        gate_begin_group(worker);
+        const enum effect_replay_status loaded = record.database == 0
+                                                     ? image_effects_load(&lane->call, &record)
+                                                     : EFFECT_REPLAY_WRONG_DATABASE;
+        if (loaded != EFFECT_REPLAY_DONE) {
+            return fail_to_apply(lane->work, loaded);
+        }
+    }
+    return PART_GOES_ON;
+}
+
+static enum outcome replay_effects(struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    while (has_budget(lane)) {
+        struct effect_record record;
+        const enum effect_read_status status = effect_read(&lane->rest, &record);
+        if (status != EFFECT_READ_DONE) {
+            return status == EFFECT_READ_END ? PART_DONE : fail_as_damaged(lane->work);
+        }
+        if (!may_change(lane, record.slot)) {
+            return PART_RESTS;
+        }
+        if (!store_owns(worker->store, record.slot) || !effect_changes_data(record.effect.kind)) {
+            lane->spent_bytes += LOOK_BYTES;
+            continue;
+        }
+        lane->spent_bytes += record.key.length + record.effect.value.length;
+        gate_begin_group(worker);
+        const enum effect_replay_status replayed = record.database == 0
+                                                       ? image_effects_replay(&lane->call, &record)
+                                                       : EFFECT_REPLAY_WRONG_DATABASE;
+        if (replayed != EFFECT_REPLAY_DONE) {
+            return fail_to_apply(lane->work, replayed);
+        }
+    }
+    return PART_GOES_ON;
+}
+
+/* Takes the part's data in, if the node may write now and has memory for it. */
+static enum outcome change_slots(struct lane *lane, const struct part *part) {
+    struct worker *worker = lane->task.worker;
+    const enum move_payload_kind kind = part->kind;
+    const uint64_t limit = (uint64_t)worker->node->store_options->maxmemory;
+    if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node)) {
+        return PART_RESTS;
+    }
+    if (kind == MOVE_PAYLOAD_EMPTY) {
+        /* Otherwise the target would evict all of its own keys in vain. */
+        return limit != 0 && part->number > limit
+                   ? fail(lane->work, true, "has less maxmemory than the slots take", "")
+                   : empty_slots(lane);
+    }
+    switch (worker_make_room(worker)) {
+    case REMOVAL_NO_ROOM:
+        return moved_slots_will_free_memory(worker)
+                   ? PART_RESTS
+                   : fail(lane->work, true, "has reached its maxmemory", "");
+    case REMOVAL_ROOM_COMES:
+        return PART_GOES_ON;
+    default:
+        return kind == MOVE_PAYLOAD_IMAGE ? load_image(lane) : replay_effects(lane);
+    }
+}
+
+/* ---- digests ---- */
+
+/* Notes where the log is. All changes of the store so far stand before that position. */
+static bool begin_digest(struct lane *lane, uint16_t slot, uint64_t seed) {
+    struct worker *worker = lane->task.worker;
+    const struct oplog *log = worker->node->log;
+    gate_append(worker);
+    lane->work->positions[slot] = log == NULL ? 0 : oplog_end_position(log);
+    return move_digest_begin(&lane->digest, worker, slot, seed);
+}
+
+static void add_digest(struct move_work *work, uint64_t sum) {
+    pthread_mutex_lock(&work->mutex);
+    work->progress.digest += sum;
+    work->progress.has_digest = ++work->digests_count == work->slots_count;
+    pthread_mutex_unlock(&work->mutex);
+}
+
+/* Later parts wait, since the digest of the next slot must not see their effects. */
+static enum outcome take_digests(struct lane *lane, uint64_t seed) {
+    struct worker *worker = lane->task.worker;
+    for (; lane->rest.length > 0 && has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
+        const uint16_t slot = bytes_load_u16(lane->rest.bytes);
+        if (slot >= SLOTS || !slot_set_has(&lane->work->slots, slot)) {
+            return fail_as_damaged(lane->work);
+        }
+        if (store_owns(worker->store, slot)) {
+            if (lane->digest.pieces != NULL) {
+                move_digest_step(&lane->digest);
+            } else if (!begin_digest(lane, slot, seed)) {
+                return worker->cut != NULL && worker->cut_waits ? PART_RESTS : PART_GOES_ON;
+            }
+            lane->spent_bytes += lane->digest.bytes;
+            if (lane->digest.pieces != NULL) {
+                return PART_GOES_ON;
+            }
+            add_digest(lane->work, lane->digest.sum);
+        }
+        lane->rest = span_of(lane->rest.bytes + sizeof(slot), lane->rest.length - sizeof(slot));
+    }
+    return lane->rest.length == 0 ? PART_DONE : PART_GOES_ON;
+}
+
+/* ---- a lane's step ---- */
+
+static enum outcome take_part(struct lane *lane, const struct part *part) {
+    if (!lane->is_inside) {
+        lane->is_inside = true;
+        lane->rest = part->content;
+        lane->slot = lane->task.worker->store->slot_first;
+        image_reader_init(&lane->image, part->content);
+    }
+    if (part->kind == MOVE_PAYLOAD_DIGEST) {
+        return take_digests(lane, part->number);
+    }
+    return change_slots(lane, part);
+}
+
+static struct part *part_of(struct lane *lane) {
+    pthread_mutex_lock(&lane->work->mutex);
+    struct part *part = lane->part;
+    pthread_mutex_unlock(&lane->work->mutex);
+    return part;
+}
+
+/* The last lane frees the part, which is then the oldest one. A check leaves a slots note behind
+ * the lane's data, so whoever has the data knows that the slots were not the shard's yet. */
+static void leave_part(struct lane *lane, struct part *part) {
+    struct move_work *work = lane->work;
+    gate_append(lane->task.worker);
+    if (part->counted_bytes == 0) {
+        notes_write_slots(work->plan.node);
+    }
+    lane->is_inside = false;
+    pthread_mutex_lock(&work->mutex);
+    lane->part = part->next;
+    const bool is_last = --part->lanes == 0;
+    if (is_last) {
+        work->first = part->next;
+        work->progress.done_bytes += part->counted_bytes;
+        work->checks_count -= part->counted_bytes == 0;
+    }
+    pthread_mutex_unlock(&work->mutex);
+    if (is_last) {
+        memory_free(part);
+        work->plan.progress(work->plan.context);
+    }
+}
+
+/* Fails the work if the store's data is no longer what the payloads so far have made of it. */
+static void check_store(struct lane *lane) {
+    const struct worker *worker = lane->task.worker;
+    if (!lane->has_begun) {
+        lane->has_begun = true;
+        lane->flush_count = worker->store->flush_count;
+    }
+    if (node_is_led(worker->node)) {
+        fail(lane->work, false, "is no primary any more", "");
+    } else if (lane->flush_count != worker->store->flush_count) {
+        fail(lane->work, false, "was flushed", "");
+    }
+}
+
+static bool lane_step(struct store_task *task) {
+    struct lane *lane = (struct lane *)task;
+    struct worker *worker = task->worker;
+    enum outcome outcome = PART_DONE;
+    lane->call =
+        (struct call){.environment = &worker->executor.environment, .now_ms = worker->now_ms};
+    lane->spent_bytes = 0;
+    check_store(lane);
+    for (struct part *part; outcome == PART_DONE && !atomic_load(&lane->work->is_over) &&
+                            (part = part_of(lane)) != NULL;) {
+        outcome = take_part(lane, part);
+        if (outcome == PART_DONE) {
+            leave_part(lane, part);
+        }
+    }
+    gate_append(worker);
+    worker->executor.changes += lane->call.changes;
+    if (atomic_load(&lane->work->is_over)) {
+        move_digest_end(&lane->digest, worker);
+        return false;
+    }
+    return outcome == PART_GOES_ON;
+}
+
+/* ---- the owner ---- */
+
+struct move_work *move_work_new(const struct move_work_plan *plan) {
+    const struct node *node = plan->node;
+    struct move_work *work = memory_alloc_zeroed(sizeof(*work));
+    work->plan = *plan;
+    work->slots = *plan->slots;
+    work->slots_count = slot_set_count(plan->slots);
+    work->lanes = memory_alloc_zeroed(node->worker_count * sizeof(*work->lanes));
+    pthread_mutex_init(&work->mutex, NULL);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        const struct store *store = node->workers[i]->store;
+        if (slot_set_next(plan->slots, store->slot_first) < store->slot_first + store->slot_count) {
+            struct lane *lane = &work->lanes[work->lanes_count++];
+            lane->work = work;
+            store_task_init(&lane->task, node->workers[i], lane_step);
+        }
+    }
+    return work;
+}
+
+void move_work_wake(struct move_work *work) {
+    for (uint32_t i = 0; i < work->lanes_count; i++) {
+        store_task_wake(&work->lanes[i].task);
+    }
+}
+
+/* Takes the part over. */
+static void add_part(struct move_work *work, struct part *part) {
+    if (work->lanes_count == 0 || atomic_load(&work->is_over)) {
+        memory_free(part);
+        return;
+    }
+    part->lanes = work->lanes_count;
+    pthread_mutex_lock(&work->mutex);
+    *(work->first == NULL ? &work->first : &work->last->next) = part;
+    work->last = part;
+    work->checks_count += part->counted_bytes == 0;
+    for (uint32_t i = 0; i < work->lanes_count; i++) {
+        if (work->lanes[i].part == NULL) {
+            work->lanes[i].part = part;
+        }
+    }
+    pthread_mutex_unlock(&work->mutex);
+    move_work_wake(work);
+}
+
+static bool is_payload(struct span payload) {
+    switch (payload.length == 0 ? 0 : payload.bytes[0]) {
+    case MOVE_PAYLOAD_EMPTY:
+        return payload.length == 1 + sizeof(uint64_t);
+    case MOVE_PAYLOAD_IMAGE:
+    case MOVE_PAYLOAD_EFFECTS:
+        return true;
+    case MOVE_PAYLOAD_DIGEST:
+        return payload.length > sizeof(uint64_t) && (payload.length - 1) % sizeof(uint16_t) == 0;
+    default:
+        return false;
+    }
+}
+
+void move_work_add(struct move_work *work, struct span payload) {
+    if (!is_payload(payload)) {
+        fail_as_damaged(work);
+        return;
+    }
+    const bool has_number =
+        payload.bytes[0] == MOVE_PAYLOAD_DIGEST || payload.bytes[0] == MOVE_PAYLOAD_EMPTY;
+    const size_t head_bytes = has_number ? 1 + sizeof(uint64_t) : 1;
+    struct part *part = memory_alloc(sizeof(*part) + payload.length);
+    *part = (struct part){
+        .kind = (enum move_payload_kind)payload.bytes[0],
+        .counted_bytes = payload.length,
+        .number = has_number ? bytes_load_u64(payload.bytes + 1) : 0,
+        .content = span_of(part->bytes + head_bytes, payload.length - head_bytes),
+    };
+    memcpy(part->bytes, payload.bytes, payload.length);
+    add_part(work, part);
+}
+
+/* Each step looks for a flush, so a digest of no slots is enough. */
+void move_work_check(struct move_work *work) {
+    struct part *part = memory_alloc_zeroed(sizeof(*part));
+    part->kind = MOVE_PAYLOAD_DIGEST;
+    add_part(work, part);
+}
+
+void move_work_read(struct move_work *work, struct move_work_progress *progress) {
+    pthread_mutex_lock(&work->mutex);
+    *progress = work->progress;
+    progress->is_done = work->first == NULL;
+    progress->has_checked = work->checks_count == 0;
+    pthread_mutex_unlock(&work->mutex);
+}
+
+uint64_t move_work_digest_position(const struct move_work *work, uint16_t slot) {
+    return work->positions[slot];
+}
+
+void move_work_stop(struct move_work *work) {
+    atomic_store(&work->is_over, true);
+    move_work_wake(work);
+}
+
+bool move_work_has_stopped(const struct move_work *work) {
+    for (uint32_t i = 0; i < work->lanes_count; i++) {
+        if (!store_task_is_idle(&work->lanes[i].task)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void move_work_free(struct move_work *work) {
+    while (work->first != NULL) {
+        struct part *part = work->first;
+        work->first = part->next;
+        memory_free(part);
+    }
+    for (uint32_t i = 0; i < work->lanes_count; i++) {
+        buffer_free(&work->lanes[i].key);
+    }
+    pthread_mutex_destroy(&work->mutex);
+    memory_free(work->lanes);
+    memory_free(work);
+}

@@ -1,0 +1,105 @@
+#include "node/worker/slots/moved_slots.h"
+
+#include "core/cluster/map/map_moves.h"
+#include "core/store/hidden_slots.h"
+#include "node/worker/cluster.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/removal.h"
+
+#define MS_PER_SECOND 1000
+#define DELETION_SECONDS 5U /* that the deletion of a slot's keys is given */
+#define AT_ONCE_MS 1        /* a time that has always passed */
+
+/* Notes the slots whose keys are to be deleted, and for new ones from when on. */
+static void set_stale(struct cluster *cluster, const struct slot_set *stale) {
+    uint64_t from_ms = (uint64_t)machine_clock_ms(&cluster->clock) + MOVED_SLOTS_GRACE_MS;
+    struct slot_set added = *stale;
+    slot_set_remove_all(&added, &cluster->stale);
+    for (uint32_t slot = 0; (slot = slot_set_next(&added, slot)) < SLOTS; slot++) {
+        cluster->stale_seconds[slot] = (uint32_t)(from_ms / MS_PER_SECOND + 1);
+    }
+    cluster->stale = *stale;
+}
+
+void moved_slots_follow(struct cluster *cluster, const struct node *node, struct slot_set *strays) {
+    const struct map *map = cluster->map;
+    const uint16_t shard = map->nodes[cluster->myself].shard;
+    struct slot_set owned = {.bits = {0}};
+    struct slot_set arriving = {.bits = {0}};
+    map_add_slots(map, shard, &owned);
+    map_add_arriving_slots(map, shard, &arriving);
+
+    struct slot_set shown = cluster->hidden;
+    slot_set_remove_all(&shown, &map->moved);
+    slot_set_add_all(strays, &shown);
+
+    struct slot_set hidden = map->moved;
+    slot_set_remove_all(&hidden, &owned);
+    bool is_same = memcmp(&hidden, &cluster->hidden, sizeof(hidden)) == 0;
+    cluster->hidden = hidden;
+    struct slot_set stale = hidden;
+    slot_set_remove_all(&stale, &arriving);
+    set_stale(cluster, &stale);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct worker *worker = node->workers[i];
+        if (!is_same) {
+            store_hide_slots(worker->store, &hidden);
+        }
+        worker->drop_due_ms = cluster->is_primary && !slot_set_is_empty(&stale) ? AT_ONCE_MS : 0;
+    }
+}
+
+/* Deletes up to `keys_max` keys of the slot. Returns how many it has tried. */
+static uint64_t delete_keys(struct worker *worker, uint16_t slot, uint64_t keys_max) {
+    struct store *store = keyspace_store(worker->node->keyspace, slot);
+    const struct table *table = store_table(store, 0, slot);
+    uint64_t count = 0;
+    for (; table != NULL && table->element_count > 0 && count < keys_max; count++) {
+        removal_delete(worker, slot, table_random(table, &store->random));
+    }
+    return count;
+}
+
+void moved_slots_empty(struct node *node, uint16_t slot) {
+    if (delete_keys(node->workers[0], slot, UINT64_MAX) > 0) {
+        gate_append(node->workers[0]);
+    }
+}
+
+/* Other workers' stores cannot be looked at, so this goes by the time. */
+bool moved_slots_will_free_memory(const struct worker *worker) {
+    const struct cluster *cluster = worker->node->cluster;
+    for (uint32_t slot = 0; (slot = slot_set_next(&cluster->stale, slot)) < SLOTS; slot++) {
+        if (worker->boot_ms / MS_PER_SECOND < cluster->stale_seconds[slot] + DELETION_SECONDS) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void moved_slots_step(struct worker *worker) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (worker->boot_ms < worker->drop_due_ms || node_is_led(worker->node) || worker->lacks_lease ||
+        worker->is_paused) {
+        return;
+    }
+    uint64_t left = MOVED_SLOTS_STEP_KEYS;
+    uint64_t next_ms = 0;
+    for (uint32_t slot = 0; (slot = store_next_hidden_slot(worker->store, 0, slot)) < SLOTS;
+         slot++) {
+        uint64_t due_ms = (uint64_t)cluster->stale_seconds[slot] * MS_PER_SECOND;
+        if (!slot_set_has(&cluster->stale, (uint16_t)slot)) {
+            continue;
+        }
+        if (worker->boot_ms < due_ms) {
+            next_ms = next_ms == 0 || due_ms < next_ms ? due_ms : next_ms;
+            continue;
+        }
+        left -= delete_keys(worker, (uint16_t)slot, left);
+        if (left == 0) {
+            atomic_store(&worker->has_chores, true);
+            return;
+        }
+    }
+    worker->drop_due_ms = next_ms;
+}

@@ -1,0 +1,401 @@
+#include "node/worker/slots/removal.h"
+
+#include "base/memory.h"
+#include "core/store/eviction.h"
+#include "core/store/expiry.h"
+#include "node/worker/gate.h"
+#include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/replica_expiry.h"
+
+#define TENACITY_MAX 100
+#define TENACITY_LINEAR_MAX 10
+/* Keys up to this length are copied without an allocation. */
+#define SHORT_KEY_BYTES 256
+
+/* ---- latency ---- */
+
+/* Something ended that took so long: for LATENCY. */
+static void note_latency(const struct worker *worker, const char *event, int64_t duration_us) {
+    struct node *node = worker->node;
+    int64_t threshold_ms = node->options->latency_monitor_threshold;
+    if (threshold_ms > 0 && duration_us / 1000 >= threshold_ms && node->latency_event != NULL) {
+        node->latency_event(node, event, duration_us / 1000);
+    }
+}
+
+/* ---- one key ---- */
+
+struct departure {
+    const struct entry *entry;
+    uint32_t database;
+    uint16_t slot;
+    enum event event;
+    const char *latency_event;
+};
+
+/* Only fields of it, if that is why it is handed over. */
+static void delete_entry(struct worker *worker, const struct departure *departure,
+                         struct span key) {
+    struct call call = {
+        .environment = &worker->executor.environment,
+        .database = departure->database,
+        .now_ms = worker->now_ms,
+    };
+    if (worker->running == NULL) {
+        gate_begin_group(worker);
+    }
+    struct place place = {
+        .store = keyspace_store(worker->node->keyspace, departure->slot),
+        .key = key,
+        .database = departure->database,
+        .slot = departure->slot,
+    };
+    place.hash = store_hash(place.store, place.key);
+    place_find(&place);
+    ASSERT(place.cell != NULL && table_cell_element(*place.cell) == departure->entry);
+    if (departure->event == EVENT_HEXPIRED_ID) {
+        call_expire_fields(&call, &place, EXPIRY_BUCKET_ENTRIES_MAX);
+    } else {
+        call_emit(&call, &place,
+                  &(struct effect){.kind = EFFECT_KEY_DELETE, .event = departure->event});
+    }
+}
+
+/* Deletes an entry of a usable store. The key is copied: observers are told of it when it is
+ * gone. If there is no memory for that, it stays for the next time. */
+static void let_go(struct worker *worker, const struct departure *departure) {
+    char bytes[SHORT_KEY_BYTES];
+    struct span key = entry_key(departure->entry);
+    char *copy = key.length <= sizeof(bytes) ? bytes : memory_try_alloc(key.length);
+    if (copy == NULL) {
+        return;
+    }
+    memcpy(copy, key.bytes, key.length);
+    key.bytes = copy;
+    if (LIKELY(worker->node->options->latency_monitor_threshold == 0)) {
+        delete_entry(worker, departure, key);
+    } else {
+        int64_t began_us = worker->executor.clock_us();
+        delete_entry(worker, departure, key);
+        note_latency(worker, departure->latency_event, worker->executor.clock_us() - began_us);
+    }
+    if (copy != bytes) {
+        memory_free(copy);
+    }
+}
+
+void removal_delete(struct worker *worker, uint16_t slot, const struct entry *entry) {
+    let_go(worker, &(struct departure){.entry = entry,
+                                       .slot = slot,
+                                       .event = EVENT_NONE,
+                                       .latency_event = "slot-drop-del"});
+}
+
+/* ---- the next piece ---- */
+
+static void wake(void *context) {
+    struct worker *worker = context;
+    atomic_store(&worker->has_chores, true);
+}
+
+static void wake_in(struct worker *worker, uint64_t wait_ms) {
+    if (!loop_timer_is_running(&worker->removal_timer)) {
+        loop_timer_start(worker->loop, &worker->removal_timer, wait_ms, 0, wake, worker);
+    }
+}
+
+/* A cycle began at that moment and is over. Answers the time that it took. */
+static int64_t end_cycle(const struct worker *worker, const char *event, int64_t began_us) {
+    int64_t duration_us = worker->executor.clock_us() - began_us;
+    note_latency(worker, event, duration_us);
+    return duration_us;
+}
+
+/* ---- expiry ---- */
+
+static void expire_one(void *context, uint32_t database, uint16_t slot, const struct entry *entry) {
+    const struct worker *worker = context;
+    int64_t expiry_ms = entry_expiry(entry);
+    bool is_whole = expiry_ms != ENTRY_NO_EXPIRY && expiry_ms <= worker->now_ms;
+    if (!is_whole && key_holds_any(worker->node) &&
+        key_holds_has_key(worker->node, entry_key(entry))) {
+        return;
+    }
+    let_go(context, &(struct departure){
+                        .entry = entry,
+                        .database = database,
+                        .slot = slot,
+                        .event = is_whole ? EVENT_EXPIRED_ID : EVENT_HEXPIRED_ID,
+                        .latency_event = "expire-del",
+                    });
+}
+
+/* One that a client wrote to this replica. INFO counts it in `expired_keys`, as on a primary. */
+static void expire_own(struct worker *worker, const struct place *place) {
+    worker->store->statistics.expired_keys++;
+    expire_one(worker, place->database, place->slot, table_cell_element(*place->cell));
+}
+
+static void expire_own_step(struct worker *worker) {
+    replica_expiry_step(worker, expire_own);
+    if (worker->replica_names != NULL && expiry_is_due(worker->replica_names, worker->now_ms)) {
+        wake_in(worker, expiry_wait_ms(worker->replica_names, TICK_EXPIRE_BUCKETS_MAX));
+    }
+}
+
+void removal_expire_step(struct worker *worker) {
+    struct store *store = worker->store;
+    if (UNLIKELY(worker->replica_names != NULL) && node_is_led(worker->node) &&
+        !worker->is_paused && !atomic_load(&worker->node->active_expire_is_off)) {
+        expire_own_step(worker);
+    }
+    if (LIKELY(!expiry_is_due(store, worker->now_ms)) || worker->is_paused ||
+        node_is_led(worker->node) ||
+        atomic_load_explicit(&worker->node->active_expire_is_off, memory_order_relaxed)) {
+        return;
+    }
+    int64_t began_us = worker->executor.clock_us();
+    struct expiry_work work =
+        expiry_step(store, worker->now_ms, TICK_EXPIRE_BUCKETS_MAX, expire_one, worker);
+    worker->work.buckets += work.units;
+    worker->expire_us += (uint64_t)end_cycle(worker, "expire-cycle", began_us);
+    if (expiry_is_due(store, worker->now_ms)) {
+        wake_in(worker, expiry_wait_ms(store, TICK_EXPIRE_BUCKETS_MAX));
+    }
+}
+
+/* ---- eviction ---- */
+
+/* Whether the node uses more than maxmemory and so many bytes. The commands before may have changed
+ * the stores that the worker has locked. */
+static bool is_short_of_memory(struct worker *worker, int64_t bytes) {
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        worker_publish_heap(worker->node->workers[locks_first(left)]);
+    }
+    return node_is_over_memory_by(worker->node, bytes);
+}
+
+/* As is_short_of_memory(), but measures the memory again before it answers true. Otherwise keys
+ * could be evicted, or a client get an OOM error, for memory that has been freed meanwhile. */
+static bool is_short_of_memory_now(struct worker *worker, int64_t bytes) {
+    if (LIKELY(!is_short_of_memory(worker, bytes))) {
+        return false;
+    }
+    worker_publish_memory(worker);
+    node_refresh_memory(worker->node);
+    return is_short_of_memory(worker, bytes);
+}
+
+bool removal_has_room_for(struct worker *worker, size_t size_bytes) {
+    return !is_short_of_memory_now(worker, -(int64_t)size_bytes);
+}
+
+/* Around the limit, while one worker evicts for another. */
+static int64_t slack_of(const struct store_options *options) {
+    int64_t part = options->maxmemory / REMOVAL_SLACK_PART;
+    return part < REMOVAL_SLACK_BYTES_MAX ? part : REMOVAL_SLACK_BYTES_MAX;
+}
+
+/* As in Redis, where it is a time: linear, then exponential. */
+static uint32_t evictions_max(const struct store_options *options) {
+    int64_t tenacity = options->maxmemory_eviction_tenacity;
+    if (tenacity >= TENACITY_MAX) {
+        return UINT32_MAX;
+    }
+    int64_t linear = tenacity < TENACITY_LINEAR_MAX ? tenacity : TENACITY_LINEAR_MAX;
+    double max = REMOVAL_EVICTIONS_MIN + (double)linear * REMOVAL_EVICTIONS_PER_TENACITY;
+    for (int64_t i = TENACITY_LINEAR_MAX; i < tenacity; i++) {
+        max *= 1.15;
+    }
+    return (uint32_t)max;
+}
+
+/* How good the keys of this worker's store are to evict. Deleted data that is not freed yet is
+ * better than any key: freeing it costs nobody anything, even with the policy noeviction. */
+static uint64_t best_of(const struct worker *worker) {
+    return list_is_empty(&worker->store->graveyard) ? eviction_best(worker->store) : UINT64_MAX;
+}
+
+/* The worker whose store has the best keys to evict, or NULL if no store has any. Among equals, one
+ * whose store is usable. */
+static struct worker *best_owner(const struct worker *worker) {
+    struct worker *found = NULL;
+    uint64_t best = 0;
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        struct worker *owner = worker->node->workers[i];
+        bool is_usable = (worker->locks.usable & worker_bit(owner)) != 0;
+        if (is_usable) {
+            removal_note_keys(owner);
+        }
+        uint64_t told = atomic_load_explicit(&owner->eviction_best, memory_order_acquire);
+        if (told > best || (told == best && told != 0 && is_usable)) {
+            best = told;
+            found = owner;
+        }
+    }
+    return found;
+}
+
+/* Locks the owner's store for evictions. If it is busy, the owner is asked to evict. */
+static bool lock_or_ask(struct worker *worker, struct worker *owner) {
+    if (locks_try(worker, worker_bit(owner))) {
+        return true;
+    }
+    if (!atomic_load(&owner->is_asked_for_room) &&
+        !atomic_exchange(&owner->is_asked_for_room, true)) {
+        worker_ask_chores(owner);
+    }
+    return false;
+}
+
+/* Evicts one key of the store. False: none was found. */
+static bool evict_one(struct worker *worker, struct store *store) {
+    struct eviction_victim victim;
+    if (!eviction_pick(store, &victim)) {
+        return false;
+    }
+    store->statistics.evicted_keys++;
+    let_go(worker, &(struct departure){
+                       .entry = victim.entry,
+                       .database = victim.database,
+                       .slot = victim.slot,
+                       .event = EVENT_EVICTED_ID,
+                       .latency_event = "eviction-del",
+                   });
+    return true;
+}
+
+/* Of the whole tick, whoever evicts in it. */
+static uint64_t tick_evictions_max(const struct store_options *options) {
+    uint32_t most = evictions_max(options);
+    return most > TICK_EVICTIONS_MAX ? most : TICK_EVICTIONS_MAX;
+}
+
+/* Evicts from the store until memory is short by no more than so many bytes. False: it still is,
+ * and the store has nothing left to evict. */
+static bool evict_some(struct worker *worker, struct store *store, uint32_t steps_max,
+                       int64_t bytes) {
+    uint64_t tick_max = tick_evictions_max(store->options);
+    for (uint32_t i = 0; is_short_of_memory(worker, bytes); i++) {
+        if (worker->work.evictions >= tick_max) {
+            worker->evicts_on = true;
+            return true;
+        }
+        if (i >= steps_max) {
+            return true;
+        }
+        worker->work.evictions++;
+        if (!list_is_empty(&store->graveyard)) {
+            /* What is on its way out goes before what is not. */
+            store_bury_step(store, REMOVAL_BURIED_ELEMENTS);
+        } else if (!evict_one(worker, store) && !eviction_is_possible(store)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* The same for the owner's store, which is usable. Publishes how good its next victim is. */
+static bool evict(struct worker *worker, struct worker *owner, uint32_t steps_max, int64_t bytes) {
+    int64_t began_us = worker->executor.clock_us();
+    bool is_done = evict_some(worker, owner->store, steps_max, bytes);
+    end_cycle(worker, "eviction-cycle", began_us);
+    worker_publish_heap(owner);
+    atomic_store_explicit(&owner->eviction_best, is_done ? best_of(owner) : 0,
+                          memory_order_release);
+    return is_done;
+}
+
+/* Evictions go on, here or elsewhere: what memory holds now, and a little more, is the most that it
+ * may until they are done. */
+static enum removal_room room_meanwhile(struct worker *worker) {
+    uint64_t used = node_counted_memory(worker->node);
+    if (used + REMOVAL_GROWTH_BYTES < worker->memory_ceiling) {
+        worker->memory_ceiling = used + REMOVAL_GROWTH_BYTES;
+    }
+    return used <= worker->memory_ceiling ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
+}
+
+/* A replica's primary evicts for both. */
+static bool leaves_eviction(const struct worker *worker) {
+    return node_is_led(worker->node) && worker->node->options->replica_ignore_maxmemory;
+}
+
+enum removal_room removal_make_room(struct worker *worker) {
+    const struct store_options *options = worker->node->store_options;
+    if (LIKELY(!is_short_of_memory_now(worker, 0)) || worker->is_paused ||
+        leaves_eviction(worker)) {
+        return REMOVAL_ROOM;
+    }
+    /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
+     * its evictions would make room for later writes, which would overtake it. */
+    bool is_held = node_counted_memory(worker->node) > worker->memory_ceiling;
+    for (struct worker *owner; (owner = best_owner(worker)) != NULL;) {
+        if (!lock_or_ask(worker, owner)) {
+            return is_short_of_memory(worker, slack_of(options)) ? room_meanwhile(worker)
+                                                                 : REMOVAL_ROOM;
+        }
+        if (evict(worker, owner, is_held ? UINT32_MAX : evictions_max(options), 0)) {
+            enum removal_room room =
+                is_short_of_memory(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
+            worker->evicts_on |= room == REMOVAL_ROOM_COMES;
+            return room;
+        }
+    }
+    /* Looks once more: another worker may have freed memory in the meantime. */
+    return is_short_of_memory(worker, 0) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+}
+
+/* Wakes the other workers: their clients may wait for the memory that was freed here. */
+static void wake_others(const struct worker *worker) {
+    for (uint32_t i = 0; i < worker->node->worker_count; i++) {
+        if (i != worker->index) {
+            loop_wake(worker->node->workers[i]->loop);
+        }
+    }
+}
+
+void removal_note_keys(struct worker *worker) {
+    /* First: whoever finds that there is nothing to free here looks at this again. */
+    worker_publish_heap(worker);
+    if (LIKELY(worker->node->store_options->maxmemory == 0)) {
+        return;
+    }
+    uint64_t told = atomic_load_explicit(&worker->eviction_best, memory_order_relaxed);
+    bool buries = !list_is_empty(&worker->store->graveyard);
+    if (buries != (told == UINT64_MAX) ||
+        (buries || eviction_is_possible(worker->store)) != (told != 0)) {
+        atomic_store_explicit(&worker->eviction_best, best_of(worker), memory_order_release);
+    }
+}
+
+void removal_evict_step(struct worker *worker) {
+    const struct store_options *options = worker->node->store_options;
+    if (LIKELY(options->maxmemory == 0) || worker->is_paused || leaves_eviction(worker)) {
+        return;
+    }
+    removal_note_keys(worker);
+    bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
+    int64_t bytes = is_asked ? -slack_of(options) : 0;
+    if (is_short_of_memory_now(worker, bytes)) {
+        struct worker *owner = best_owner(worker);
+        if (owner != NULL && lock_or_ask(worker, owner)) {
+            evict(worker, owner, UINT32_MAX, bytes);
+        }
+    } else {
+        worker->memory_ceiling = UINT64_MAX;
+    }
+    if (is_asked) {
+        atomic_store(&worker->is_asked_for_room, worker->evicts_on);
+        wake_others(worker);
+    }
+}
+
+void removal_publish(struct worker *worker) {
+    uint64_t best = 1;
+    if (worker->node->store_options->maxmemory != 0) {
+        eviction_look(worker->store);
+        best = best_of(worker);
+    }
+    atomic_store_explicit(&worker->eviction_best, best, memory_order_relaxed);
+}

@@ -1,0 +1,111 @@
+#include "node/worker/slots/slot_holds.h"
+
+#include "node/worker/cluster.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/key_holds.h"
+
+static uint8_t stronger(uint8_t one, uint8_t other) {
+    return one > other ? one : other;
+}
+
+void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_hold level) {
+    struct cluster *cluster = node->cluster;
+    struct slot_holds *holds = &cluster->holds;
+    for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
+        holds->levels[slot] = (uint8_t)level;
+    }
+    holds->strongest = SLOT_HOLD_NONE;
+    holds->strongest_owned = SLOT_HOLD_NONE;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        if (holds->levels[slot] == SLOT_HOLD_NONE) {
+            continue;
+        }
+        holds->strongest = stronger(holds->strongest, holds->levels[slot]);
+        if (slot_set_has(&cluster->whole, slot)) {
+            holds->strongest_owned = stronger(holds->strongest_owned, holds->levels[slot]);
+        }
+    }
+    key_holds_wake(node);
+}
+
+struct search {
+    const struct slot_holds *holds;
+    uint8_t strongest;
+    bool has_names;
+};
+
+static void look_at_slot(void *context, uint16_t slot) {
+    struct search *search = context;
+    search->strongest = stronger(search->strongest, search->holds->levels[slot]);
+    search->has_names = true;
+}
+
+/* Returns the strongest hold that applies to the command. */
+static uint8_t hold_of(const struct worker *worker, const struct queued_command *queued) {
+    const struct command *command = queued->command->command;
+    struct search search = {.holds = &worker->node->cluster->holds};
+    cluster_each_slot(queued, look_at_slot, &search);
+    unsigned flags = queued_command_flags(worker, queued);
+    bool writes = (flags & COMMAND_WRITE) != 0 || (command->keys[0].flags & KEY_RW) != 0;
+    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
+        search.strongest = writes ? search.holds->strongest
+                                  : stronger(search.strongest, search.holds->strongest_owned);
+    } else if (!search.has_names && writes) {
+        search.strongest = search.holds->strongest;
+    }
+    return writes || search.strongest == SLOT_HOLD_ALL ? search.strongest : SLOT_HOLD_NONE;
+}
+
+/* The same for EXEC. A watched key counts as a read: its slot's new owner may have changed it. */
+static uint8_t hold_of_queue(const struct worker *worker, const struct transaction *transaction) {
+    uint8_t strongest = SLOT_HOLD_NONE;
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        strongest = stronger(strongest, hold_of(worker, &transaction->commands[i]));
+    }
+    for (uint32_t i = 0; i < transaction->watched_count; i++) {
+        if (worker->node->cluster->holds.levels[transaction->watched[i].slot] == SLOT_HOLD_ALL) {
+            return SLOT_HOLD_ALL;
+        }
+    }
+    return strongest;
+}
+
+/* The timer only has to end the loop's wait: each tick runs the held requests again. */
+static void window_is_due(void *context) {
+    (void)context;
+}
+
+/* Whether slowed writes may run in this millisecond. If not, sets a timer for the next chance. */
+static bool open_window(struct worker *worker) {
+    uint64_t passed_ms = worker->boot_ms - worker->slow_window_ms;
+    if (passed_ms == 0 || passed_ms >= SLOT_HOLD_SLOW_PERIOD_MS) {
+        worker->slow_window_ms = worker->boot_ms;
+        return true;
+    }
+    if (!loop_timer_is_running(&worker->slow_timer)) {
+        loop_timer_start(worker->loop, &worker->slow_timer, SLOT_HOLD_SLOW_PERIOD_MS - passed_ms, 0,
+                         window_is_due, worker);
+    }
+    return false;
+}
+
+bool slot_holds_delay(struct worker *worker, const struct connection *connection,
+                      const struct request *request) {
+    const struct queued_command command = {
+        .command = request->command,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    bool runs_queue = (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
+                      connection_in_multi(connection);
+    uint8_t level =
+        runs_queue ? hold_of_queue(worker, connection->transaction) : hold_of(worker, &command);
+    if (request_is_queued(connection, request)) {
+        return level == SLOT_HOLD_ALL; /* Only the owner is in doubt: EXEC waits for the rest. */
+    }
+    return level == SLOT_HOLD_SLOW ? !open_window(worker) : level != SLOT_HOLD_NONE;
+}
+
+bool slot_holds_keep_blocked(const struct worker *worker, const struct queued_command *command) {
+    return hold_of(worker, command) >= SLOT_HOLD_WRITES;
+}

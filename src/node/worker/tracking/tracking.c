@@ -1,0 +1,233 @@
+#include "node/worker/tracking/tracking.h"
+
+#include "core/commands/effect_codec.h"
+#include "node/worker/gate.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/tracking/broadcast.h"
+#include "node/worker/tracking/invalidation.h"
+
+/* Ids of closed connections stay in a key until it changes. A key that has so many readers more
+ * than twice the open trackers is invalidated, which clears them out. */
+#define SPARE_READERS 64
+#define FLUSH_KEYS_MAX 64 /* tracked keys of a store that a flush frees at once */
+
+/* ---- one key ---- */
+
+/* Tells the readers of a key that was taken out of the store, and frees it. `author` is left
+ * out. */
+static void invalidate(struct worker *worker, struct store *store, struct tracked_key *key,
+                       uint64_t author) {
+    for (uint32_t i = 0; author != 0 && i < key->readers_count; i++) {
+        key->readers[i] = key->readers[i] == author ? 0 : key->readers[i];
+    }
+    invalidation_send(worker, tracked_key_name(key), key->readers, key->readers_count);
+    tracked_key_free(store, key);
+}
+
+/* Tells all clients that may have cached the key at `place`. */
+static void key_changed(struct worker *worker, const struct place *place, uint64_t author) {
+    struct tracked_key *key = tracked_keys_take(place);
+    if (key != NULL) {
+        invalidate(worker, place->store, key, author);
+    }
+    if (place->store->tracked.is_broadcast) {
+        broadcast_send(worker, place->key,
+                       (struct broadcast_origin){.author = author, .database = place->database});
+    }
+}
+
+/* An effect has changed the key at `place`. RENAME and MOVE change their target key, too. */
+static void effect_changed(struct worker *worker, const struct place *place,
+                           const struct effect *effect, uint64_t author) {
+    key_changed(worker, place, author);
+    if (effect->kind == EFFECT_KEY_MOVE) {
+        struct place target = *place;
+        target.key = effect->field;
+        target.database = (uint32_t)effect->number;
+        target.hash = store_hash(target.store, target.key);
+        key_changed(worker, &target, author);
+    }
+}
+
+/* The node has more than tracking-table-max-keys, and this store has more than its share. */
+static bool has_too_many(const struct node *node, const struct store *store) {
+    const struct keyspace *keyspace = node->keyspace;
+    const uint64_t max = (uint64_t)node->options->tracking_table_max_keys;
+    if (LIKELY(max == 0 || tracked_keys_count(&store->tracked) * keyspace->store_count <= max)) {
+        return false;
+    }
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        count += tracked_keys_count(&keyspace->stores[i]->tracked);
+    }
+    return count > max;
+}
+
+/* ---- calls ---- */
+
+/* Notes the reader of a key. If there is no memory for that, the reader is told at once. */
+static void call_has_read(void *context, const struct call *call, const struct place *place) {
+    struct worker *worker = context;
+    struct store *store = place->store;
+    const uint32_t readers = tracked_keys_add(place, call->reader);
+    if (UNLIKELY(readers == 0)) {
+        invalidation_send(worker, place->key, &call->reader, 1);
+    } else if (UNLIKELY(readers > SPARE_READERS) &&
+               readers > SPARE_READERS + 2 * atomic_load(&worker->node->trackers->open_count)) {
+        invalidate(worker, store, tracked_keys_take(place), 0);
+    } else if (UNLIKELY(has_too_many(worker->node, store))) {
+        invalidate(worker, store, tracked_keys_take_any(store), 0);
+    }
+}
+
+/* NOLOOP hides what the client's own command writes, but no key that expires on the way. */
+static void call_has_changed(void *context, const struct call *call, const struct place *place,
+                             const struct effect *effect) {
+    struct worker *worker = context;
+    if (place == NULL) {
+        tracking_flushed(worker->node);
+        return;
+    }
+    const struct connection *running = worker->running;
+    const bool is_hidden = running != NULL && tracker_has_mode(running, TRACKER_NOLOOP) &&
+                           gate_is_write(call) && effect->event != EVENT_EXPIRED_ID;
+    effect_changed(worker, place, effect, is_hidden ? running->id : 0);
+}
+
+void tracking_observe(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        struct call_observer *observer = &node->workers[i]->executor.environment.observer;
+        observer->read = call_has_read;
+        observer->changed = call_has_changed;
+    }
+}
+
+void tracking_end_request(struct connection *connection) {
+    const struct command_entry *last = connection->last_command;
+    const bool is_client_command =
+        last != NULL && last->parent != NULL && strcmp(last->parent->command->name, "client") == 0;
+    if (!is_client_command && !connection_in_multi(connection)) {
+        connection->flags &= ~(unsigned)CONNECTION_CACHING;
+    }
+}
+
+void tracking_end_wait(struct connection *connection, const struct queued_command *command,
+                       uint64_t reader) {
+    const struct command *row = command->command->command;
+    uint32_t *indexes = memory_alloc(command->args_count * sizeof(*indexes));
+    const int count =
+        command_keys(row, command->args, command->args_count, indexes, (int)command->args_count);
+    for (int i = 0; i < count; i++) {
+        invalidation_send(connection->home, command->args[indexes[i]], &reader, 1);
+    }
+    memory_free(indexes);
+}
+
+/* ---- changes that no call makes ---- */
+
+/* Invalidates keys of lost slots, then keys beyond the limit, as many as a tick may. The
+ * store's housekeeping goes on with the rest. */
+static void shed_keys(struct worker *worker, struct store *store) {
+    const struct node *node = worker->node;
+    for (int i = 0; i < TICK_TRACKED_KEYS_MAX; i++) {
+        struct tracked_key *key = tracked_keys_take_lost(store);
+        if (key == NULL && has_too_many(node, store)) {
+            key = tracked_keys_take_any(store);
+        }
+        if (key == NULL) {
+            return;
+        }
+        invalidate(worker, store, key, 0);
+    }
+    worker_ask_chores(node->workers[node->keyspace->owners[store->slot_first]]);
+}
+
+void tracking_applied(struct worker *worker, struct store *store,
+                      const struct effect_record *record) {
+    const struct node *node = worker->node;
+    const struct effect *effect = &record->effect;
+    if (LIKELY(node->trackers == NULL) || !effect_invalidates(effect)) {
+        return;
+    }
+    if (record->slot == EFFECT_NODE_SLOT) {
+        if (store_owns(store, 0)) {
+            tracking_flushed(node);
+        }
+        return;
+    }
+    struct place place = {
+        .store = store, .key = record->key, .database = record->database, .slot = record->slot};
+    place.hash = store_hash(store, place.key);
+    effect_changed(worker, &place, effect, 0);
+}
+
+void tracking_slot_replaced(struct worker *worker, uint16_t slot) {
+    const struct node *node = worker->node;
+    if (LIKELY(node->trackers == NULL)) {
+        return;
+    }
+    struct store *store = keyspace_store(node->keyspace, slot);
+    struct slot_set slots = {{0}};
+    slot_set_add(&slots, slot);
+    tracked_keys_lose(store, &slots);
+    shed_keys(worker, store);
+    broadcast_send_all(node, UINT64_MAX);
+}
+
+void tracking_slots_lost(const struct node *node, const struct slot_set *slots) {
+    for (uint32_t i = 0; node->trackers != NULL && i < node->worker_count; i++) {
+        tracked_keys_lose(node->keyspace->stores[i], slots);
+        shed_keys(node->workers[i], node->keyspace->stores[i]);
+    }
+}
+
+void tracking_role_lost(const struct node *node) {
+    if (node->trackers != NULL) {
+        struct slot_set all;
+        slot_set_fill(&all);
+        tracking_slots_lost(node, &all);
+        broadcast_send_all(node, UINT64_MAX);
+    }
+}
+
+void tracking_flushed(const struct node *node) {
+    if (LIKELY(node->trackers == NULL)) {
+        return;
+    }
+    notices_exchange(node); /* Invalidations of earlier writes come first. */
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        tracked_keys_drop_all(node->keyspace->stores[i]);
+        /* A client that flushes in a loop must not pile up tables between two ticks. */
+        tracked_keys_free_step(node->keyspace->stores[i], FLUSH_KEYS_MAX);
+        invalidation_push_to_all(node->workers[i]);
+    }
+}
+
+/* ---- the tick ---- */
+
+void tracking_deliver(struct worker *worker) {
+    if (UNLIKELY(worker->node->trackers != NULL)) {
+        notices_receive(worker);
+        if (broadcast_is_due(worker)) {
+            broadcast_flush(worker);
+        }
+    }
+}
+
+void tracking_step(struct worker *worker, struct store *store) {
+    const struct trackers *trackers = worker->node->trackers;
+    if (LIKELY(trackers == NULL)) {
+        return;
+    }
+    if (atomic_load(&trackers->open_count) == 0) {
+        tracked_keys_drop_all(store);
+    }
+    shed_keys(worker, store);
+    if (!tracked_keys_free_step(store, TICK_TRACKED_KEYS_MAX)) {
+        worker_ask_chores(worker);
+    }
+    if (worker->cron_is_due) {
+        broadcast_flush(worker); /* It finds out whether any client still has BCAST. */
+    }
+    store->tracked.is_broadcast = atomic_load(&trackers->broadcast_workers) != 0;
+}

@@ -1,0 +1,902 @@
+#include "node/worker/worker.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/worker/access/certificate_login.h"
+#include "node/worker/blocking.h"
+#include "node/worker/cluster.h"
+#include "node/worker/connection/client_info.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/dispatch.h"
+#include "node/worker/gate.h"
+#include "node/worker/hot/hot_tracking.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/housekeeping.h"
+#include "node/worker/look_ahead.h"
+#include "node/worker/mail.h"
+#include "node/worker/pubsub/notices.h"
+#include "node/worker/pubsub/pubsub.h"
+#include "node/worker/serving.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/slots/applying.h"
+#include "node/worker/slots/cutting.h"
+#include "node/worker/slots/digesting.h"
+#include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/loading.h"
+#include "node/worker/slots/removal.h"
+#include "node/worker/slots/replica_expiry.h"
+#include "node/worker/tracking/freshness.h"
+#include "node/worker/tracking/tracking.h"
+
+/* ---- connections come and go ---- */
+
+void worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
+    int fd = transport->fd;
+    struct connection *connection = connection_new(worker, transport, is_unix);
+    if (!is_unix) {
+        network_set_no_delay(fd);
+        network_set_keepalive(fd, (int)worker->node->options->tcp_keepalive);
+    }
+    list_push_back(&worker->connections, &connection->link);
+    worker->connections_count++;
+    if (transport_is_tls(&connection->transport)) {
+        certificate_login(connection);
+    }
+    connection_watch(connection);
+}
+
+static void close_stage(struct worker *worker) {
+    for (struct list *link = worker->closing.next; link != &worker->closing;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        link = link->next;
+        if (!connection->is_away) {
+            list_remove(&connection->link);
+            connection_free(connection);
+        }
+    }
+}
+
+/* ---- requests ---- */
+
+/* Those beyond the tick's bounds keep their places: whoever is quick to send again comes behind
+ * them. */
+static void read_stage(struct worker *worker) {
+    const struct tick_work *work = &worker->work;
+    while (!list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX &&
+           work->read_bytes < TICK_READ_BYTES_MAX) {
+        struct list *link = list_pop_front(&worker->readable);
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        connection->told = 0;
+        if (connection->closes) {
+            continue;
+        }
+        worker->work.reads++;
+        connection_read(connection);
+        if ((connection->flags & CONNECTION_INPUT_LEFT) == 0) {
+            connection_resume_reading(connection); /* Its turn may have been long in coming. */
+        } else if (!connection->closes) {
+            list_push_back(&worker->runnable, &connection->run_link);
+        }
+    }
+    worker->bytes_wait = !list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX;
+}
+
+/* There is more input than was parsed. Its requests come before those of the connections that
+ * became ready later, unless the connection has had its turn. */
+static void take_turn(struct worker *worker, struct connection *connection) {
+    if (connection->turn < TURN_REQUESTS_MAX) {
+        list_push_front(&worker->group, &connection->run_link);
+    } else {
+        connection->turn = 0;
+        list_push_back(&worker->runnable, &connection->run_link);
+    }
+}
+
+/* At home, and all parsed requests have run. Without a log no reply waits at a gate. */
+static void requests_finished(struct worker *worker, struct connection *connection) {
+    if (worker->node->log != NULL) {
+        waits_keep_key(connection);
+    }
+    connection_requests_done(connection);
+    connection_mark_output(connection);
+    if (connection->closes) {
+        return;
+    }
+    if ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0) {
+        if ((connection->flags & CONNECTION_INPUT_LEFT) != 0) {
+            take_turn(worker, connection);
+            return;
+        }
+        if ((connection->flags & CONNECTION_PARSE_FAILED) != 0) {
+            if ((connection->flags & (CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP)) == 0) {
+                reply_error(&connection->reply, connection->parser.error);
+            }
+            executor_count_error(&worker->executor, span_of_string(connection->parser.error));
+            connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+            return;
+        }
+    }
+    connection->turn = 0;
+    connection_resume_reading(connection);
+}
+
+/* What is full will have room by itself; where it has failed, changes are refused. */
+static bool log_is_full(const struct node *node) {
+    return oplog_is_full(node->log) && !(node->log_gates && oplog_error(node->log) != 0);
+}
+
+static bool may_write(const struct worker *worker, const struct connection *connection,
+                      const struct request *request) {
+    const struct command_entry *entry = request->command;
+    const unsigned writes = COMMAND_WRITE | COMMAND_MAY_REPLICATE;
+    return entry != NULL && ((entry->command->flags & writes) != 0 ||
+                             (entry->command->session != NULL &&
+                              (transaction_flags(worker, connection) & writes) != 0));
+}
+
+/* Whether the request, which uses these stores, has to wait. Clients that wait for a ready key come
+ * first, and may need a stop. A write waits for room in the log or in an image. If the answer is
+ * true, worker.hold_cause says why. */
+static bool must_hold(struct worker *worker, const struct connection *connection,
+                      struct request *request, uint64_t stores) {
+    if (!serving_step(worker)) {
+        worker->hold_cause = WAIT_FOR_STORE;
+        return true;
+    }
+    if (!may_write(worker, connection, request)) {
+        return false;
+    }
+    if (worker->node->log != NULL && log_is_full(worker->node)) {
+        atomic_store(&worker->awaits_log, true);
+        worker->writes_held += !request->is_late;
+        request->is_late = true;
+        worker->hold_cause = WAIT_FOR_LOG;
+        return log_is_full(worker->node);
+    }
+    worker->hold_cause = WAIT_FOR_SNAPSHOT;
+    return cutting_holds_back(worker, request) ||
+           cutting_holds(worker, connection, request, stores & worker->locks.usable);
+}
+
+/* Serves the clients that wait for keys of the locked stores, and releases the stores. */
+static void release_stores(struct worker *worker) {
+    if (UNLIKELY(worker->may_hold)) {
+        serving_step(worker);
+    }
+    locks_release(worker);
+}
+
+/* With several workers: finds where the request runs, and locks its stores. Pushes that come
+ * meanwhile are not deferred, since no command of the connection is under way. */
+static void find_route(struct worker *worker, struct connection *connection,
+                       struct request *request, struct route *route) {
+    worker->running = NULL;
+    if (UNLIKELY(worker->may_hold)) {
+        serving_step(worker);
+    }
+    if (locks_are_wanted(&worker->locks)) {
+        locks_release(worker);
+    }
+    route_find(worker, connection, request, route);
+    worker->running = connection;
+}
+
+/* Postpones the connection's next request, and times its wait. Earlier replies are still sent. */
+static void hold(struct worker *worker, struct connection *connection) {
+    waits_hold(worker, connection, worker->hold_cause);
+    list_push_back(&worker->held, &connection->run_link);
+    if (connection->home == worker) {
+        connection_mark_output(connection); /* It may take long. */
+    }
+}
+
+/* Runs the parsed requests for as long as they may run here. */
+static void run_requests(struct worker *worker, struct connection *connection) {
+    struct request_list *list = connection->requests;
+    if (UNLIKELY((connection->flags & CONNECTION_WAITED) != 0)) {
+        waits_retry(worker, connection);
+    }
+    while (list->next < list->count) {
+        if (UNLIKELY((connection->home == worker && connection->closes) ||
+                     (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0)) {
+            waits_hold(worker, connection, WAIT_FOR_NOTHING);
+            list->next = list->count;
+            break;
+        }
+        struct request *request = &list->items[list->next];
+        if (UNLIKELY(!request->is_known)) {
+            look_ahead_know(worker, connection, request);
+        }
+        struct route route = {.kind = ROUTE_HERE, .stores = 1};
+        if (UNLIKELY(worker->node->worker_count > 1)) {
+            find_route(worker, connection, request, &route);
+        }
+        if (UNLIKELY(worker->may_hold) && must_hold(worker, connection, request, route.stores)) {
+            hold(worker, connection);
+            return;
+        }
+        enum dispatch_outcome outcome =
+            dispatch_request(worker, connection, request, false, &route);
+        switch (outcome) {
+        case DISPATCH_DONE:
+            list->next++;
+            worker->work.requests++;
+            connection_check_reply(worker, connection);
+            continue;
+        case DISPATCH_AGAIN:
+            continue;
+        case DISPATCH_TRAVEL:
+            mail_send(worker, connection, route.target);
+            return;
+        case DISPATCH_STOP:
+            if (connection->home == worker) {
+                connection_leave(connection);
+            }
+            list_push_back(&worker->stopping, &connection->run_link);
+            return;
+        case DISPATCH_HOLD:
+            hold(worker, connection);
+            return;
+        case DISPATCH_BLOCK:
+            list->next++;
+            worker->work.requests++;
+            if (connection->home != worker) {
+                mail_send(worker, connection, connection->home->index);
+            } else {
+                blocking_arrive(connection);
+            }
+            return;
+        case DISPATCH_SUSPEND:
+            waits_hold(worker, connection, WAIT_FOR_PAUSE);
+            if (connection->home != worker) {
+                mail_send(worker, connection, connection->home->index);
+            } else {
+                connection_suspend(connection);
+                connection_mark_output(connection);
+            }
+            return;
+        }
+    }
+    if (connection->home != worker) {
+        mail_send(worker, connection, connection->home->index);
+    } else {
+        requests_finished(worker, connection);
+    }
+}
+
+void worker_run_stopped(struct worker *worker, struct connection *connection) {
+    struct request_list *list = connection->requests;
+    struct route route = {0};
+    enum dispatch_outcome outcome = DISPATCH_DONE;
+    if (connection->home != worker || !connection->closes) {
+        worker->may_refuse |= key_holds_any(worker->node);
+        struct request *request = &list->items[list->next];
+        worker->running = connection;
+        bool lacks_room =
+            may_write(worker, connection, request) &&
+            cutting_holds(connection->home, connection, request, worker->locks.usable);
+        outcome = lacks_room ? DISPATCH_HOLD
+                             : dispatch_request(worker, connection, request, true, &route);
+        worker->running = NULL;
+    }
+    /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, or an image
+     * has no room for it: it waits at home. */
+    if (outcome != DISPATCH_SUSPEND && outcome != DISPATCH_HOLD) {
+        ASSERT(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK);
+        list->next++;
+        worker->work.requests++;
+    }
+    mail_send(worker, connection, connection->home->index);
+}
+
+/* Bytes that were read took time, too: requests make up for it, by half at most. */
+static uint64_t requests_max(const struct worker *worker) {
+    uint64_t place = worker->work.read_bytes / TICK_REQUEST_BYTES;
+    return TICK_REQUESTS_MAX - (place < TICK_REQUESTS_MAX / 2 ? place : TICK_REQUESTS_MAX / 2);
+}
+
+/* False: the rest waits for the next tick. */
+static bool may_run_more(const struct worker *worker, uint64_t most) {
+    return worker->work.requests < most && !worker->evicts_on && !worker->serving_needs_stop;
+}
+
+/* Whether the connection has parsed requests that may run now. If not, it is put into the list
+ * where it waits for more input, or for its replies to leave. */
+static bool has_requests(struct worker *worker, struct connection *connection) {
+    if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
+        connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
+        list_push_back(&worker->held, &connection->run_link);
+        return false;
+    }
+    if (connection->home == worker && !connection_parse(connection)) {
+        requests_finished(worker, connection);
+        return false;
+    }
+    return true;
+}
+
+/* The group has ended: its connections are the first of those that wait to run. */
+static void leave_group(struct worker *worker) {
+    struct list *others = worker->runnable.next;
+    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
+        list_insert_before(others, link);
+    }
+}
+
+/* Runs the requests of the group, connection by connection. A connection that has more input goes
+ * on before the next one. If the tick ends in the middle, the others keep their places. */
+static void run_group(struct worker *worker, uint64_t most) {
+    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        if (connection->requests == NULL) {
+            if (!may_run_more(worker, most)) {
+                list_push_front(&worker->group, link);
+                break;
+            }
+            if (!has_requests(worker, connection)) {
+                continue;
+            }
+            look_ahead(worker, &connection, 1);
+        }
+        worker->running = connection;
+        run_requests(worker, connection);
+        worker->running = NULL;
+    }
+    leave_group(worker);
+}
+
+/* Parses the input of some connections, fetches their keys into the cache, and runs them: group by
+ * group, up to the tick's bounds. */
+static void run_stage(struct worker *worker) {
+    struct connection *group[GROUP_CONNECTIONS_MAX];
+    uint64_t most = requests_max(worker);
+    while (!list_is_empty(&worker->runnable) && may_run_more(worker, most)) {
+        uint32_t count = 0;
+        uint32_t requests = 0;
+        uint64_t args = 0;
+        while (count < GROUP_CONNECTIONS_MAX && requests < GROUP_REQUESTS_MAX &&
+               args < LOOK_AHEAD_ARGS_MAX) {
+            struct list *link = list_pop_front(&worker->runnable);
+            if (link == NULL) {
+                break;
+            }
+            struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+            if (has_requests(worker, connection)) {
+                requests += connection->requests->count - connection->requests->next;
+                args += connection->requests->spans_count;
+                group[count++] = connection;
+                list_push_back(&worker->group, &connection->run_link);
+            }
+        }
+        look_ahead(worker, group, count);
+        run_group(worker, most);
+        release_stores(worker);
+    }
+    atomic_store_explicit(&worker->locks.long_since_ms, 0, memory_order_relaxed);
+    locks_end_reservation(worker);
+}
+
+/* Runs the messages that other threads have queued for this worker's store, and on a replica
+ * applies the writes received from the primary. */
+static void store_stage(struct worker *worker, bool is_urgent) {
+    bool looks_again = atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed);
+    if (LIKELY(!is_urgent && !looks_again) || !locks_take_own(worker, is_urgent)) {
+        return;
+    }
+    if (UNLIKELY(looks_again)) {
+        serving_look_again(worker);
+    }
+    mail_run_store_posts(worker);
+    applying_step(worker);
+    release_stores(worker);
+}
+
+/* Those that are held go on, if what they wait for may have come. */
+static void release_stage(struct worker *worker) {
+    struct node *node = worker->node;
+    if (UNLIKELY(node->cluster != NULL)) {
+        cluster_read_lease(worker);
+        if (worker->index == 0) {
+            atomic_store_explicit(&node->disk_error, node_disk_error(node), memory_order_relaxed);
+        }
+    }
+    bool is_full = node->log != NULL && oplog_is_full(node->log);
+    worker->log_has_failed =
+        node->log != NULL && node->log_gates && (is_full || oplog_error(node->log) != 0);
+    worker->may_hold = worker->cut != NULL || is_full || serving_is_due(worker) ||
+                       atomic_load_explicit(&worker->awaits_chunk, memory_order_relaxed);
+    worker->may_refuse =
+        node_is_led(node) || atomic_load_explicit(&node->is_loading, memory_order_relaxed) ||
+        atomic_load_explicit(&node->refuses_writes, memory_order_relaxed) ||
+        node_log_is_at_max(node) || (node->log != NULL && oplog_error(node->log) != 0) ||
+        node->options->min_replicas_to_write > 0 || key_holds_any(node) || worker->lacks_lease;
+    gate_open_step(worker);
+    quorum_gate_open_step(worker);
+    blocking_step(worker);
+    if (LIKELY(list_is_empty(&worker->held))) {
+        return;
+    }
+    for (struct list *link; (link = list_pop_front(&worker->held)) != NULL;) {
+        list_push_back(&worker->runnable, link);
+    }
+}
+
+static void write_stage(struct worker *worker) {
+    struct list todo;
+    list_init(&todo);
+    for (struct list *link; (link = list_pop_front(&worker->writable)) != NULL;) {
+        list_push_back(&todo, link);
+    }
+    for (struct list *link; (link = list_pop_front(&todo)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, write_link);
+        if (connection->closes || connection->is_away) {
+            continue;
+        }
+        if (UNLIKELY(!cluster_may_leave(worker, connection))) {
+            client_info_log(LOG_WARNING, "The lease ended while it was served: client ", connection,
+                            " is disconnected.");
+            connection_close(connection);
+            continue;
+        }
+        if (UNLIKELY(connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES)) {
+            connection_check_output_limit(connection);
+            if (connection->closes) {
+                continue;
+            }
+        }
+        if (worker_has_no_writes_left(worker)) {
+            connection_mark_output(connection);
+            continue;
+        }
+        if (UNLIKELY(gate_holds(worker, connection))) {
+            continue;
+        }
+        connection_write(connection);
+    }
+}
+
+/* Leaves out connections whose requests wait to run: reading would move their input. The loop
+ * reports them again. */
+static void skip_readers(struct worker *worker) {
+    for (struct list *link = worker->readable.next; link != &worker->readable;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        const struct request_list *requests = connection->requests;
+        link = link->next;
+        if (connection == worker->running ||
+            (requests != NULL && requests->next < requests->count)) {
+            list_remove(&connection->run_link);
+            connection->told = 0;
+        }
+    }
+}
+
+/* Answers the connection's requests while a script is busy, mostly with an error. A gather that is
+ * half done waits for the script's end. */
+static void run_busy(struct worker *worker, struct connection *connection) {
+    struct request_list *list = connection->requests;
+    if ((connection->flags & CONNECTION_WAITED) != 0) {
+        waits_retry(worker, connection);
+    }
+    while (list->next < list->count && !connection->closes) {
+        struct request *request = &list->items[list->next];
+        if (!request->is_known) {
+            look_ahead_know(worker, connection, request);
+        }
+        struct route route = {0};
+        worker->hold_cause = WAIT_FOR_STORE;
+        if (connection->gather.store_count != 0 ||
+            dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE) {
+            hold(worker, connection);
+            return;
+        }
+        list->next++;
+    }
+    list->next = list->count;
+    if (connection->home == worker) {
+        requests_finished(worker, connection);
+    } else {
+        mail_send(worker, connection, connection->home->index);
+    }
+}
+
+/* Lets held requests run that are answered while a script is busy: SHUTDOWN, and those that wait
+ * for a store, which the script may have. */
+static void release_allowed(struct worker *worker) {
+    const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
+    for (struct list *link = worker->held.next; link != &worker->held;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        const struct request_list *list = connection->requests;
+        link = link->next;
+        if (list == NULL || list->next == list->count || connection->is_gated) {
+            continue;
+        }
+        const struct request *request = &list->items[list->next];
+        if (request->awaits_store ||
+            (request->command != NULL && (request->command->command->flags & wanted) == wanted)) {
+            list_remove(&connection->run_link);
+            list_push_back(&worker->runnable, &connection->run_link);
+        }
+    }
+}
+
+void worker_serve_busy(struct worker *worker) {
+    struct tick_work work = worker->work;
+    bool may_refuse = worker->may_refuse;
+    bool has_appended = oplog_batch_bytes(&worker->batch) == 0;
+    worker->work = (struct tick_work){0};
+    worker->may_refuse = true;
+    loop_run(worker->loop, 0);
+    mail_receive_travellers(worker);
+    skip_readers(worker);
+    read_stage(worker);
+    release_allowed(worker);
+    struct list runnable;
+    list_init(&runnable);
+    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
+        list_push_back(&runnable, link);
+    }
+    for (struct list *link; (link = list_pop_front(&worker->runnable)) != NULL;) {
+        list_push_back(&runnable, link);
+    }
+    for (struct list *link; (link = list_pop_front(&runnable)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        if (connection->home == worker && !connection_parse(connection)) {
+            requests_finished(worker, connection);
+        } else {
+            run_busy(worker, connection);
+        }
+    }
+    leave_group(worker);
+    write_stage(worker);
+    if (has_appended) {
+        mail_send_stage(worker);
+    }
+    worker->may_refuse = may_refuse;
+    worker->work = work;
+}
+
+/* From here on another worker may answer them: their replies wait for what this tick appended. */
+static void stop_stage(struct worker *worker) {
+    for (struct list *link; (link = list_pop_front(&worker->stopping)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        gate_carry(worker, connection);
+        stop_wait(worker->node, connection);
+    }
+    if (UNLIKELY(worker->serving_needs_stop)) {
+        stop_ask(worker->node);
+        loop_wake(worker->loop); /* Requests are held for it. */
+        worker->serving_needs_stop = false;
+    }
+    stop_serve(worker);
+}
+
+/* ---- the tick ---- */
+
+static bool has_work(const struct worker *worker) {
+    return !list_is_empty(&worker->runnable) || !list_is_empty(&worker->writable) ||
+           !list_is_empty(&worker->readable) || !list_is_empty(&worker->served) ||
+           worker->has_leaving || worker->gated_may_go || worker->evicts_on ||
+           worker->serving_needs_stop ||
+           atomic_load_explicit(&worker->has_chores, memory_order_relaxed);
+}
+
+static void note_work(struct worker *worker) {
+    const struct tick_work *work = &worker->work;
+    struct tick_work *max = &worker->work_max;
+    max->accepts = work->accepts > max->accepts ? work->accepts : max->accepts;
+    max->requests = work->requests > max->requests ? work->requests : max->requests;
+    max->reads = work->reads > max->reads ? work->reads : max->reads;
+    max->read_bytes = work->read_bytes > max->read_bytes ? work->read_bytes : max->read_bytes;
+    max->writes = work->writes > max->writes ? work->writes : max->writes;
+    max->written_bytes =
+        work->written_bytes > max->written_bytes ? work->written_bytes : max->written_bytes;
+    max->buckets = work->buckets > max->buckets ? work->buckets : max->buckets;
+    max->buried = work->buried > max->buried ? work->buried : max->buried;
+    max->cut_bytes = work->cut_bytes > max->cut_bytes ? work->cut_bytes : max->cut_bytes;
+    max->evictions = work->evictions > max->evictions ? work->evictions : max->evictions;
+    worker->read_bytes += work->read_bytes;
+    worker->written_bytes += work->written_bytes;
+    worker->work = (struct tick_work){0};
+}
+
+/* While there are bytes for more than a tick, the loop would tell again of those who wait with
+ * them, and whoever is new comes behind them. */
+static void poll_stage(struct worker *worker) {
+    if (worker->bytes_wait && worker->unpolled_ticks < TICK_UNPOLLED_MAX) {
+        worker->unpolled_ticks++;
+        return;
+    }
+    worker->unpolled_ticks = 0;
+    loop_run(worker->loop, has_work(worker) ? 0 : LOOP_WAIT_FOREVER);
+}
+
+void worker_read_clock(struct worker *worker) {
+    worker->is_late = false;
+    worker->now_ms = clock_wall_ms();
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        store_tick(worker->node->keyspace->stores[locks_first(left)], worker->now_ms);
+    }
+}
+
+/* Whether the worker's own store has work that must not wait for a moment at which it is free. */
+static bool take_chores(struct worker *worker) {
+    bool has_chores = atomic_load_explicit(&worker->has_chores, memory_order_relaxed) &&
+                      atomic_exchange(&worker->has_chores, false);
+    return has_chores || worker->cron_is_due;
+}
+
+void worker_tick(struct worker *worker) {
+    poll_stage(worker);
+    worker->evicts_on = false;
+    bool is_sampled = worker->ticks++ % TICK_SAMPLE == 0;
+    int64_t cpu_ns = is_sampled ? clock_thread_cpu_ns() : 0;
+    worker_read_clock(worker);
+    bool is_only = worker->node->worker_count == 1;
+    if (LIKELY(is_only)) {
+        tick_work_enter(&worker->work, worker->store);
+    } else {
+        locks_begin_tick(worker);
+    }
+    bool is_urgent = take_chores(worker);
+    bool has_waited = worker->locks.has_reserved;
+    if (UNLIKELY(worker->is_paused) &&
+        clock_monotonic_us() / 1000 >= atomic_load(&worker->node->pause_until_ms)) {
+        worker_end_pause(worker);
+    }
+
+    release_stage(worker);
+    mail_receive_stage(worker);
+    store_stage(worker, is_urgent || has_waited);
+    if (UNLIKELY(has_waited)) {
+        housekeeping_of_store(worker, true); /* While the store is still reserved. */
+    }
+    read_stage(worker);
+    tracking_deliver(worker);
+    if (LIKELY(freshness_check(worker))) {
+        run_stage(worker);
+        freshness_check(worker); /* The node may have begun to answer reads meanwhile. */
+    }
+    gate_append(worker);
+    stop_stage(worker);
+    if (UNLIKELY(worker->node->cluster != NULL)) {
+        cluster_check_lease(worker);
+    }
+    if (UNLIKELY(!list_is_empty(&worker->served))) {
+        serving_send(worker);
+    }
+    tracking_deliver(worker);
+    write_stage(worker);
+    mail_send_stage(worker);
+    if (!list_is_empty(&worker->closing)) {
+        close_stage(worker);
+    }
+    if (LIKELY(!has_waited)) {
+        housekeeping_of_store(worker, is_urgent);
+    }
+    housekeeping_tick(worker);
+    gate_append(worker);
+    tracking_deliver(worker);
+    deadlines_step(worker);
+
+    if (LIKELY(is_only)) {
+        tick_work_leave(&worker->work, worker->store);
+    }
+    if (is_sampled) {
+        uint64_t took_ns = (uint64_t)(clock_thread_cpu_ns() - cpu_ns);
+        histogram_add(&worker->tick_cpu_ns, took_ns, 1);
+        worker->busy_ns += took_ns * TICK_SAMPLE;
+    }
+    note_work(worker);
+}
+
+/* ---- options ---- */
+
+void worker_configure_notes(struct worker *worker) {
+    const struct worker_options *options = worker->node->options;
+    int64_t slower_than_us = options->slowlog_log_slower_than;
+    int64_t from_us = slower_than_us >= 0 ? slower_than_us : INT64_MAX;
+    if (options->latency_monitor_threshold > 0 &&
+        options->latency_monitor_threshold < from_us / 1000) {
+        from_us = options->latency_monitor_threshold * 1000;
+    }
+    worker->note_from_us = atomic_load(&worker->node->monitors) != 0 ? 0 : from_us;
+    worker->executor.times_all = options->latency_monitor_threshold > 0 ||
+                                 hot_tracking_is_active(worker->node) ||
+                                 (slower_than_us >= 0 && slower_than_us < EXECUTOR_EXACT_BELOW_US);
+}
+
+void worker_configure(struct worker *worker) {
+    const struct worker_options *options = worker->node->options;
+    worker->executor.tracks_latency = options->latency_tracking;
+    hot_keys_configure(worker);
+    read_leases_follow_quorum(worker->node);
+    worker_configure_notes(worker);
+    removal_note_keys(worker);
+    pubsub_notify_configure(worker);
+    LIST_FOR_EACH(link, &worker->connections) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, link);
+        connection_limit_reply(connection);
+        quorum_gate_configure(connection);
+    }
+}
+
+void worker_end_pause(struct worker *worker) {
+    worker->is_paused = false;
+    while (!list_is_empty(&worker->suspended)) {
+        struct connection *connection =
+            LIST_ENTRY(worker->suspended.next, struct connection, run_link);
+        connection_end_suspension(connection);
+        list_push_back(&worker->runnable, &connection->run_link);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+static void cron_is_due(void *context) {
+    struct worker *worker = context;
+    worker->cron_is_due = true;
+}
+
+struct worker *worker_new(struct node *node, uint32_t index) {
+    struct worker *worker = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*worker));
+    memset(worker, 0, sizeof(*worker));
+    worker->node = node;
+    worker->index = index;
+    worker->store = node->keyspace->stores[index];
+    worker->store->background = node->background;
+    worker->store->watches.alarm = &worker->may_hold;
+    worker->loop = loop_new();
+    if (worker->loop == NULL) {
+        memory_free(worker);
+        return NULL;
+    }
+    worker->memory_ceiling = UINT64_MAX;
+    worker->locks.usable = node->worker_count == 1;
+    atomic_init(&worker->has_chores, true);
+    mailbox_init(&worker->mailbox);
+    mailbox_init(&worker->store_posts);
+    mailbox_init(&worker->travellers);
+    mailbox_init(&worker->newcomers);
+    uint64_t seed = 0;
+    random_seed_bytes(&seed, sizeof(seed));
+    random_seed(&worker->random, seed);
+    executor_init(&worker->executor, node->commands, clock_monotonic_us);
+    worker->executor.environment = (struct call_environment){
+        .usable_stores = &worker->locks.usable,
+        .keyspace = node->keyspace,
+        .options = node->store_options,
+        .random = &worker->random,
+    };
+    list_init(&worker->connections);
+    list_init(&worker->readable);
+    list_init(&worker->runnable);
+    list_init(&worker->suspended);
+    list_init(&worker->blocked);
+    list_init(&worker->lookers);
+    list_init(&worker->overdue);
+    list_init(&worker->served);
+    list_init(&worker->quorum_gates);
+    list_init(&worker->stopping);
+    list_init(&worker->writable);
+    list_init(&worker->put_aside);
+    list_init(&worker->group);
+    list_init(&worker->gated);
+    worker->gated_due_us = DEADLINE_NEVER;
+    list_init(&worker->held);
+    list_init(&worker->closing);
+    list_init(&worker->monitors);
+    list_init(&worker->spare_lists);
+    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
+        list_init(&worker->leaving[i]);
+    }
+    worker->pubsub = pubsub_new(worker);
+    worker->notices = notices_new();
+    worker_configure(worker);
+    worker_read_clock(worker);
+    store_tick(worker->store, worker->now_ms);
+    worker->steady_ms = clock_monotonic_us() / 1000;
+    return worker;
+}
+
+static void list_empty(struct list *list) {
+    while (list_pop_front(list) != NULL) {
+    }
+}
+
+/* Connections of any home leave the places where they wait to run here. */
+static void drop_travellers(struct worker *worker) {
+    mailbox_take_all(&worker->travellers);
+    list_empty(&worker->readable);
+    list_empty(&worker->runnable);
+    list_empty(&worker->held);
+    list_empty(&worker->suspended);
+    list_empty(&worker->blocked);
+    list_empty(&worker->lookers);
+    list_empty(&worker->overdue);
+    list_empty(&worker->stopping);
+    for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
+        list_empty(&worker->leaving[i]);
+    }
+}
+
+static void close_connections(struct worker *worker) {
+    while (!list_is_empty(&worker->connections)) {
+        connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
+    }
+    for (struct list *link = worker->closing.next; link != &worker->closing; link = link->next) {
+        LIST_ENTRY(link, struct connection, link)->is_away = false;
+    }
+    close_stage(worker);
+}
+
+/* Lets go of what workers hold of each other: all threads have ended, the worker may be the first
+ * of several to be freed, and connections may be anywhere. */
+static void part(const struct node *node) {
+    void (*const steps[])(struct worker *) = {drop_travellers, mail_run_posts, close_connections,
+                                              mail_run_posts, mail_run_store_posts};
+    for (size_t step = 0; step < sizeof(steps) / sizeof(steps[0]); step++) {
+        for (uint32_t i = 0; i < node->worker_count; i++) {
+            if (node->workers[i] != NULL) {
+                steps[step](node->workers[i]);
+            }
+        }
+    }
+}
+
+void worker_free(struct worker *worker) {
+    worker_listen_stop(worker);
+    part(worker->node);
+    trackers_free(worker->node);
+    worker->node->workers[worker->index] = NULL;
+    loop_timer_stop(worker->loop, &worker->cron);
+    loop_timer_stop(worker->loop, &worker->removal_timer);
+    loop_timer_stop(worker->loop, &worker->slow_timer);
+    loop_timer_stop(worker->loop, &worker->deadline_timer);
+    pubsub_free(worker->pubsub);
+    notices_free(worker->notices);
+    while (worker->spare_inputs_count > 0) {
+        memory_free(worker->spare_inputs[--worker->spare_inputs_count]);
+    }
+    for (struct list *link; (link = list_pop_front(&worker->spare_lists)) != NULL;) {
+        request_list_free(LIST_ENTRY(link, struct request_list, link));
+    }
+    worker->store->background = NULL;
+    worker->store->watches.alarm = NULL;
+    executor_free(&worker->executor);
+    oplog_batch_free(&worker->batch);
+    key_tally_free(&worker->group_keys);
+    loading_forget(worker);
+    loop_free(worker->loop);
+    replica_expiry_forget(worker);
+    memory_free(worker);
+}
+
+static void *thread_main(void *context) {
+    struct worker *worker = context;
+    housekeeping_start(worker);
+    while (!worker->is_stopping) {
+        worker_tick(worker);
+    }
+    gate_append(worker);
+    stop_leave(worker);
+    return NULL;
+}
+
+int worker_start(struct worker *worker) {
+    loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, HOUSEKEEPING_PERIOD_MS,
+                     cron_is_due, worker);
+    return pthread_create(&worker->thread, NULL, thread_main, worker);
+}
+
+static void stop_running(struct worker *worker, struct post *post) {
+    worker->is_stopping = true;
+    memory_free(post);
+}
+
+void worker_join(struct worker *worker) {
+    struct post *post = memory_alloc_zeroed(sizeof(*post));
+    post->run = stop_running;
+    worker_post(worker, post);
+    pthread_join(worker->thread, NULL);
+}

@@ -1,0 +1,91 @@
+#define _GNU_SOURCE 1
+
+#include "base/io/processors.h"
+
+#include "tests/unit/unit.h"
+
+#include <ftw.h>
+#include <limits.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+struct file {
+    const char *path;
+    const char *text;
+};
+
+static void make_file(const char *root, struct file file) {
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s%s", root, file.path);
+    for (char *slash = path + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
+        *slash = '\0';
+        mkdir(path, S_IRWXU);
+        *slash = '/';
+    }
+    FILE *stream = fopen(path, "w");
+    ck_assert_ptr_nonnull(stream);
+    fputs(file.text, stream);
+    ck_assert_int_eq(fclose(stream), 0);
+}
+
+static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *walk) {
+    (void)status;
+    (void)kind;
+    (void)walk;
+    return remove(path);
+}
+
+START_TEST(the_lowest_limit_of_a_control_group_and_its_parents_counts) {
+    static const struct {
+        struct file files[3];
+        uint32_t limit;
+    } machines[] = {
+        {{{NULL, NULL}}, UINT32_MAX},
+        {{{"/proc/self/cgroup", "0::/\n"}, {"/sys/fs/cgroup/cpu.max", "max 100000\n"}}, UINT32_MAX},
+        {{{"/proc/self/cgroup", "0::/\n"}, {"/sys/fs/cgroup/cpu.max", "250000 100000\n"}}, 2},
+        {{{"/proc/self/cgroup", "0::/\n"}, {"/sys/fs/cgroup/cpu.max", "10000 100000\n"}}, 1},
+        {{{"/proc/self/cgroup", "0::/a/b\n"},
+          {"/sys/fs/cgroup/a/cpu.max", "300000 100000\n"},
+          {"/sys/fs/cgroup/a/b/cpu.max", "800000 100000\n"}},
+         3},
+        {{{"/proc/self/cgroup", "5:cpuset:/\n4:cpu,cpuacct:/docker/1\n0::/\n"},
+          {"/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "400000\n"},
+          {"/sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n"}},
+         4},
+        {{{"/proc/self/cgroup", "1:cpu:/\n"},
+          {"/sys/fs/cgroup/cpu/cpu.cfs_quota_us", "-1\n"},
+          {"/sys/fs/cgroup/cpu/cpu.cfs_period_us", "100000\n"}},
+         UINT32_MAX},
+    };
+    for (size_t i = 0; i < UNIT_COUNT(machines); i++) {
+        char root[] = "/tmp/tarn-processors-XXXXXX";
+        ck_assert_ptr_nonnull(mkdtemp(root));
+        for (size_t f = 0; f < 3 && machines[i].files[f].path != NULL; f++) {
+            make_file(root, machines[i].files[f]);
+        }
+        uint32_t limit = processors_limit(root);
+        ck_assert_int_eq(nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS), 0);
+        ck_assert_msg(limit == machines[i].limit, "machine %zu: %u", i, limit);
+    }
+}
+END_TEST
+
+START_TEST(a_process_that_is_bound_to_one_processor_has_one) {
+    cpu_set_t set;
+    CPU_ZERO(&set);
+    CPU_SET((size_t)sched_getcpu(), &set);
+    ck_assert_int_eq(sched_setaffinity(0, sizeof(set), &set), 0);
+    ck_assert_uint_eq(processors_count(), 1);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        the_lowest_limit_of_a_control_group_and_its_parents_counts,
+        a_process_that_is_bound_to_one_processor_has_one,
+    };
+    return unit_run(unit_suite("processors", tests, UNIT_COUNT(tests)));
+}

@@ -1,0 +1,234 @@
+/* Nodes whose disks are full or fail. */
+#include "tests/unit/core/cluster/member/members.h"
+
+#include <errno.h>
+
+/* The world's node 0 is of version 0.1.0, which does not tell of its disk; the others do. */
+static bool others_take_over(void) {
+    return world_may_serve(&world->nodes[1]) || world_may_serve(&world->nodes[2]);
+}
+
+START_TEST(a_primary_whose_disk_is_full_or_fails_gives_its_place_to_a_replica_that_can_write) {
+    static const enum member_disk states[] = {MEMBER_DISK_FULL, MEMBER_DISK_FAILS};
+    form_shard(3, 1);
+    world->nodes[0].state_of_disk = states[_i];
+    world->nodes[1].state_of_disk = MEMBER_DISK_FULL;
+    AWAIT(others_take_over());
+    ck_assert(world_may_serve(&world->nodes[2]));
+    ck_assert_ptr_nonnull(strstr(world->nodes[0].warning, "This primary accepts no writes"));
+    AWAIT(world->nodes[0].role == MEMBER_REPLICA);
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_whose_disk_fails_for_all_it_writes_is_replaced) {
+    form_shard(3, 1);
+    world->nodes[0].state_of_disk = MEMBER_DISK_FAILS;
+    simulated_disk_fail(world->nodes[0].simulated, 0, UINT64_MAX, EIO);
+    AWAIT(others_take_over());
+    simulated_disk_heal(world->nodes[0].simulated);
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_whose_disk_is_full_stays_where_no_replica_can_write) {
+    form_shard(3, 1);
+    uint64_t epoch = world->nodes[0].epoch;
+    for (size_t i = 0; i < 3; i++) {
+        world->nodes[i].state_of_disk = MEMBER_DISK_FULL;
+    }
+    for (int i = 0; i < 1000; i++) {
+        pass_ms(10);
+        ck_assert(world_may_serve(&world->nodes[0]));
+    }
+    ck_assert_uint_eq(world->nodes[0].epoch, epoch);
+    end();
+}
+END_TEST
+
+START_TEST(a_disk_that_was_full_for_a_moment_moves_no_primary) {
+    form_shard(3, 1);
+    uint64_t epoch = world->nodes[0].epoch;
+    for (int i = 0; i < 10; i++) {
+        world->nodes[0].state_of_disk = MEMBER_DISK_FULL;
+        pass_ms(1000);
+        world->nodes[0].state_of_disk = MEMBER_DISK_WRITES;
+        pass_ms(500);
+    }
+    ck_assert_uint_eq(world->nodes[0].epoch, epoch);
+    end();
+}
+END_TEST
+
+/* Whoever is the primary has no room, and all others have. */
+START_TEST(disks_that_are_full_by_turns_do_not_send_a_shard_to_and_fro) {
+    form_shard(3, 1);
+    uint64_t before = world->failovers;
+    for (int i = 0; i < 600; i++) {
+        for (size_t j = 0; j < 3; j++) {
+            struct node *node = &world->nodes[j];
+            node->state_of_disk =
+                node->role == MEMBER_PRIMARY ? MEMBER_DISK_FULL : MEMBER_DISK_WRITES;
+        }
+        pass_ms(100);
+    }
+    ck_assert_uint_ge(world->failovers, before + 2);
+    ck_assert_uint_le(world->failovers, before + 4);
+    end();
+}
+END_TEST
+
+/* A longer promise than any before has to be written first. */
+START_TEST(a_successor_serves_though_the_disk_of_the_old_primary_takes_no_promise) {
+    form_shard(3, 1);
+    simulated_disk_fill(world->nodes[0].simulated, true);
+    configure(&world->nodes[1], 4000, false);
+    member_fail_over(world->nodes[1].member, TICKET, MEMBER_HAND_OVER,
+                     world_clock(&world->nodes[1]));
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_may_serve(&world->nodes[1]));
+    ck_assert(!in_sync(&world->nodes[1], &world->nodes[0]));
+    pass_ms(2000);
+    ck_assert(!in_sync(&world->nodes[1], &world->nodes[0]));
+    simulated_disk_fill(world->nodes[0].simulated, false);
+    AWAIT(in_sync(&world->nodes[1], &world->nodes[0]));
+    ck_assert(world_may_serve(&world->nodes[1]));
+    end();
+}
+END_TEST
+
+/* That of a node that has never promised, too. */
+START_TEST(the_old_primary_promises_to_its_successor_though_its_disk_is_full) {
+    form_shard(3, 1);
+    simulated_disk_fill(world->nodes[0].simulated, true);
+    member_fail_over(world->nodes[1].member, TICKET, MEMBER_HAND_OVER,
+                     world_clock(&world->nodes[1]));
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_may_serve(&world->nodes[1]));
+    ck_assert(in_sync(&world->nodes[1], &world->nodes[0]));
+    end();
+}
+END_TEST
+
+START_TEST(a_replica_that_cannot_write_is_refused_as_successor_before_writes_wait) {
+    static const enum member_disk states[] = {MEMBER_DISK_FULL, MEMBER_DISK_FAILS};
+    static const char *const words[] = {"The disk of this replica is full",
+                                        "The disk of this replica fails"};
+    form_shard(3, 1);
+    struct node *replica = &world->nodes[1];
+    replica->state_of_disk = states[_i];
+    pass_ms(500);
+    member_fail_over(replica->member, TICKET, MEMBER_HAND_OVER, world_clock(replica));
+    ck_assert(world->answers[TICKET].is_there);
+    ck_assert_ptr_nonnull(strstr(world->answers[TICKET].error, words[_i]));
+    pass_ms(500);
+    ck_assert(!world->nodes[0].server.holds_writes);
+    end();
+}
+END_TEST
+
+/* The other replica holds all, and is lost. Behind a quorum of two, nobody confirms writes then. */
+START_TEST(a_primary_serves_though_the_only_replica_that_is_left_has_no_room) {
+    form_shard(3, (uint16_t)_i);
+    struct node *primary = &world->nodes[0];
+    world->nodes[2].state_of_disk = MEMBER_DISK_FULL;
+    AWAIT(primary->server.follower_position[2] < primary->server.follower_position[1]);
+    world_stop(&world->nodes[1], false);
+    AWAIT(!in_sync(primary, &world->nodes[1]));
+    AWAIT(world_may_serve(primary));
+    for (int i = 0; i < 500; i++) {
+        pass_ms(10);
+        ck_assert(world_may_serve(primary));
+    }
+    ck_assert(!in_sync(primary, &world->nodes[2]));
+    world->nodes[2].state_of_disk = MEMBER_DISK_WRITES;
+    AWAIT(in_sync(primary, &world->nodes[2]));
+    end();
+}
+END_TEST
+
+START_TEST(a_replica_that_falls_behind_for_want_of_room_does_not_take_over) {
+    form_shard_of(4, 2, 1);
+    struct node *replica = &world->nodes[1];
+    replica->state_of_disk = MEMBER_DISK_FULL;
+    AWAIT(!in_sync(&world->nodes[0], replica));
+    world_stop(&world->nodes[0], false);
+    for (int i = 0; i < 500; i++) {
+        pass_ms(10);
+        ck_assert(!world_may_serve(replica));
+    }
+    end();
+}
+END_TEST
+
+/* Nobody writes to the primary, since its disk is full, too. */
+START_TEST(a_replica_without_room_is_in_sync_while_it_holds_all) {
+    form_shard(3, 1);
+    struct server *primary = &world->nodes[0].server;
+    world->nodes[0].state_of_disk = MEMBER_DISK_FULL;
+    for (size_t i = 1; i < 3; i++) {
+        AWAIT(primary->follower_position[i] == primary->copy.count);
+        world->nodes[i].state_of_disk = MEMBER_DISK_FULL;
+    }
+    pass_ms(5000);
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[1]));
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[2]));
+    end();
+}
+END_TEST
+
+/* It alone may have what the primary has acknowledged. */
+START_TEST(a_replica_without_room_stays_in_sync_while_the_quorum_needs_it) {
+    form_shard(2, 2);
+    world->nodes[1].state_of_disk = MEMBER_DISK_FULL;
+    pass_ms(5000);
+    ck_assert(in_sync(&world->nodes[0], &world->nodes[1]));
+    end();
+}
+END_TEST
+
+/* Its file cannot say yet that it is alone. */
+START_TEST(a_node_without_room_that_leaves_takes_no_change_of_the_cluster_with_it) {
+    begin(2, 1);
+    meet_all();
+    struct node *node = &world->nodes[1];
+    simulated_disk_fill(node->simulated, true);
+    member_reset(node->member, WORLD_ANSWERS_MAX, false, world_clock(node));
+    AWAIT(nodes_of(&world->nodes[0]) == 1);
+    pass_ms(1000);
+    struct map_change change = {.kind = MAP_SLOTS_ADD};
+    memcpy(change.node, node->id.bytes, MAP_ID_BYTES);
+    slot_set_add(&change.slots, 5);
+    world_propose(node, &change, 1, TICKET);
+    simulated_disk_fill(node->simulated, false);
+    AWAIT(nodes_of(node) == 1);
+    pass_ms(1000);
+    ck_assert_uint_eq(node->map->slots[5].owner, MAP_NOBODY);
+    end();
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("member_disk");
+    TCase *tcase = tcase_create("member_disk");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(
+        tcase, a_primary_whose_disk_is_full_or_fails_gives_its_place_to_a_replica_that_can_write, 0,
+        2);
+    tcase_add_test(tcase, a_primary_whose_disk_fails_for_all_it_writes_is_replaced);
+    tcase_add_test(tcase, a_primary_whose_disk_is_full_stays_where_no_replica_can_write);
+    tcase_add_test(tcase, a_disk_that_was_full_for_a_moment_moves_no_primary);
+    tcase_add_test(tcase, disks_that_are_full_by_turns_do_not_send_a_shard_to_and_fro);
+    tcase_add_test(tcase, a_successor_serves_though_the_disk_of_the_old_primary_takes_no_promise);
+    tcase_add_test(tcase, the_old_primary_promises_to_its_successor_though_its_disk_is_full);
+    tcase_add_loop_test(
+        tcase, a_replica_that_cannot_write_is_refused_as_successor_before_writes_wait, 0, 2);
+    tcase_add_loop_test(tcase, a_primary_serves_though_the_only_replica_that_is_left_has_no_room, 1,
+                        3);
+    tcase_add_test(tcase, a_replica_that_falls_behind_for_want_of_room_does_not_take_over);
+    tcase_add_test(tcase, a_replica_without_room_is_in_sync_while_it_holds_all);
+    tcase_add_test(tcase, a_replica_without_room_stays_in_sync_while_the_quorum_needs_it);
+    tcase_add_test(tcase, a_node_without_room_that_leaves_takes_no_change_of_the_cluster_with_it);
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}

@@ -1,0 +1,273 @@
+/* What replies alone do not show of HyperLogLogs: how little is written, and what damaged strings
+ * do. redis-compat/scripts/hyperloglogs.txt has the replies and the bytes. */
+#include "core/commands/hyperloglog/hyperloglog.h"
+
+#include "base/bytes.h"
+#include "core/commands/string/string.h"
+#include "tests/unit/core/commands/call_harness.h"
+#include "tests/unit/unit.h"
+
+#include <stdio.h>
+
+static const struct command *const families[] = {hyperloglog_commands, hyperloglog_debug_commands,
+                                                 string_commands, string_part_commands, NULL};
+
+#define SAYS(harness, line, reply) ck_assert_str_eq(call_harness_line((harness), (line)), (reply))
+#define TELLS(harness, text) ck_assert_str_eq((harness)->events.bytes, (text))
+#define DAMAGED "-INVALIDOBJ Corrupted HLL object detected\r\n"
+
+static void open_harness(struct call_harness *harness, uint32_t stores) {
+    call_harness_open(harness, families, stores);
+    harness->options.hll_sparse_max_bytes = 3000;
+}
+
+/* Adds the numbers from first to last, some with each call. */
+static void add_numbers(struct call_harness *harness, const char *key, unsigned first,
+                        unsigned last) {
+    char texts[100][12];
+    struct span args[2 + UNIT_COUNT(texts)] = {span_of_string("PFADD"), span_of_string(key)};
+    while (first <= last) {
+        uint32_t count = 0;
+        for (; count < UNIT_COUNT(texts) && first <= last; count++, first++) {
+            int length = snprintf(texts[count], sizeof(texts[count]), "%u", first);
+            args[2 + count] = span_of(texts[count], (size_t)length);
+        }
+        call_harness_run(harness, args, 2 + count);
+    }
+}
+
+static int64_t count_of(struct call_harness *harness, const char *key) {
+    char line[64];
+    snprintf(line, sizeof(line), "PFCOUNT %s", key);
+    return strtoll(call_harness_line(harness, line) + 1, NULL, 10);
+}
+
+START_TEST(estimates_are_those_of_redis_server) {
+    static const struct {
+        unsigned count;
+        int64_t estimate;
+    } known[] = {{1, 1},       {10, 10},       {100, 100},     {1000, 1001},
+                 {5000, 4985}, {20000, 19891}, {100000, 99565}};
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    unsigned next = 0;
+    for (size_t i = 0; i < UNIT_COUNT(known); i++) {
+        add_numbers(&harness, "k", next, known[i].count - 1);
+        ck_assert_int_eq(count_of(&harness, "k"), known[i].estimate);
+        next = known[i].count;
+    }
+    call_harness_close(&harness);
+}
+END_TEST
+
+START_TEST(a_register_of_the_dense_form_is_a_patch_of_two_bytes_at_most) {
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    add_numbers(&harness, "k", 1, 5000);
+    SAYS(&harness, "PFDEBUG ENCODING k", "+dense\r\n");
+    unsigned changes = 0;
+    for (unsigned i = 5001; i <= 6000; i++) {
+        add_numbers(&harness, "k", i, i);
+        ck_assert_uint_le(harness.effects_count, 1);
+        if (harness.effects_count == 1) {
+            ck_assert_int_eq(harness.effects[0].kind, EFFECT_STRING_PATCH);
+            ck_assert_uint_le(harness.effects[0].value_length, 2);
+            TELLS(&harness, "pfadd k\n");
+            changes++;
+        }
+    }
+    ck_assert_uint_gt(changes, 100);
+    call_harness_close(&harness);
+}
+END_TEST
+
+START_TEST(a_change_of_the_sparse_form_leaves_what_is_before_it) {
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    SAYS(&harness, "PFADD k a", ":1\r\n");
+    TELLS(&harness, "new k\npfadd k\n");
+    ck_assert_int_eq(harness.effects[0].kind, EFFECT_VALUE_PUT);
+    add_numbers(&harness, "k", 1, 500);
+    size_t patches = 0;
+    for (unsigned i = 501; i <= 600; i++) {
+        add_numbers(&harness, "k", i, i);
+        patches += harness.effects_count == 1 && harness.effects[0].kind == EFFECT_STRING_PATCH &&
+                   harness.effects[0].number > REGISTERS_HEADER_BYTES;
+    }
+    ck_assert_uint_gt(patches, 50);
+    SAYS(&harness, "PFDEBUG ENCODING k", "+sparse\r\n");
+    call_harness_close(&harness);
+}
+END_TEST
+
+START_TEST(an_estimate_is_kept_once_and_only_where_reads_may_change_data) {
+    struct call_harness harness;
+    open_harness(&harness, 3);
+    SAYS(&harness, "PFADD k a b c", ":1\r\n");
+    harness.keeps_expired = true;
+    SAYS(&harness, "PFCOUNT k", ":3\r\n");
+    ck_assert_uint_eq(harness.effects_count, 0);
+    harness.keeps_expired = false;
+    SAYS(&harness, "PFCOUNT k", ":3\r\n");
+    ck_assert_uint_eq(harness.effects_count, 1);
+    ck_assert_uint_eq(harness.effects[0].value_length, 8);
+    TELLS(&harness, "");
+    SAYS(&harness, "PFCOUNT k", ":3\r\n");
+    ck_assert_uint_eq(harness.effects_count, 0);
+    SAYS(&harness, "PFADD other d", ":1\r\n");
+    SAYS(&harness, "PFCOUNT k other", ":4\r\n");
+    ck_assert_uint_eq(harness.effects_count, 0);
+    call_harness_close(&harness);
+}
+END_TEST
+
+START_TEST(an_expiry_stays_when_the_string_gets_shorter) {
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    bool was_put = false;
+    harness.options.hll_sparse_max_bytes = 20000;
+    SAYS(&harness, "PFADD k a", ":1\r\n");
+    SAYS(&harness, "GETEX k PXAT 1800000000000", harness.reply.bytes);
+    for (unsigned i = 1; i <= 4000; i++) {
+        add_numbers(&harness, "k", i, i);
+        was_put |= harness.effects_count == 1 && harness.effects[0].kind == EFFECT_VALUE_PUT;
+        ck_assert_int_eq(entry_expiry(call_harness_entry(&harness, "k")), INT64_C(1800000000000));
+    }
+    ck_assert(was_put);
+    call_harness_close(&harness);
+}
+END_TEST
+
+/* ---- strings from outside ---- */
+
+/* Adds an element of the last register. */
+static const char *add_to_last_register(struct call_harness *harness) {
+    char text[12];
+    struct span element;
+    for (unsigned i = 0;; i++) {
+        element = span_of(text, (size_t)snprintf(text, sizeof(text), "%u", i));
+        if (cardinality_rank(element).index == REGISTERS_COUNT - 1) {
+            break;
+        }
+    }
+    struct span args[] = {span_of_string("PFADD"), span_of_string("k"), element};
+    return call_harness_run(harness, args, 3);
+}
+
+START_TEST(damaged_strings_are_refused) {
+    static const struct {
+        const char *runs;
+        const char *count;
+        const char *add;
+    } cases[] = {
+        {"", DAMAGED, DAMAGED},                  /* no registers */
+        {"\\x00", DAMAGED, DAMAGED},             /* one */
+        {"\\x7f\\xfe", DAMAGED, DAMAGED},        /* one too few, where the element belongs */
+        {"\\x7f\\xfe\\x00", ":0\r\n", ":1\r\n"}, /* all */
+        {"\\x7f\\xff\\x00", DAMAGED, ":1\r\n"},  /* one too many, which no search comes to */
+    };
+    struct call_harness harness;
+    open_harness(&harness, 1);
+    for (size_t i = 0; i < UNIT_COUNT(cases); i++) {
+        char line[128];
+        snprintf(line, sizeof(line),
+                 "SET k \"HYLL\\x01\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x00\\x80%s\"",
+                 cases[i].runs);
+        SAYS(&harness, line, "+OK\r\n");
+        SAYS(&harness, "PFCOUNT k", cases[i].count);
+        ck_assert_str_eq(add_to_last_register(&harness), cases[i].add);
+    }
+    static const char *const others[] = {"\"\"",
+                                         "5",
+                                         "HYLL",
+                                         "\"HYLL\\x02............\"",
+                                         "\"HYLL\\x00............\"",
+                                         "\"hyll\\x01............\""};
+    for (size_t i = 0; i < UNIT_COUNT(others); i++) {
+        char line[128];
+        snprintf(line, sizeof(line), "SET k %s", others[i]);
+        SAYS(&harness, line, "+OK\r\n");
+        SAYS(&harness, "PFADD k a", "-WRONGTYPE Key is not a valid HyperLogLog string value.\r\n");
+    }
+    call_harness_close(&harness);
+}
+END_TEST
+
+/* ---- registers against an array ---- */
+
+static void expect_ranks(const struct registers_copy *copy, const uint8_t *ranks) {
+    uint8_t found[REGISTERS_COUNT] = {0};
+    ck_assert(registers_merge(registers_string(copy), found));
+    ck_assert_int_eq(memcmp(found, ranks, sizeof(found)), 0);
+}
+
+START_TEST(both_forms_hold_what_an_array_holds) {
+    struct random random;
+    random_seed(&random, 5);
+    for (int round = 0; round < 6; round++) {
+        static const size_t limits[] = {0, 100, 3000, 40000};
+        size_t limit = limits[round % 4];
+        uint8_t ranks[REGISTERS_COUNT] = {0};
+        struct registers_copy copy;
+        registers_new(&copy);
+        uint32_t spread = round < 4 ? REGISTERS_COUNT : 60;
+        for (int i = 0; i < 3000; i++) {
+            struct register_rank put = {
+                .index = REGISTERS_COUNT - 1 - (uint32_t)random_below(&random, spread),
+                .rank = (uint8_t)(1 + random_below(&random, i == 2500 ? RANK_MAX : 4))};
+            enum registers_status expected =
+                ranks[put.index] < put.rank ? REGISTERS_RAISED : REGISTERS_SAME;
+            struct registers_start start = {0};
+            ck_assert_int_eq(registers_compare(registers_string(&copy), &put, &start),
+                             put.rank > 32 ? REGISTERS_RAISED : expected);
+            ck_assert_int_eq(registers_raise(&copy, &put, limit, i % 2 == 0 ? &start : NULL),
+                             expected);
+            ranks[put.index] = ranks[put.index] < put.rank ? put.rank : ranks[put.index];
+        }
+        expect_ranks(&copy, ranks);
+        ck_assert(registers_make_dense(&copy));
+        expect_ranks(&copy, ranks);
+    }
+}
+END_TEST
+
+START_TEST(a_search_that_goes_on_finds_what_one_from_the_start_finds) {
+    struct random random;
+    random_seed(&random, 6);
+    for (int round = 0; round < 20; round++) {
+        struct registers_copy one;
+        struct registers_copy other;
+        registers_new(&one);
+        struct register_rank put;
+        for (int i = 0; i < 300; i++) {
+            put = (struct register_rank){.index = (uint32_t)random_below(&random, 2000),
+                                         .rank = (uint8_t)(1 + random_below(&random, 3))};
+            registers_raise(&one, &put, SIZE_MAX, NULL);
+        }
+        other = one;
+        struct registers_start start = {0};
+        for (put.index = 0; put.index < 2000; put.index++) {
+            put.rank = (uint8_t)(1 + random_below(&random, 3));
+            if (random_below(&random, 2) == 0) {
+                registers_raise(&one, &put, SIZE_MAX, NULL);
+                registers_raise(&other, &put, SIZE_MAX, &start);
+            }
+        }
+        ck_assert(span_equal(registers_string(&one), registers_string(&other)));
+    }
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        estimates_are_those_of_redis_server,
+        a_register_of_the_dense_form_is_a_patch_of_two_bytes_at_most,
+        a_change_of_the_sparse_form_leaves_what_is_before_it,
+        an_estimate_is_kept_once_and_only_where_reads_may_change_data,
+        an_expiry_stays_when_the_string_gets_shorter,
+        damaged_strings_are_refused,
+        both_forms_hold_what_an_array_holds,
+        a_search_that_goes_on_finds_what_one_from_the_start_finds,
+    };
+    return unit_run(unit_suite("hyperloglog", tests, UNIT_COUNT(tests)));
+}

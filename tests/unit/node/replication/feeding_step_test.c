@@ -1,0 +1,216 @@
+/* When a replica is given the node's data, and why its link ends. */
+#include "node/replication/feeding/feeding_step.h"
+
+#include "tests/unit/unit.h"
+
+#define TIMEOUT_MS 100
+
+static const struct feeding_wait began = {
+    .began_ms = 1000, .now_ms = 1000, .timeout_ms = TIMEOUT_MS};
+static const struct feeding_source ready = {.has_log = true, .is_whole = true};
+
+/* ---- before it is fed ---- */
+
+/* Else its replicas would take a part of the data for all of it. */
+START_TEST(a_node_feeds_replicas_once_it_has_a_log_and_all_data) {
+    struct feeding_source source = ready;
+    ck_assert_int_eq(feeding_step_begin(&began, &source).action, FEEDING_GOES_ON);
+    source.has_log = false;
+    ck_assert_int_eq(feeding_step_begin(&began, &source).action, FEEDING_WAITS);
+    source = ready;
+    source.is_whole = false;
+    ck_assert_int_eq(feeding_step_begin(&began, &source).action, FEEDING_WAITS);
+}
+END_TEST
+
+START_TEST(a_replica_whose_own_link_is_down_feeds_nobody) {
+    struct feeding_source source = ready;
+    source.is_cut_off = true;
+    ck_assert_int_eq(feeding_step_begin(&began, &source).action, FEEDING_WAITS);
+}
+END_TEST
+
+START_TEST(a_link_that_waits_ends_with_its_replica_or_after_the_timeout) {
+    const struct feeding_source none = {.has_log = false};
+    struct feeding_wait wait = began;
+    wait.has_left = true;
+    struct feeding_move move = feeding_step_begin(&wait, &none);
+    ck_assert_int_eq(move.action, FEEDING_ENDS);
+    ck_assert_ptr_nonnull(move.reason);
+    wait.has_left = false;
+    wait.now_ms = wait.began_ms + TIMEOUT_MS;
+    ck_assert_int_eq(feeding_step_begin(&wait, &none).action, FEEDING_WAITS);
+    wait.now_ms++;
+    move = feeding_step_begin(&wait, &none);
+    ck_assert_int_eq(move.action, FEEDING_ENDS);
+    ck_assert_ptr_nonnull(move.reason);
+    move = feeding_step_begin(&wait, &ready);
+    ck_assert_int_eq(move.action, FEEDING_GOES_ON);
+    ck_assert_ptr_null(move.reason);
+}
+END_TEST
+
+/* Else both nodes would be primaries, if the old one has thought better of it. */
+START_TEST(a_node_takes_over_only_from_a_primary_that_goes_on_with_the_link) {
+    struct feeding_wait wait = began;
+    ck_assert_int_eq(feeding_step_take_over(&wait).action, FEEDING_WAITS);
+    wait.has_spoken = true;
+    struct feeding_move move = feeding_step_take_over(&wait);
+    ck_assert_int_eq(move.action, FEEDING_GOES_ON);
+    ck_assert_ptr_null(move.reason);
+    wait.has_left = true;
+    move = feeding_step_take_over(&wait);
+    ck_assert_int_eq(move.action, FEEDING_ENDS);
+    ck_assert_ptr_nonnull(move.reason);
+}
+END_TEST
+
+START_TEST(a_primary_that_begins_a_hand_over_and_is_silent_is_given_up) {
+    struct feeding_wait wait = began;
+    wait.now_ms = wait.began_ms + TIMEOUT_MS;
+    ck_assert_int_eq(feeding_step_take_over(&wait).action, FEEDING_WAITS);
+    wait.now_ms++;
+    struct feeding_move move = feeding_step_take_over(&wait);
+    ck_assert_int_eq(move.action, FEEDING_ENDS);
+    ck_assert_ptr_nonnull(move.reason);
+}
+END_TEST
+
+/* ---- while it is fed ---- */
+
+/* A replica that was just heard, in the middle of a log in memory. */
+static struct feeding_link link_make(void) {
+    return (struct feeding_link){
+        .stage = FEED_LOG,
+        .is_of_log = true,
+        .is_memory = true,
+        .log_from = 500,
+        .sent = 500,
+        .heard_ms = 1000,
+        .moved_ms = 1000,
+        .now_ms = 1000,
+        .timeout_ms = TIMEOUT_MS,
+    };
+}
+
+/* Else a replica would get the end of one log and the beginning of another. */
+START_TEST(a_link_ends_with_the_log_that_it_is_fed_from) {
+    struct feeding_link link = link_make();
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.is_of_log = false;
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+}
+END_TEST
+
+START_TEST(a_link_ends_when_the_log_in_memory_no_longer_has_what_is_next) {
+    struct feeding_link link = link_make();
+    link.log_from++;
+    ck_assert_ptr_nonnull(feeding_step_lacks_log(&link));
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+    link.stage = FEED_IMAGES; /* The log follows them. */
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+    link.is_memory = false;
+    ck_assert_ptr_null(feeding_step_end(&link));
+}
+END_TEST
+
+START_TEST(a_link_without_a_place_in_the_log_needs_none_of_it) {
+    static const enum feed_stage stages[] = {FEED_HELLO, FEED_WANT, FEED_ENDED};
+    struct feeding_link link = link_make();
+    link.sent = 0;
+    for (size_t i = 0; i < UNIT_COUNT(stages); i++) {
+        link.stage = stages[i];
+        ck_assert_ptr_null(feeding_step_lacks_log(&link));
+    }
+}
+END_TEST
+
+START_TEST(a_link_to_a_silent_replica_ends) {
+    struct feeding_link link = link_make();
+    link.now_ms = link.heard_ms + TIMEOUT_MS;
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.now_ms++;
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+}
+END_TEST
+
+START_TEST(a_replica_that_takes_no_images_holds_up_clients_only_for_a_while) {
+    struct feeding_link link = link_make();
+    link.is_awaited = true;
+    link.now_ms = link.moved_ms + FEEDING_STALL_MS;
+    link.heard_ms = link.now_ms;
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.now_ms++;
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+    link.is_awaited = false;
+    ck_assert_ptr_null(feeding_step_end(&link));
+}
+END_TEST
+
+/* Its disk may be full for long. */
+START_TEST(a_replica_that_takes_no_log_uses_up_the_room_for_it_only_for_a_while) {
+    struct feeding_link link = link_make();
+    link.is_memory = false;
+    link.is_short = true;
+    link.needs_ms = link.moved_ms;
+    link.now_ms = link.moved_ms + FEEDING_STALL_MS;
+    link.heard_ms = link.now_ms;
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.now_ms++;
+    ck_assert_ptr_nonnull(feeding_step_end(&link));
+    link.is_short = false;
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.is_short = true;
+    link.needs_ms = link.now_ms; /* It has all of the log. */
+    ck_assert_ptr_null(feeding_step_end(&link));
+    link.needs_ms = 0;
+    link.moved_ms = link.now_ms; /* It takes images. */
+    ck_assert_ptr_null(feeding_step_end(&link));
+}
+END_TEST
+
+/* ---- behind it ---- */
+
+START_TEST(the_log_is_kept_for_a_replica_that_may_come_back) {
+    const struct feeding_past replica = {.is_known = true, .is_node = true, .needs = 100};
+    struct feeding_past past = replica;
+    ck_assert(feeding_step_keeps_log(&past));
+    past.is_known = false;
+    ck_assert(!feeding_step_keeps_log(&past));
+    past = replica;
+    past.is_node = false;
+    ck_assert(!feeding_step_keeps_log(&past));
+    past = replica;
+    past.needs = UINT64_MAX;
+    ck_assert(!feeding_step_keeps_log(&past));
+}
+END_TEST
+
+START_TEST(replicas_are_expected_for_as_long_as_the_backlog_may_last) {
+    struct feeding_backlog backlog = {.since_ms = 1000, .now_ms = 1100, .ttl_ms = 100};
+    ck_assert(!feeding_step_is_deserted(&backlog));
+    backlog.now_ms++;
+    ck_assert(feeding_step_is_deserted(&backlog));
+    backlog.ttl_ms = 0;
+    ck_assert(!feeding_step_is_deserted(&backlog));
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        a_node_feeds_replicas_once_it_has_a_log_and_all_data,
+        a_replica_whose_own_link_is_down_feeds_nobody,
+        a_link_that_waits_ends_with_its_replica_or_after_the_timeout,
+        a_node_takes_over_only_from_a_primary_that_goes_on_with_the_link,
+        a_primary_that_begins_a_hand_over_and_is_silent_is_given_up,
+        a_link_ends_with_the_log_that_it_is_fed_from,
+        a_link_ends_when_the_log_in_memory_no_longer_has_what_is_next,
+        a_link_without_a_place_in_the_log_needs_none_of_it,
+        a_link_to_a_silent_replica_ends,
+        a_replica_that_takes_no_images_holds_up_clients_only_for_a_while,
+        a_replica_that_takes_no_log_uses_up_the_room_for_it_only_for_a_while,
+        the_log_is_kept_for_a_replica_that_may_come_back,
+        replicas_are_expected_for_as_long_as_the_backlog_may_last,
+    };
+    return unit_run(unit_suite("feeding_step", tests, UNIT_COUNT(tests)));
+}

@@ -1,0 +1,97 @@
+#include "node/worker/features.h"
+
+#include "core/commands/command.h"
+#include "core/commands/effect.h"
+
+/* SET key value, by an effect that not all versions know. */
+static void novel_run(struct call *call) {
+    struct place place;
+    call_place(call, call->args[1], &place);
+    call_emit(call, &place,
+              &(struct effect){
+                  .kind = EFFECT_PROBE, .value = call->args[2], .expiry_ms = ENTRY_NO_EXPIRY});
+    reply_ok(call->reply);
+}
+
+static const struct command novel_commands[] = {
+    {.name = "novel",
+     .arity = 3,
+     .flags = COMMAND_WRITE,
+     .keys = COMMAND_FIRST_KEY(KEY_OW),
+     .features = FEATURES_PROBE,
+     .run = novel_run},
+    {0},
+};
+
+#define WORKERS_OWN_COMMANDS novel_commands
+#include "tests/unit/node/worker/workers.h"
+
+static void limit(struct workers *workers, enum features_side side, unsigned used, unsigned known,
+                  const char *behind) {
+    struct features_limit limit = {.used = used, .known = known};
+    snprintf(limit.behind, sizeof(limit.behind), "%s", behind);
+    features_limit(&workers->node.features, side, &limit);
+}
+
+static void expect(struct workers *workers, const struct peer *peer, const char *command,
+                   const char *reply) {
+    peer_say(peer, command);
+    workers_settle(workers);
+    peer_expect(peer, reply);
+}
+
+#define REFUSAL                                                                                    \
+    "-ERR Nodes of an older version cannot read what this command writes. Upgrade them first: "    \
+    "10.0.0.1:7000, 10.0.0.2:7000\r\n"
+
+START_TEST(a_command_that_writes_what_is_new_is_refused_while_somebody_does_not_know_it) {
+    struct workers *workers = workers_new(1);
+    enum features_side side = (enum features_side)_i;
+    features_init(&workers->node.features);
+    struct peer peer = peer_new(workers, 0);
+    limit(workers, side, 0, 0, "10.0.0.1:7000, 10.0.0.2:7000");
+    expect(workers, &peer, "NOVEL key 1\r\nSET key 2\r\nGET key\r\n", REFUSAL "+OK\r\n$1\r\n2\r\n");
+    ck_assert_uint_eq(atomic_load(&workers->node.features.wanted), 0);
+    limit(workers, side, FEATURES_KNOWN, FEATURES_KNOWN, "");
+    expect(workers, &peer, "NOVEL key 3\r\nGET key\r\n", "+OK\r\n$1\r\n3\r\n");
+    /* A replica that comes now could not read the data anyway; in another cluster all is open. */
+    limit(workers, side, 0, 0, "10.0.0.1:7000, 10.0.0.2:7000");
+    expect(workers, &peer, "NOVEL key 4\r\n", side == FEATURES_OF_REPLICAS ? "+OK\r\n" : REFUSAL);
+    features_free(&workers->node.features);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
+START_TEST(it_waits_while_the_cluster_agrees_on_what_all_know) {
+    struct workers *workers = workers_new(1);
+    features_init(&workers->node.features);
+    struct peer peer = peer_new(workers, 0);
+    struct peer other = peer_new(workers, 0);
+    limit(workers, FEATURES_OF_CLUSTER, 0, FEATURES_PROBE, "");
+    expect(workers, &peer, "NOVEL key 1\r\n", "");
+    ck_assert_uint_eq(atomic_load(&workers->node.features.wanted), FEATURES_PROBE);
+    expect(workers, &other, "SET key 2\r\n", "+OK\r\n");
+    limit(workers, FEATURES_OF_CLUSTER, FEATURES_PROBE, FEATURES_PROBE, "");
+    ck_assert_uint_eq(atomic_load(&workers->node.features.wanted), 0);
+    workers_settle(workers);
+    peer_expect(&peer, "+OK\r\n");
+    expect(workers, &other, "GET key\r\n", "$1\r\n1\r\n");
+    features_free(&workers->node.features);
+    workers_free(workers);
+    close(peer.fd);
+    close(other.fd);
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("features");
+    TCase *tcase = tcase_create("admission");
+    tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS);
+    tcase_add_loop_test(
+        tcase, a_command_that_writes_what_is_new_is_refused_while_somebody_does_not_know_it, 0,
+        FEATURES_SIDES);
+    tcase_add_test(tcase, it_waits_while_the_cluster_agrees_on_what_all_know);
+    suite_add_tcase(suite, tcase);
+    return unit_run(suite);
+}
