@@ -20,6 +20,10 @@ AC_ARG_ENABLE([sanitizers],
 AC_ARG_ENABLE([werror],
     [AS_HELP_STRING([--enable-werror], [a warning ends the build])],
     [], [enable_werror=no])
+AC_ARG_ENABLE([checks],
+    [AS_HELP_STRING([--enable-checks],
+        [for tests: assert locks and stops on the path of requests, and the order of mutexes])],
+    [], [enable_checks=no])
 AC_ARG_WITH([systemdsystemunitdir],
     [AS_HELP_STRING([--with-systemdsystemunitdir=DIR],
         [where the systemd unit goes; "no" installs none
@@ -30,6 +34,7 @@ dnl The dialect and the warnings are ours; CFLAGS stays the user's (-g -O2 by de
 dnl never defined: assertions are part of the program.
 TARN_CFLAGS="-std=gnu11 -pthread -Wall -Wextra -Wshadow -Wconversion"
 AS_IF([test "x$enable_werror" = xyes], [TARN_CFLAGS="$TARN_CFLAGS -Werror"])
+AS_IF([test "x$enable_checks" = xyes], [AC_DEFINE([TARN_CHECKS], [1], [This is a test build.])])
 
 AS_CASE([$enable_sanitizers],
     [no], [

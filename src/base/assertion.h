@@ -12,6 +12,19 @@
         }                                                                                          \
     } while (0)
 
+/* Test builds (configure --enable-checks) have checks that would slow down requests. */
+#ifndef TARN_CHECKS
+#define TARN_CHECKS 0
+#endif
+
+/* An assertion that only test builds evaluate. Every build compiles the fact. */
+#define ASSERT_IN_TESTS(fact)                                                                      \
+    do {                                                                                           \
+        if (TARN_CHECKS && __builtin_expect(!(fact), 0)) {                                         \
+            assertion_failed(__FILE__, __LINE__, #fact);                                           \
+        }                                                                                          \
+    } while (0)
+
 #define LIKELY(fact) __builtin_expect(!!(fact), 1)
 #define UNLIKELY(fact) __builtin_expect(!!(fact), 0)
 
