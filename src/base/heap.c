@@ -1,12 +1,13 @@
 #include "base/heap.h"
 
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <string.h>
 
-_Static_assert(sizeof(struct heap_slab) <= 64, "the slab header fits one cache line");
+_Static_assert(sizeof(struct heap_slab) <= CACHE_LINE_BYTES, "the slab header fits one cache line");
 
-#define SLAB_HEADER_BYTES ((size_t)64)
+#define SLAB_HEADER_BYTES ((size_t)CACHE_LINE_BYTES)
 
 struct size_class {
     uint32_t number;

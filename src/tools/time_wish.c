@@ -1,10 +1,9 @@
 #include "tools/time_wish.h"
 
+#include "base/units.h"
+
 #include <time.h>
 
-#define MINUTE_SECONDS INT64_C(60)
-#define HOUR_SECONDS (60 * MINUTE_SECONDS)
-#define DAY_SECONDS (24 * HOUR_SECONDS)
 /* Of a count or a Unix time: so many days still fit into 64 bits as milliseconds. */
 #define NUMBER_DIGITS_MAX 11
 
@@ -99,9 +98,9 @@ static bool read_ago(struct span rest, int64_t now_ms, int64_t *time_ms) {
     }
     take_blanks(&rest);
     int64_t unit_seconds = take_word(&rest, "s")   ? 1
-                           : take_word(&rest, "m") ? MINUTE_SECONDS
-                           : take_word(&rest, "h") ? HOUR_SECONDS
-                           : take_word(&rest, "d") ? DAY_SECONDS
+                           : take_word(&rest, "m") ? SECONDS_PER_MINUTE
+                           : take_word(&rest, "h") ? SECONDS_PER_HOUR
+                           : take_word(&rest, "d") ? SECONDS_PER_DAY
                                                    : 0;
     *time_ms = now_ms - count * unit_seconds * 1000;
     return unit_seconds != 0 && take_blanks(&rest) && take_word(&rest, "ago") && is_at_end(rest);
@@ -143,7 +142,7 @@ static bool take_zone(struct span *rest, struct reading *reading) {
     }
     take_word(rest, ":");
     bool has_minutes = take_two_digits(rest, 60, &minutes);
-    reading->offset_seconds = sign * (hours * HOUR_SECONDS + minutes * MINUTE_SECONDS);
+    reading->offset_seconds = sign * (hours * SECONDS_PER_HOUR + minutes * SECONDS_PER_MINUTE);
     return has_minutes;
 }
 
@@ -160,7 +159,7 @@ static bool read_clock(struct span rest, struct reading *reading) {
         !(take_two_digits(&rest, 60, &seconds) && take_fraction(&rest, &reading->fraction_ms))) {
         return false;
     }
-    reading->seconds += hours * HOUR_SECONDS + minutes * MINUTE_SECONDS + seconds;
+    reading->seconds += hours * SECONDS_PER_HOUR + minutes * SECONDS_PER_MINUTE + seconds;
     return take_zone(&rest, reading) && is_at_end(rest);
 }
 
@@ -178,8 +177,8 @@ static int64_t offset_at(const struct reading *reading, int64_t unix_seconds) {
 /* Answers how often the clock showed this reading: never or twice where summer time begins or ends.
  * *time_ms is the first time, or when it would have been. */
 static int place(const struct reading *reading, int64_t *time_ms) {
-    const int64_t earlier = offset_at(reading, reading->seconds - DAY_SECONDS);
-    const int64_t later = offset_at(reading, reading->seconds + DAY_SECONDS);
+    const int64_t earlier = offset_at(reading, reading->seconds - SECONDS_PER_DAY);
+    const int64_t later = offset_at(reading, reading->seconds + SECONDS_PER_DAY);
     bool has_earlier = offset_at(reading, reading->seconds - earlier) == earlier;
     bool has_later = later != earlier && offset_at(reading, reading->seconds - later) == later;
     *time_ms = (reading->seconds - (has_earlier ? earlier : later)) * 1000 + reading->fraction_ms;
@@ -190,9 +189,9 @@ static const char *resolve(struct reading *reading, int64_t now_ms, int64_t *tim
     tzset();
     if (!reading->has_date) {
         int64_t shown_now = now_ms / 1000 + offset_at(reading, now_ms / 1000);
-        reading->seconds += shown_now - shown_now % DAY_SECONDS;
+        reading->seconds += shown_now - shown_now % SECONDS_PER_DAY;
         place(reading, time_ms);
-        reading->seconds -= *time_ms > now_ms ? DAY_SECONDS : 0;
+        reading->seconds -= *time_ms > now_ms ? SECONDS_PER_DAY : 0;
     }
     int count = place(reading, time_ms);
     return count == 1   ? NULL

@@ -1,6 +1,7 @@
 /* A primary whose virtual machine was paused, with all clocks of its kernel, serves nobody when it
  * wakes up. The machine is a process that is stopped, and whose clocks lack that time
  * (standing_clock.c). */
+#include "base/units.h"
 #include "tests/integration/nodes.h"
 
 #include <sys/mman.h>
@@ -8,7 +9,6 @@
 
 #define NODES 3
 #define LIBRARY "tests/integration/standing_clock.so"
-#define NS_PER_SECOND 1000000000
 /* To both others. By then it has learned how fast the processor counts. */
 #define GAUGED_MESSAGES 60
 

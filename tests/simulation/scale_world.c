@@ -2,6 +2,7 @@
 
 #include "base/io/memory_disk.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/member/balance/member_balance.h"
 #include "core/cluster/member/bus_link.h"
@@ -24,7 +25,6 @@
 #define PING_MS (MEMBER_NODE_TIMEOUT_MS / 2)
 #define NUMBER_AT (RAFT_ID_BYTES - 2) /* in an id, of the node that it belongs to */
 #define PACKET_HEAD_BYTES 6           /* in an inbox: source 2, length 4 */
-#define NS_PER_SECOND 1000000000
 #define FOLLOWERS_MAX 16
 #define SLOT_BYTES ((uint64_t)16 * 1024 * 1024)
 

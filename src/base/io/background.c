@@ -6,6 +6,7 @@
 #include "base/io/mailbox.h"
 #include "base/io/signals.h"
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -68,7 +69,7 @@ static int start_thread(struct background *background, const char *name) {
 }
 
 struct background *background_new(const char *name) {
-    struct background *background = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*background));
+    struct background *background = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*background));
     mailbox_init(&background->jobs);
     atomic_init(&background->pending, 0);
     atomic_init(&background->is_stopping, false);

@@ -1,12 +1,12 @@
 #include "base/io/machine_clock.h"
 
 #include "base/io/clock.h"
+#include "base/units.h"
 
 #if defined(__x86_64__) || defined(__i386__)
 #include <x86intrin.h>
 #endif
 
-#define US_PER_MS 1000
 /* Shorter steps are joined. */
 #define STEP_US 20000
 /* The counter has one speed if so many steps agree to a part in so many. */

@@ -13,6 +13,8 @@
 #ifndef TARN_IO_MAILBOX_H
 #define TARN_IO_MAILBOX_H
 
+#include "base/units.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -22,10 +24,9 @@ struct mailbox_node {
 };
 
 /* Stands on a cache line of its own, so that the senders' writes disturb nothing else: a structure
- * that holds one comes from memory_alloc_aligned(MAILBOX_ALIGNMENT, ...). */
-#define MAILBOX_ALIGNMENT 64
+ * that holds one comes from memory_alloc_aligned(CACHE_LINE_BYTES, ...). */
 struct mailbox {
-    _Alignas(MAILBOX_ALIGNMENT) _Atomic(struct mailbox_node *) newest;
+    _Alignas(CACHE_LINE_BYTES) _Atomic(struct mailbox_node *) newest;
 };
 
 /* The message of type `type` whose member `member` is the node `node`. */

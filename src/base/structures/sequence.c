@@ -1,5 +1,7 @@
 #include "base/structures/sequence_node.h"
 
+#include "base/units.h"
+
 /* ---- references ---- */
 
 void sequence_blocks_hold(const char *from, const char *to,
@@ -202,7 +204,6 @@ static unsigned find_child(const struct sequence_node *node, const struct sequen
 
 /* Elements that are fetched at once. */
 #define PROBES 8
-#define LINE_BYTES 64
 /* Most of a leaf, and most of an inner node. */
 #define FETCHED_LEAF_BYTES 320
 #define FETCHED_INNER_BYTES 1152
@@ -214,7 +215,7 @@ static const struct sequence_node *step_down(const struct sequence_node *node, u
     size_t bytes = node->level == 1   ? FETCHED_LEAF_BYTES
                    : node->level == 2 ? FETCHED_INNER_BYTES
                                       : 0;
-    for (size_t at = 0; at < bytes; at += LINE_BYTES) {
+    for (size_t at = 0; at < bytes; at += CACHE_LINE_BYTES) {
         __builtin_prefetch((const char *)child + at);
     }
     return child;

@@ -1,6 +1,7 @@
 #include "base/structures/table.h"
 
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <string.h>
 
@@ -8,10 +9,9 @@
 #define SEGMENT_BUCKETS (UINT32_C(1) << TABLE_SEGMENT_BITS)
 #define SEGMENT_STEP_BUCKETS (SEGMENT_BUCKETS / 4)
 #define GROUP_SEGMENTS (UINT32_C(1) << TABLE_GROUP_BITS)
-#define LINE_BYTES 64
 #define CHILD_CELLS_MIN 2
 
-_Static_assert(sizeof(struct table_bucket) == LINE_BYTES, "a bucket is a cache line");
+_Static_assert(sizeof(struct table_bucket) == CACHE_LINE_BYTES, "a bucket is a cache line");
 _Static_assert(sizeof(struct table) == 16, "slot headers are small");
 
 struct group {
@@ -151,7 +151,7 @@ static void child_free(struct heap *heap, struct table_bucket *child) {
 /* A child may lie across two cache lines. */
 static void child_prefetch(const struct table_bucket *child) {
     __builtin_prefetch(child);
-    __builtin_prefetch((const char *)child + LINE_BYTES - 1);
+    __builtin_prefetch((const char *)child + CACHE_LINE_BYTES - 1);
 }
 
 /* The last bucket of a chain. */
@@ -228,7 +228,7 @@ static void chain_prefetch(const struct table_bucket *bucket, size_t element_byt
     for (; bucket != NULL; bucket = table_child(bucket)) {
         for (unsigned i = 0; i < table_bucket_elements(bucket); i++) {
             const char *element = table_cell_element(bucket->cells[i]);
-            for (size_t at = 0; at < element_bytes; at += LINE_BYTES) {
+            for (size_t at = 0; at < element_bytes; at += CACHE_LINE_BYTES) {
                 __builtin_prefetch(element + at);
             }
         }
@@ -373,7 +373,7 @@ void table_prefetch(struct table_prospect *prospects, uint32_t count, size_t ele
                 bucket == NULL ? 0 : table_matches(bucket, table_tag(prospect->hash));
             if (matches != 0) {
                 const char *element = table_cell_element(bucket->cells[__builtin_ctz(matches)]);
-                for (size_t at = 0; at < element_bytes - 1; at += LINE_BYTES) {
+                for (size_t at = 0; at < element_bytes - 1; at += CACHE_LINE_BYTES) {
                     __builtin_prefetch(element + at);
                 }
                 __builtin_prefetch(element + element_bytes - 1);

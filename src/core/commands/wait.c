@@ -1,10 +1,9 @@
 #include "core/commands/wait.h"
 
+#include "base/units.h"
 #include "core/commands/command.h"
 
 #include <math.h>
-
-#define MS_PER_SECOND 1000
 
 void call_wait(struct call *call, const struct call_wait *wait) {
     if (!call_may_wait(call)) {

@@ -1,6 +1,7 @@
 #include "core/store/store.h"
 
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/image/cut.h"
 #include "core/store/slot_memory.h"
@@ -36,8 +37,9 @@ struct table_elements store_elements(const struct store *store) {
 struct store *store_new(const struct store_plan *plan) {
     ASSERT(plan->slot_first + plan->slot_count <= SLOTS);
     ASSERT(plan->database_count >= 1 && plan->database_count <= STORE_DATABASES_MAX);
-    /* Of their own cache lines: the stores' owners are different threads. */
-    struct store *store = memory_alloc_aligned(STORE_ALIGNMENT, sizeof(*store));
+    /* Of their own cache lines: the stores' owners are different threads. Two lines, because
+     * a processor may fetch lines in pairs. */
+    struct store *store = memory_alloc_aligned((size_t)2 * CACHE_LINE_BYTES, sizeof(*store));
     memset(store, 0, sizeof(*store));
     heap_init(&store->heap);
     store->options = plan->options;
@@ -69,7 +71,8 @@ static size_t group_count(const struct store *store) {
 static struct database *database_new(const struct store *store) {
     struct database *database = memory_alloc_zeroed(sizeof(*database));
     size_t slots_bytes = store->slot_count * sizeof(struct table);
-    database->slots = memory_alloc_aligned(64, (slots_bytes + 63) & ~(size_t)63);
+    size_t lines = (slots_bytes + CACHE_LINE_BYTES - 1) / CACHE_LINE_BYTES;
+    database->slots = memory_alloc_aligned(CACHE_LINE_BYTES, lines * CACHE_LINE_BYTES);
     memset(database->slots, 0, slots_bytes);
     database->non_empty = memory_alloc_zeroed(bitmap_words(store) * sizeof(uint64_t));
     database->group_keys = memory_alloc_zeroed(group_count(store) * sizeof(uint32_t));

@@ -39,7 +39,6 @@
 #define STORE_FREE_AT_ONCE_MAX 64
 #define STORE_GROUP_SLOTS 128
 #define STORE_NO_EARLIEST INT64_MAX
-#define STORE_ALIGNMENT 128
 /* A block from this size on is freed by the background thread: the allocator gives its pages back
  * at once, which takes time. Smaller ones it keeps for a while, which takes less than a message. */
 #define STORE_FREE_AWAY_BYTES ((size_t)8 * 1024 * 1024)

@@ -4,6 +4,7 @@
 #include "base/io/signals.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "node/cluster/cluster_answers.h"
@@ -569,7 +570,7 @@ static void *thread_main(void *context) {
 /* ---- lifecycle ---- */
 
 static struct cluster_seat *seat_new(struct server *server) {
-    struct cluster_seat *seat = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*seat));
+    struct cluster_seat *seat = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*seat));
     memset(seat, 0, sizeof(*seat));
     seat->server = server;
     seat->now_ms = clock_boot_ms();

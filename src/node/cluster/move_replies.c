@@ -1,13 +1,12 @@
 /* The replies of CLUSTER GETSLOTMIGRATIONS and CLUSTER MIGRATION STATUS. Each has the fields of
  * Valkey or Redis first, and then Tarn's own. */
+#include "base/units.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
 #include "node/moves/move_progress.h"
 #include "node/worker/session/session.h"
 
 #define SHARED_FIELDS 4
-#define US_PER_MS 1000
-#define MS_PER_SECOND 1000
 
 /* A move as this node sees it. */
 struct report {

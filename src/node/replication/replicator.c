@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/signals.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/moves/moves.h"
 #include "node/replication/failover.h"
 #include "node/replication/feeding/anti_entropy.h"
@@ -211,7 +212,7 @@ static void *thread_main(void *context) {
 /* ---- lifecycle ---- */
 
 struct replicator *replicator_new(struct server *server) {
-    struct replicator *replicator = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*replicator));
+    struct replicator *replicator = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*replicator));
     memset(replicator, 0, sizeof(*replicator));
     replicator->server = server;
     replicator->now_ms = clock_monotonic_us() / 1000;

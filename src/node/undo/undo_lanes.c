@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
@@ -11,7 +12,6 @@
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/store_task.h"
 
-#define US_PER_SECOND 1000000
 /* Lanes that wait try again after this time. */
 #define RETRY_US 2000
 /* Writes leave this part of maxmemory free. Buffers and other workers take memory meanwhile, which

@@ -1,10 +1,9 @@
 #include "node/undo/undo_transfer.h"
 
 #include "base/io/clock.h"
+#include "base/units.h"
 
 #include <sys/uio.h>
-
-#define US_PER_SECOND 1000000
 
 /* ---- the thread ---- */
 

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/logger.h"
+#include "base/units.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/cluster.h"
@@ -278,8 +279,6 @@ static bool is_suspended(const struct worker *worker, const struct connection *c
     "error."
 
 #define NO_REPLICAS "NOREPLICAS Not enough good replicas to write."
-#define US_PER_MS 1000
-#define MS_PER_SECOND 1000
 
 bool admission_has_replicas(const struct node *node) {
     const struct worker_options *options = node->options;

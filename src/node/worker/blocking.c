@@ -2,13 +2,13 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
 
-#define US_PER_MS 1000
 /* Somebody was about to finish a wait that is due: it is looked at again then. */
 #define AGAIN_MS 1
 

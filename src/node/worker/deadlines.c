@@ -1,9 +1,8 @@
 #include "node/worker/deadlines.h"
 
 #include "base/io/clock.h"
+#include "base/units.h"
 #include "node/worker/connection/quorum_gate.h"
-
-#define US_PER_MS 1000
 
 int64_t deadline_us_in(int64_t timeout_ms) {
     int64_t timeout_us = 0;

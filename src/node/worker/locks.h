@@ -27,13 +27,14 @@
 #ifndef TARN_WORKER_LOCKS_H
 #define TARN_WORKER_LOCKS_H
 
+#include "base/units.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 struct worker;
 
-#define LOCKS_ALIGNMENT 64
 /* The state of a lock: the index of the worker that has it plus one, or 0; and one flag. */
 #define LOCKS_HOLDER 0xffU
 #define LOCKS_RESERVED 0x100U
@@ -47,12 +48,12 @@ struct locks {
     bool still_waits;  /* for its own store: that was busy in this tick */
     uint64_t borrowed; /* how often it has locked another worker's store */
     uint64_t busy;     /* how often a store that it needed was locked */
-    _Alignas(LOCKS_ALIGNMENT) atomic_bool is_asked; /* another worker waits for one of `taken` */
-    atomic_int processor;                           /* on which its tick began */
+    _Alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
+    atomic_int processor;                            /* on which its tick began */
     atomic_int_least64_t long_since_ms; /* when a command began that may take long; 0: none runs */
 
     /* The lock of the worker's own store, and a field that it guards. */
-    _Alignas(LOCKS_ALIGNMENT) atomic_uint state;
+    _Alignas(CACHE_LINE_BYTES) atomic_uint state;
     uint64_t changed; /* a log position behind the store's last change */
 };
 

@@ -1,5 +1,6 @@
 #include "node/worker/look_ahead.h"
 
+#include "base/units.h"
 #include "core/store/fields.h"
 #include "node/worker/worker.h"
 
@@ -197,7 +198,7 @@ static void fetch_rest_of_entries(const struct looks *looks) {
         const char *entry = looks->prospects[i].element;
         size_t bytes = entry == NULL ? 0 : entry_bytes(looks->prospects[i].element);
         bytes = bytes < FETCHED_ENTRY_BYTES_MAX ? bytes : FETCHED_ENTRY_BYTES_MAX;
-        for (size_t end = bytes; end > FETCHED_HEAD_BYTES; end -= LOOK_AHEAD_LINE_BYTES) {
+        for (size_t end = bytes; end > FETCHED_HEAD_BYTES; end -= CACHE_LINE_BYTES) {
             __builtin_prefetch(entry + end - 1);
         }
     }

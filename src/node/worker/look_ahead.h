@@ -6,8 +6,6 @@
 
 #include "node/worker/connection/connection.h"
 
-#define LOOK_AHEAD_LINE_BYTES 64 /* of the cache */
-
 /* A group takes no further connection once its requests have so many arguments. */
 #define LOOK_AHEAD_ARGS_MAX 256
 

@@ -1,5 +1,6 @@
 #include "node/worker/mail.h"
 
+#include "base/units.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
@@ -51,8 +52,8 @@ void mail_send(struct worker *worker, struct connection *connection, uint32_t ta
 static void fetch_travellers(struct mailbox_node *first) {
     for (struct mailbox_node *node = first; node != NULL; node = node->next) {
         const char *connection = (const char *)MAILBOX_ENTRY(node, struct connection, mail);
-        for (size_t at = LOOK_AHEAD_LINE_BYTES; at < offsetof(struct connection, link);
-             at += LOOK_AHEAD_LINE_BYTES) {
+        for (size_t at = CACHE_LINE_BYTES; at < offsetof(struct connection, link);
+             at += CACHE_LINE_BYTES) {
             __builtin_prefetch(connection + at);
         }
         __builtin_prefetch(MAILBOX_ENTRY(node, struct connection, mail)->requests);

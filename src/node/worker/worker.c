@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/access/certificate_login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
@@ -739,7 +740,7 @@ static void cron_is_due(void *context) {
 }
 
 struct worker *worker_new(struct node *node, uint32_t index) {
-    struct worker *worker = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*worker));
+    struct worker *worker = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*worker));
     memset(worker, 0, sizeof(*worker));
     worker->node = node;
     worker->index = index;

@@ -19,6 +19,7 @@
 #include "base/io/loop.h"
 #include "base/io/mailbox.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/commands/key_tally.h"
 #include "core/execute/executor.h"
 #include "core/oplog/oplog.h"
@@ -94,7 +95,7 @@ struct worker {
     struct locks locks;
 
     /* Read by all workers, and seldom written. */
-    _Alignas(LOCKS_ALIGNMENT) struct node *node;
+    _Alignas(CACHE_LINE_BYTES) struct node *node;
     struct store *store;
     uint32_t index;
     struct loop *loop;
@@ -108,14 +109,14 @@ struct worker {
     bool cut_holds_writes;       /* some wait for the slot that is half done */
     bool wants_cut_gap;          /* a digest waits for the end of that slot: move_digest.h */
     /* The store's, too, published for all. */
-    _Alignas(LOCKS_ALIGNMENT) atomic_uint_least64_t heap_bytes; /* its used_bytes */
-    atomic_uint_least64_t heap_held_bytes;                      /* its held_bytes */
-    atomic_uint_least64_t eviction_best;                        /* 1: not known */
+    _Alignas(CACHE_LINE_BYTES) atomic_uint_least64_t heap_bytes; /* its used_bytes */
+    atomic_uint_least64_t heap_held_bytes;                       /* its held_bytes */
+    atomic_uint_least64_t eviction_best;                         /* 1: not known */
     atomic_bool is_asked_for_room; /* another worker is short of memory: evict here */
     atomic_bool has_passed_over;   /* a waiter that may not write now */
     atomic_bool has_chores;        /* the store needs its worker: worker_ask_chores() */
 
-    _Alignas(LOCKS_ALIGNMENT) struct executor executor;
+    _Alignas(CACHE_LINE_BYTES) struct executor executor;
     struct random random;
     pthread_t thread;
     struct memory_thread memory; /* the thread's, once it runs */

@@ -8,6 +8,7 @@
 #include "base/list.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -152,7 +153,7 @@ static bool thread_start(struct handshakes *handshakes) {
 }
 
 struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms) {
-    struct handshakes *handshakes = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*handshakes));
+    struct handshakes *handshakes = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*handshakes));
     *handshakes = (struct handshakes){.tls = tls, .timeout_ms = timeout_ms};
     cpu_set_t allowed;
     int processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed) : 1;

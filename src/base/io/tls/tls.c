@@ -4,13 +4,14 @@
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <dirent.h>
 #include <fnmatch.h>
 #include <pthread.h>
 #include <sys/stat.h>
 
-#define DAY_MS ((int64_t)24 * 60 * 60 * 1000)
+#define DAY_MS ((int64_t)SECONDS_PER_DAY * MS_PER_SECOND)
 /* The clock of the authority may be so far ahead. */
 #define CLOCK_SKEW_MS ((int64_t)60 * 1000)
 

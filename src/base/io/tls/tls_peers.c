@@ -1,5 +1,7 @@
 #include "base/io/tls/tls_peers.h"
 
+#include "base/units.h"
+
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -7,8 +9,6 @@
 #include <stdbool.h>
 #include <string.h>
 #include <time.h>
-
-#define MS_PER_SECOND 1000
 
 int64_t tls_date_ms(const ASN1_TIME *date) {
     struct tm parts = {0};

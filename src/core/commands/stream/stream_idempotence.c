@@ -8,10 +8,10 @@
 
 #include "base/bytes.h"
 #include "base/hash/hash.h"
+#include "base/units.h"
 
 /* More than one, so that old producers go faster than new ones come. */
 #define SWEPT_PRODUCERS 2
-#define MS_PER_SECOND 1000
 
 /* The stream's numbers, or those that it would begin with. */
 static struct producers_numbers numbers_of(const struct call *call,

@@ -1,13 +1,12 @@
 /* TIME, LOLWUT, SHUTDOWN, MODULE. */
 #include "base/io/clock.h"
 #include "base/logger.h"
+#include "base/units.h"
 #include "core/commands/redis_version.h"
 #include "node/scripts/long_runs.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/shutdown.h"
 #include "node/worker/blocking.h"
-
-#define US_PER_SECOND 1000000
 
 /* As in Redis since 7.2, time stands still within EXEC and within a script: all that runs there
  * gets the answer of the first TIME. */

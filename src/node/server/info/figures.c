@@ -1,9 +1,8 @@
 #include "node/server/info/figures.h"
 
 #include "base/io/clock.h"
+#include "base/units.h"
 #include "node/worker/worker.h"
-
-#define US_PER_SECOND 1000000
 
 static void rate_add(struct figures_rate *rate, uint64_t count, int64_t elapsed_us) {
     uint64_t more = count < rate->last_count ? 0 : count - rate->last_count; /* reset meanwhile */

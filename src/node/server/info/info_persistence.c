@@ -1,9 +1,8 @@
 #include "base/io/clock.h"
+#include "base/units.h"
 #include "node/server/info/info.h"
 #include "node/server/persistence.h"
 #include "node/worker/worker.h"
-
-#define US_PER_SECOND 1000000
 
 static const char *status_text(bool has_failed) {
     return has_failed ? "err" : "ok";

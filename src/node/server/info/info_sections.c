@@ -3,6 +3,7 @@
 #endif
 
 #include "base/io/clock.h"
+#include "base/units.h"
 #include "core/commands/redis_version.h"
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
@@ -21,9 +22,6 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#define SECONDS_PER_DAY (24 * 3600)
-#define US_PER_SECOND 1000000
-#define US_PER_MS 1000
 #define KIB 1024.0
 
 static const char *supervised_name(const struct server_options *options) {

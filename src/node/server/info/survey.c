@@ -2,11 +2,11 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/server/info/info.h"
 #include "node/worker/slots/store_task.h"
 
-#define US_PER_MS 1000
 #define PATIENCE_US ((int64_t)SURVEY_PATIENCE_MS * US_PER_MS)
 
 /* The figures of one worker and its store. */

@@ -4,6 +4,7 @@
 #include "base/io/files.h"
 #include "base/io/tls/tls.h"
 #include "base/numbers.h"
+#include "base/units.h"
 #include "core/cluster/map/map_moves.h"
 #include "node/config/parts.h"
 #include "node/server/metrics/disk_trend.h"
@@ -12,9 +13,6 @@
 
 #include <math.h>
 
-#define MS_PER_SECOND 1e3
-#define US_PER_SECOND 1e6
-#define NS_PER_US 1000
 /* The bounds of buckets are powers of two, in microseconds. */
 #define COMMAND_BOUND_US_MAX (UINT64_C(1) << 20)
 #define WAIT_BOUND_US_MIN (UINT64_C(1) << 7)

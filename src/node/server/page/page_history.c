@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "base/units.h"
 #include "node/server/page/json.h"
 #include "node/snapshot/replication.h"
 
@@ -13,9 +14,6 @@
 #define SLOT_LOAD_WEIGHT 0.25
 /* Rates over a shorter time would be noise. */
 #define SAMPLE_US_MIN (PAGE_PERIOD_MS * 1000 / 4)
-#define SECONDS_PER_MINUTE 60
-#define US_PER_SECOND 1e6
-#define NS_PER_US 1000
 #define COLUMN_NAME_BYTES 32
 
 /* The figures of a sample. Those before RATES are the growth of a counter per second. */

@@ -5,6 +5,7 @@
 #include "base/io/signals.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/server/metrics/disk_trend.h"
 #include "node/server/page/page.h"
 #include "node/server/web/exchanges.h"
@@ -13,8 +14,6 @@
 
 #include <errno.h>
 #include <sys/prctl.h>
-
-#define US_PER_MS 1000
 
 struct web_listener {
     struct web *web;
@@ -321,7 +320,7 @@ uint64_t web_descriptors(const struct options *options) {
 }
 
 struct web *web_new(struct server *server) {
-    struct web *web = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*web));
+    struct web *web = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*web));
     memset(web, 0, sizeof(*web));
     web->server = server;
     pthread_mutex_init(&web->control_mutex, NULL);

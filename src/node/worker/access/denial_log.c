@@ -2,10 +2,9 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/session/session.h"
-
-#define MS_PER_SECOND 1000.0
 
 struct denial_entry {
     struct list link;

@@ -2,6 +2,7 @@
 
 #include "base/io/tls/tls_transport.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -15,7 +16,7 @@
 
 struct connection *connection_new(struct worker *home, struct transport *transport, bool is_unix) {
     int fd = transport->fd;
-    struct connection *connection = memory_alloc_aligned(CONNECTION_ALIGNMENT, sizeof(*connection));
+    struct connection *connection = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*connection));
     memset(connection, 0, sizeof(*connection));
     connection->home = home;
     connection->transport = transport_take(transport);

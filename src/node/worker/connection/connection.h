@@ -28,12 +28,12 @@
 #include "base/list.h"
 #include "base/protocol/parser.h"
 #include "base/protocol/reply.h"
+#include "base/units.h"
 #include "core/execute/transaction.h"
 #include "node/worker/connection/waits.h"
 #include "node/worker/worker_options.h"
 
 #define REQUESTS_MAX 32 /* that are parsed ahead */
-#define CONNECTION_ALIGNMENT 64
 
 /* Input: bytes read and not yet taken. */
 #define INPUT_BYTES ((size_t)32 * 1024)
@@ -179,7 +179,7 @@ struct connection {
     struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
 
     /* What stays at home. */
-    _Alignas(CONNECTION_ALIGNMENT) struct list link; /* among its home's connections */
+    _Alignas(CACHE_LINE_BYTES) struct list link; /* among its home's connections */
     struct list write_link; /* in home's list of those with something to write */
     struct transport transport;
     bool is_away;

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
@@ -65,7 +66,6 @@ struct quorum_gate {
 
 #define MARKS_MIN 8
 #define NOT_LEASED (-1)
-#define US_PER_MS 1000
 #define UNKNOWN_OUTCOME "NOQUORUM %u members did not confirm this in time: the outcome is unknown"
 #define NOT_HELD                                                                                   \
     "NOQUORUM %u members did not confirm what was read: a failover could still take it back"

@@ -1,12 +1,12 @@
 #include "node/worker/connection/waits.h"
 
+#include "base/units.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/session/session.h"
 #include "node/worker/worker.h"
 
 #include <stdio.h>
 
-#define US_PER_MS 1000
 #define EVENT_NAME_BYTES 32
 
 /* ---- counting ---- */

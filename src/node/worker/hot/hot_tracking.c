@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "base/units.h"
 
 #include <sys/resource.h>
 
@@ -11,7 +12,7 @@
 #define ARRAY_FRAME_BYTES 3
 
 struct hot_counts {
-    _Alignas(LOCKS_ALIGNMENT) struct hot_sums sums[HOT_METRICS];
+    _Alignas(CACHE_LINE_BYTES) struct hot_sums sums[HOT_METRICS];
     struct top_keys *keys[HOT_METRICS]; /* NULL: the metric is not tracked */
     int64_t own_us;                     /* that counting has taken */
 };
@@ -40,7 +41,7 @@ void hot_tracking_begin(struct node *node, const struct hot_plan *plan) {
     tracking->began_wall_ms = clock_wall_ms();
     tracking->began = times_now();
     tracking->counts =
-        memory_alloc_aligned(LOCKS_ALIGNMENT, node->worker_count * sizeof(*tracking->counts));
+        memory_alloc_aligned(CACHE_LINE_BYTES, node->worker_count * sizeof(*tracking->counts));
     node->hot_tracking = tracking;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         tracking->counts[i] = (struct hot_counts){.keys = {NULL}};

@@ -2,6 +2,7 @@
 
 #include "base/buffer.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -30,7 +31,7 @@ struct notices {
 };
 
 struct notices *notices_new(void) {
-    struct notices *notices = memory_alloc_aligned(MAILBOX_ALIGNMENT, sizeof(*notices));
+    struct notices *notices = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*notices));
     memset(notices, 0, sizeof(*notices));
     mailbox_init(&notices->arrivals);
     return notices;

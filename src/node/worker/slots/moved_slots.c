@@ -1,12 +1,12 @@
 #include "node/worker/slots/moved_slots.h"
 
+#include "base/units.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/store/hidden_slots.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/removal.h"
 
-#define MS_PER_SECOND 1000
 #define DELETION_SECONDS 5U /* that the deletion of a slot's keys is given */
 #define AT_ONCE_MS 1        /* a time that has always passed */
 

@@ -1,5 +1,6 @@
 #include "node/worker/tracking/trackers.h"
 
+#include "base/units.h"
 #include "node/worker/slots/applying.h"
 
 #include <stdlib.h>
@@ -42,7 +43,7 @@ void trackers_each(const struct trackers *trackers, void (*visit)(void *tracker,
 }
 
 static struct trackers *trackers_new(void) {
-    struct trackers *trackers = memory_alloc_aligned(CONNECTION_ALIGNMENT, sizeof(*trackers));
+    struct trackers *trackers = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*trackers));
     memset(trackers, 0, sizeof(*trackers));
     heap_init(&trackers->heap);
     trackers->secret = random_seed_draw();

@@ -14,6 +14,7 @@
 #ifndef TARN_WORKER_TRACKERS_H
 #define TARN_WORKER_TRACKERS_H
 
+#include "base/units.h"
 #include "node/worker/worker.h"
 
 enum tracker_mode {
@@ -41,7 +42,7 @@ struct tracker {
 
 /* One worker's part. Other threads touch only the atomic field. */
 struct tracking_home {
-    _Alignas(CONNECTION_ALIGNMENT) struct list closed; /* trackers to be freed, by closed_link */
+    _Alignas(CACHE_LINE_BYTES) struct list closed; /* trackers to be freed, by closed_link */
     struct list broadcasters;    /* trackers with BCAST whose receivers are at home here */
     struct buffer changes;       /* keys that they are still to be told of: broadcast.c */
     atomic_bool has_changed_all; /* they are to drop everything */

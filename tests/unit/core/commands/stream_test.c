@@ -2,6 +2,7 @@
  * replicas, and a start from the log. redis-compat/scripts/streams_groups.txt has the replies. */
 #include "core/commands/stream/stream.h"
 
+#include "base/units.h"
 #include "core/store/value.h"
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
@@ -10,8 +11,7 @@ static const struct command *const families[] = {stream_commands,       stream_r
                                                  stream_group_commands, stream_claim_commands,
                                                  stream_info_commands,  NULL};
 
-#define SECOND_MS 1000
-#define MINUTE_MS (60 * (int64_t)SECOND_MS)
+#define MINUTE_MS (60 * (int64_t)MS_PER_SECOND)
 
 /* Of group g of the stream s; NULL: there is none. */
 static const struct stream_consumer *consumer_of(const struct keyspace *keyspace,
@@ -43,7 +43,7 @@ START_TEST(consumer_that_finds_nothing_is_in_the_log_once_a_minute) {
         open(&harness);
         size_t effects = 0;
         for (int64_t end_ms = harness.now_ms + minutes * MINUTE_MS; harness.now_ms < end_ms;
-             harness.now_ms += SECOND_MS) {
+             harness.now_ms += MS_PER_SECOND) {
             call_harness_line(&harness, polls[i]);
             effects += harness.effects_count;
             ck_assert_ptr_nonnull(consumer_of(harness.keyspace, "c"));

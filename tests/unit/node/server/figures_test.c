@@ -1,4 +1,5 @@
 /* Rates and peaks. */
+#include "base/units.h"
 #include "node/server/info/figures.h"
 #include "node/worker/worker.h"
 #include "tests/unit/unit.h"
@@ -16,7 +17,7 @@ static struct fixture make(void) {
     struct fixture fixture = {
         .node = calloc(1, sizeof(struct node)),
         .store_options = calloc(1, sizeof(struct store_options)),
-        .worker = aligned_alloc(MAILBOX_ALIGNMENT, sizeof(struct worker)),
+        .worker = aligned_alloc(CACHE_LINE_BYTES, sizeof(struct worker)),
     };
     memset(fixture.worker, 0, sizeof(struct worker));
     fixture.node->worker_count = 1;

@@ -1,14 +1,14 @@
 #include "node/worker/connection/waits.h"
 
 #include "base/io/clock.h"
+#include "base/units.h"
 #include "node/worker/slots/key_holds.h"
 #include "tests/unit/node/worker/logged.h"
 
-#define SECOND_US 1000000
 #define TEXT_BYTES 4096
 
 /* The workers' clock, which only the test moves. */
-static int64_t now_us = SECOND_US;
+static int64_t now_us = US_PER_SECOND;
 
 static int64_t test_clock_us(void) {
     return now_us;
@@ -80,7 +80,7 @@ START_TEST(a_wait_for_the_log_counts_for_its_command_and_not_as_its_run) {
     expect_part(&logged, &other, "GET other\r\n", "$-1");
     ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_LOG);
     ck_assert_int_eq(waits_current(other.connection).cause, WAIT_FOR_NOTHING);
-    write_after(&logged, SECOND_US);
+    write_after(&logged, US_PER_SECOND);
     peer_expect(&peer, "+OK\r\n");
     ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_LOG], 1500000);
     ck_assert_uint_eq(statistics_of(&logged, "set")->duration_us, 0);
@@ -106,11 +106,11 @@ START_TEST(a_pipeline_waits_once_for_its_client_and_once_for_each_command) {
         peer_say(&peer, "SET a 1\r\nGET b\r\n");
     }
     workers_settle(logged.workers);
-    write_after(&logged, SECOND_US);
+    write_after(&logged, US_PER_SECOND);
     ck_assert_uint_eq(statistics_of(&logged, "set")->waits, PAIRS);
     ck_assert_uint_eq(statistics_of(&logged, "get")->wait_us[WAIT_FOR_LOG],
-                      (uint64_t)PAIRS * SECOND_US);
-    ck_assert_uint_eq(peer.connection->waits.wait_us[WAIT_FOR_LOG], SECOND_US);
+                      (uint64_t)PAIRS * US_PER_SECOND);
+    ck_assert_uint_eq(peer.connection->waits.wait_us[WAIT_FOR_LOG], US_PER_SECOND);
     ck_assert_int_eq(slow_count(&logged), 1);
     expect_part(&logged, &other, "SLOWLOG GET\r\n",
                 "GET\r\n$41\r\n... (waited for log, last of 64 commands)\r\n");
@@ -184,10 +184,10 @@ START_TEST(the_wait_of_a_client_that_is_closed_counts) {
     begin(&logged, 1, OPLOG_SYNC_EVERYSEC);
     struct peer peer = _i == 0 ? peer_new(logged.workers, 0) : peer_of_two(&logged);
     say(&logged, &peer, "SET a 1\r\n");
-    now_us += SECOND_US;
+    now_us += US_PER_SECOND;
     connection_close(peer.connection);
     workers_settle(logged.workers);
-    ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_LOG], SECOND_US);
+    ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_LOG], US_PER_SECOND);
     ck_assert_int_eq(slow_count(&logged), 1);
     logged_free(&logged);
     close(peer.fd);
@@ -199,10 +199,10 @@ START_TEST(the_wait_of_a_paused_client_that_leaves_counts) {
     begin(&logged, 1, OPLOG_SYNC_EVERYSEC);
     struct peer peer = peer_new(logged.workers, 0);
     say(&logged, &peer, "CLIENT PAUSE 1000000 WRITE\r\nSET a 1\r\n");
-    now_us += SECOND_US;
+    now_us += US_PER_SECOND;
     close(peer.fd);
     workers_settle(logged.workers);
-    ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_PAUSE], SECOND_US);
+    ck_assert_uint_eq(statistics_of(&logged, "set")->wait_us[WAIT_FOR_PAUSE], US_PER_SECOND);
     logged_free(&logged);
 }
 END_TEST
@@ -217,10 +217,10 @@ START_TEST(a_request_that_is_held_counts_once_however_often_it_is_tried) {
     struct peer peer = peer_new(logged.workers, 0);
     struct peer other = peer_new(logged.workers, 0);
     say(&logged, &peer, "GETDEL a\r\n");
-    write_after(&logged, SECOND_US);
+    write_after(&logged, US_PER_SECOND);
     expect_part(&logged, &other, "CLIENT LIST\r\n", " waiting-for=move waiting-usec=1000000\n");
     key_holds_remove(node, &hold);
-    write_after(&logged, SECOND_US);
+    write_after(&logged, US_PER_SECOND);
     peer_expect(&peer, "$-1\r\n");
     ck_assert_uint_eq(statistics_of(&logged, "getdel")->waits, 1);
     ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_NOTHING);
@@ -242,7 +242,7 @@ START_TEST(time_that_a_client_asks_for_is_no_wait) {
     write_after(&logged, 0);
     say(&logged, &peer, "WAIT 1 0\r\n");
     ck_assert_int_eq(waits_current(peer.connection).cause, WAIT_FOR_NOTHING);
-    confirm_after(&logged, SECOND_US);
+    confirm_after(&logged, US_PER_SECOND);
     peer_expect(&peer, "+OK\r\n:1\r\n");
     ck_assert_uint_eq(statistics_of(&logged, "wait")->waits, 0);
     ck_assert_int_eq(slow_count(&logged), 0);
@@ -269,7 +269,7 @@ START_TEST(a_write_in_which_the_disk_stalls_the_worker_is_a_wait) {
     logged.disk = simulated_disk_interface(logged.simulated);
     quick_write = logged.disk.write;
     logged.disk.write = slow_write;
-    logged.oplog = logged_open(&logged, OPLOG_SYNC_EVERYSEC, SECOND_US);
+    logged.oplog = logged_open(&logged, OPLOG_SYNC_EVERYSEC, US_PER_SECOND);
     logged_sync(&logged);
     logged_attach(&logged, logged.oplog, true);
     struct peer peer = peer_new(logged.workers, 0);
