@@ -179,8 +179,20 @@ nobase_dist_doc_DATA = \
 	docs/access.md docs/containers.md docs/notifications.md docs/tracking.md \
 	docs/operations.md docs/page.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
-	docs/moves.md docs/redis.md docs/replication.md docs/tls.md \
-	redis-compat/commands.md src/ARCHITECTURE.md tests/benchmark/README.md \
+	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/undo.md \
+	redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
+	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
+	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
+	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
+	src/core/cluster/map/README.md src/core/cluster/member/README.md \
+	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
+	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
+	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
+	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
+	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \
+	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \
+	src/node/worker/README.md src/node/worker/access/README.md \
+	src/node/worker/tracking/README.md src/tools/README.md \
 	utils/container/kubernetes.yaml
 
 # A release holds what git tracks; made without git, what stands in the folders that it tracks.
