@@ -2,27 +2,51 @@
 
 #include "base/io/lookup.h"
 
+#include "base/assertion.h"
 #include "base/io/signals.h"
 #include "base/memory.h"
 
+#include <errno.h>
 #include <netdb.h>
 #include <pthread.h>
-#include <stdatomic.h>
-#include <stdbool.h>
 
 struct lookup {
-    atomic_int references; /* the owner's, and the thread's */
-    atomic_bool is_done;
-    char *name;
+    struct loop *loop;
+
+    pthread_mutex_t mutex;  /* of what follows */
+    struct attempt *wanted; /* the attempt whose result counts, or NULL */
+    int references;         /* one for the owner, and one for each thread */
+    bool has_result;
     struct lookup_result result;
 };
 
-void lookup_free(struct lookup *lookup) {
-    if (lookup != NULL && atomic_fetch_sub(&lookup->references, 1) == 1) {
-        memory_free(lookup->name);
+/* Belongs to its thread. */
+struct attempt {
+    struct lookup *lookup;
+    char *host;
+    bool connects; /* with the fields that follow */
+    char *source_host;
+    uint16_t port;
+    int timeout_ms;
+};
+
+/* Drops one reference and unlocks the mutex. The last reference frees the lookup. */
+static void release(struct lookup *lookup) {
+    const bool is_last = --lookup->references == 0;
+    pthread_mutex_unlock(&lookup->mutex);
+    if (is_last) {
+        pthread_mutex_destroy(&lookup->mutex);
         memory_free(lookup);
     }
 }
+
+static void attempt_free(struct attempt *attempt) {
+    memory_free(attempt->host);
+    memory_free(attempt->source_host);
+    memory_free(attempt);
+}
+
+/* ---- the thread of an attempt ---- */
 
 static void find_addresses(const char *name, struct lookup_result *result) {
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
@@ -43,37 +67,115 @@ static void find_addresses(const char *name, struct lookup_result *result) {
     freeaddrinfo(found);
 }
 
-static void *thread_main(void *context) {
-    struct lookup *lookup = context;
-    find_addresses(lookup->name, &lookup->result);
-    atomic_store(&lookup->is_done, true);
-    lookup_free(lookup);
+static void connect_to_host(const struct attempt *attempt, struct lookup_result *result) {
+    const struct network_connect_options options = {
+        .host = attempt->host, .port = attempt->port, .source_host = attempt->source_host};
+    const char *reason = NULL;
+    result->fd = network_connect(&options, attempt->timeout_ms, &reason);
+    result->failure = result->fd < 0 ? reason : NULL;
+}
+
+static void *attempt_main(void *context) {
+    struct attempt *attempt = context;
+    struct lookup *lookup = attempt->lookup;
+    struct lookup_result result = {.fd = -1};
+    if (attempt->connects) {
+        connect_to_host(attempt, &result);
+    } else {
+        find_addresses(attempt->host, &result);
+    }
+    pthread_mutex_lock(&lookup->mutex);
+    if (lookup->wanted == attempt) {
+        lookup->wanted = NULL;
+        lookup->result = result;
+        lookup->has_result = true;
+        /* With the mutex, because the loop may be freed as soon as lookup_free() has returned. */
+        if (lookup->loop != NULL) {
+            loop_wake(lookup->loop);
+        }
+    } else if (result.fd >= 0) {
+        network_close(result.fd);
+    }
+    release(lookup);
+    attempt_free(attempt);
     return NULL;
 }
 
-/* Starts a detached thread for the lookup. Returns false if the system refuses one. */
-static bool start_thread(struct lookup *lookup) {
-    pthread_t thread;
-    bool has_started = signals_start_thread(&thread, thread_main, lookup) == 0;
-    if (has_started) {
-        pthread_detach(thread);
-    }
-    return has_started;
-}
+/* ---- the owner ---- */
 
-struct lookup *lookup_start(const char *name) {
-    struct lookup *lookup = memory_alloc_zeroed(sizeof(*lookup));
-    atomic_init(&lookup->references, 2);
-    atomic_init(&lookup->is_done, false);
-    lookup->name = memory_copy_string(name);
-    if (!start_thread(lookup)) {
-        lookup->result.failure = "the system gives no thread";
-        atomic_store(&lookup->references, 1);
-        atomic_store(&lookup->is_done, true);
-    }
+struct lookup *lookup_new(struct loop *loop) {
+    struct lookup *lookup = memory_alloc(sizeof(*lookup));
+    *lookup = (struct lookup){.loop = loop, .references = 1};
+    int failed = pthread_mutex_init(&lookup->mutex, NULL);
+    ASSERT(failed == 0);
     return lookup;
 }
 
-const struct lookup_result *lookup_result(const struct lookup *lookup) {
-    return atomic_load(&lookup->is_done) ? &lookup->result : NULL;
+void lookup_free(struct lookup *lookup) {
+    if (lookup != NULL) {
+        lookup_give_up(lookup);
+        pthread_mutex_lock(&lookup->mutex);
+        release(lookup);
+    }
+}
+
+/* Starts a detached thread, which takes over the plan's strings. Returns 0 or an error number. */
+static int start(struct lookup *lookup, const struct attempt *plan) {
+    struct attempt *attempt = memory_copy(plan, sizeof(*plan));
+    attempt->lookup = lookup;
+    lookup_give_up(lookup);
+    pthread_mutex_lock(&lookup->mutex);
+    pthread_t thread;
+    const int error = lookup->references > LOOKUP_THREADS_MAX
+                          ? EAGAIN
+                          : signals_start_thread(&thread, attempt_main, attempt);
+    if (error == 0) {
+        pthread_detach(thread);
+        lookup->wanted = attempt;
+        lookup->references++;
+    } else {
+        attempt_free(attempt);
+    }
+    pthread_mutex_unlock(&lookup->mutex);
+    return error;
+}
+
+void lookup_addresses(struct lookup *lookup, const char *name) {
+    if (start(lookup, &(struct attempt){.host = memory_copy_string(name)}) != 0) {
+        pthread_mutex_lock(&lookup->mutex);
+        lookup->result = (struct lookup_result){.fd = -1, .failure = "the system gives no thread"};
+        lookup->has_result = true;
+        pthread_mutex_unlock(&lookup->mutex);
+    }
+}
+
+int lookup_connect(struct lookup *lookup, const struct network_connect_options *options,
+                   int timeout_ms) {
+    const char *source_host = options->source_host == NULL ? "" : options->source_host;
+    return start(lookup, &(struct attempt){.host = memory_copy_string(options->host),
+                                           .connects = true,
+                                           .source_host = memory_copy_string(source_host),
+                                           .port = options->port,
+                                           .timeout_ms = timeout_ms});
+}
+
+bool lookup_take(struct lookup *lookup, struct lookup_result *result) {
+    pthread_mutex_lock(&lookup->mutex);
+    const bool has_result = lookup->has_result;
+    if (has_result) {
+        *result = lookup->result;
+        lookup->has_result = false;
+    }
+    pthread_mutex_unlock(&lookup->mutex);
+    return has_result;
+}
+
+void lookup_give_up(struct lookup *lookup) {
+    pthread_mutex_lock(&lookup->mutex);
+    if (lookup->has_result && lookup->result.fd >= 0) {
+        network_close(lookup->result.fd);
+    }
+    lookup->has_result = false;
+    lookup->wanted = NULL;
+    pthread_mutex_unlock(&lookup->mutex);
 }

@@ -94,17 +94,18 @@ static const char *take_result(struct dial *dial, const struct lookup_result *re
 
 const char *dial_look_up(struct cluster_dials *dials, struct dial *dial, bool is_wanted,
                          uint64_t now_ms) {
-    const struct lookup_result *result = dial->lookup == NULL ? NULL : lookup_result(dial->lookup);
+    struct lookup_result result;
     const char *failure = NULL;
-    if (result != NULL) {
-        failure = take_result(dial, result);
+    if (dial->lookup != NULL && lookup_take(dial->lookup, &result)) {
+        failure = take_result(dial, &result);
         lookup_free(dial->lookup);
         dial->lookup = NULL;
         dial->lookup_ms = now_ms + DIAL_LOOKUP_MS;
         dials->lookups--;
     } else if (is_wanted && dial->is_name && dial->lookup == NULL && now_ms >= dial->lookup_ms &&
                dials->lookups < DIAL_LOOKUPS_MAX) {
-        dial->lookup = lookup_start(dial->target.host);
+        dial->lookup = lookup_new(NULL);
+        lookup_addresses(dial->lookup, dial->target.host);
         dials->lookups++;
     }
     return failure;

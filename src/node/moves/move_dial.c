@@ -1,10 +1,7 @@
 #include "node/moves/move_dial.h"
 
-#include "base/io/tls/tls.h"
-#include "base/protocol/resp_command.h"
+#include "base/units.h"
 
-#include <errno.h>
-#include <limits.h>
 #include <stdio.h>
 
 #define LINE_BYTES_MAX ((size_t)4096)
@@ -20,71 +17,40 @@ static void fail(struct move_dial *dial, const char *what, struct span detail) {
 
 /* ---- requests. The caller has the replica's mutex ---- */
 
-static void say(struct move_dial *dial, enum move_dial_stage stage, const char *const *words) {
-    struct buffer *out = &dial->side->stream.out;
-    size_t count = 0;
-    while (words[count] != NULL) {
-        count++;
-    }
-    resp_command_begin(out, count);
-    for (size_t i = 0; i < count; i++) {
-        resp_command_argument(out, span_of_string(words[i]));
-    }
-    dial->stage = stage;
-}
-
 static void name_move(struct move_dial *dial) {
     char id[MAP_ID_TEXT_BYTES];
     handshake_nonce_draw(dial->nonce);
-    say(dial, MOVE_DIAL_MOVE,
-        (const char *[]){"REPLCONF", MOVE_LINK_WORD, map_id_format(id, dial->side->progress.id),
-                         dial->nonce, NULL});
+    node_dial_send(&dial->node,
+                   (const char *[]){"REPLCONF", MOVE_LINK_WORD,
+                                    map_id_format(id, dial->side->progress.id), dial->nonce, NULL});
+    dial->stage = MOVE_DIAL_MOVE;
 }
 
 static void greet(struct move_dial *dial) {
     const struct replica_identity *identity = &replica_of(dial)->identity;
     if (identity->cluster_secret[0] != '\0') {
-        handshake_nonce_draw(dial->nonce);
-        say(dial, MOVE_DIAL_NONCE,
-            (const char *[]){"REPLCONF", NODE_NONCE_WORD, dial->nonce, NULL});
-    } else if (identity->password[0] == '\0') {
-        name_move(dial);
-    } else if (identity->user[0] == '\0') {
-        say(dial, MOVE_DIAL_AUTH, (const char *[]){"AUTH", identity->password, NULL});
+        node_dial_send_nonce(&dial->node);
+        dial->stage = MOVE_DIAL_NONCE;
+    } else if (identity->password[0] != '\0') {
+        node_dial_send_auth(&dial->node);
+        dial->stage = MOVE_DIAL_AUTH;
     } else {
-        say(dial, MOVE_DIAL_AUTH,
-            (const char *[]){"AUTH", identity->user, identity->password, NULL});
+        name_move(dial);
     }
 }
 
 /* ---- answers. Likewise ---- */
 
-static struct node_proof proof_of(const struct move_dial *dial) {
-    return (struct node_proof){.primary = dial->target,
-                               .of_replica = span_of_string(dial->nonce),
-                               .of_primary = span_of_string(dial->target_nonce)};
-}
-
-/* True: the link is there. */
+/* Takes the text of a status reply, and sends the next request. Returns true if the link is up. */
 static bool take_answer(struct move_dial *dial, struct span text) {
-    const struct span secret = span_of_string(replica_of(dial)->identity.cluster_secret);
-    const bool is_nonce = handshake_nonce_is_valid(text);
-    if (dial->stage == MOVE_DIAL_MOVE && is_nonce) {
+    if (dial->stage == MOVE_DIAL_MOVE && handshake_nonce_is_valid(text)) {
         dial->seed = handshake_seed(span_of_string(dial->nonce), text);
         return true;
     }
-    if (dial->stage == MOVE_DIAL_NONCE && is_nonce && secret.length > 0) {
-        char digits[NODE_PROOF_DIGITS + 1];
-        memcpy(dial->target_nonce, text.bytes, text.length);
-        const struct node_proof proof = proof_of(dial);
-        node_proof_make(&proof, NODE_PROOF_OF_REPLICA, secret, digits);
-        say(dial, MOVE_DIAL_PROOF, (const char *[]){"REPLCONF", NODE_PROOF_WORD, digits, NULL});
-        return false;
-    }
-    const struct node_proof proof = proof_of(dial);
-    if (dial->stage == MOVE_DIAL_AUTH ||
-        (dial->stage == MOVE_DIAL_PROOF && secret.length > 0 &&
-         node_proof_holds(&proof, NODE_PROOF_OF_PRIMARY, secret, text))) {
+    if (dial->stage == MOVE_DIAL_NONCE && node_dial_send_proof(&dial->node, text)) {
+        dial->stage = MOVE_DIAL_PROOF;
+    } else if (dial->stage == MOVE_DIAL_AUTH ||
+               (dial->stage == MOVE_DIAL_PROOF && node_dial_peer_has_proved(&dial->node, text))) {
         name_move(dial);
     } else {
         fail(dial, "it is not the node that the map names", span_of_string(""));
@@ -125,65 +91,28 @@ static bool take_line(struct move_dial *dial) {
 
 /* ---- the connection ---- */
 
-/* On the connector's thread. */
-static void connector_has_ended(void *context, uint64_t attempt, int fd, const char *reason) {
-    struct move_dial *dial = context;
-    (void)attempt;
-    pthread_mutex_lock(&dial->mutex);
-    dial->has_result = true;
-    dial->fd = fd;
-    snprintf(dial->reason, sizeof(dial->reason), "%s", fd < 0 ? reason : "");
-    pthread_mutex_unlock(&dial->mutex);
-    loop_wake(dial->side->moves->replicator->loop);
-}
-
-/* False: the connector is still at it. */
-static bool take_result(struct move_dial *dial) {
-    pthread_mutex_lock(&dial->mutex);
-    const bool has_result = dial->has_result;
-    dial->has_result = false;
-    pthread_mutex_unlock(&dial->mutex);
-    return has_result;
-}
-
-/* Begins the side's stream on the socket that the connector has made. */
-static void open_stream(struct move_dial *dial) {
-    const struct moves *moves = dial->side->moves;
-    struct transport transport;
-    network_set_no_delay(dial->fd);
-    transport_open(&transport, dial->fd);
-    if (dial->uses_tls) {
-        tls_dial(moves->node->tls, &transport, dial->host);
-    }
-    buffer_free(&dial->side->stream.out);
-    stream_begin(&dial->side->stream, &(struct stream_plan){.loop = moves->replicator->loop,
-                                                            .transport = &transport,
-                                                            .is_connecting = true});
-}
-
 void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     const struct moves *moves = dial->side->moves;
     const struct map_facts *facts = &target->facts;
     struct replica *replica = replica_of(dial);
-    const uint64_t timeout_ms = move_patience_us(&moves->view) / 1000;
     move_dial_give_up(dial);
-    memcpy(dial->target.bytes, target->id, MAP_ID_BYTES);
-    snprintf(dial->host, sizeof(dial->host), "%s", map_facts_host(facts));
     dial->stage = MOVE_DIAL_CONNECTING;
     dial->error[0] = '\0';
     dial->is_denied = false;
     pthread_mutex_lock(&replica->mutex);
     const struct replica_identity *identity = &replica->identity;
-    dial->uses_tls = identity->has_tls && facts->tls_port != 0 &&
-                     (identity->wants_tls || moves->cluster.wants_tls || facts->port == 0);
-    const struct network_connect_options options = {
-        .host = dial->host,
-        .port = dial->uses_tls ? facts->tls_port : facts->port,
-        .source_host = identity->source_address,
+    const bool uses_tls = identity->has_tls && facts->tls_port != 0 &&
+                          (identity->wants_tls || moves->cluster.wants_tls || facts->port == 0);
+    struct node_dial_plan plan = {
+        .host = map_facts_host(facts),
+        .port = uses_tls ? facts->tls_port : facts->port,
+        .uses_tls = uses_tls,
+        .timeout_ms = (int64_t)(move_patience_us(&moves->view) / US_PER_MS),
     };
-    if (connector_start(dial->connector, &options,
-                        timeout_ms < INT_MAX ? (int)timeout_ms : INT_MAX) == 0) {
-        fail(dial, "", span_of_string(strerror(errno)));
+    memcpy(plan.peer.bytes, target->id, MAP_ID_BYTES);
+    const char *failure = node_dial_begin(&dial->node, &plan);
+    if (failure != NULL) {
+        fail(dial, "", span_of_string(failure));
     }
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -200,10 +129,9 @@ bool move_dial_step(struct move_dial *dial) {
     if (dial->stage != MOVE_DIAL_CONNECTING) {
         trouble = move_side_read(dial->side, note_input, &dial->input);
         is_linked = take_line(dial);
-    } else if (take_result(dial)) {
-        trouble = dial->fd < 0 ? dial->reason : NULL;
-        if (trouble == NULL) {
-            open_stream(dial);
+    } else {
+        trouble = node_dial_poll(&dial->node);
+        if (stream_is_open(&dial->side->stream)) {
             greet(dial);
         }
     }
@@ -221,23 +149,17 @@ bool move_dial_step(struct move_dial *dial) {
 }
 
 void move_dial_give_up(struct move_dial *dial) {
-    connector_give_up(dial->connector);
-    if (take_result(dial) && dial->fd >= 0) {
-        network_close(dial->fd);
-    }
-    stream_end(&dial->side->stream);
+    node_dial_hang_up(&dial->node);
     buffer_free(&dial->input);
     dial->stage = MOVE_DIAL_OFF;
 }
 
-void move_dial_init(struct move_dial *dial, struct move_side *side) {
+void move_dial_init(struct move_dial *dial, struct move_side *side, struct replicator *replicator) {
     *dial = (struct move_dial){.side = side};
-    dial->connector = connector_new(connector_has_ended, dial);
-    pthread_mutex_init(&dial->mutex, NULL);
+    node_dial_init(&dial->node, replicator, &side->stream);
 }
 
 void move_dial_destroy(struct move_dial *dial) {
     move_dial_give_up(dial);
-    connector_free(dial->connector);
-    pthread_mutex_destroy(&dial->mutex);
+    node_dial_destroy(&dial->node);
 }

@@ -1,9 +1,9 @@
 /* Move dial: the source of a move connects to the target's port for clients, and makes a link of
  * that connection.
  *
- *   1. It connects, with TLS if tls-replication or tls-cluster asks for it.
- *   2. Both sides prove the cluster's secret (node/replication/node_proof.h). Without a secret the
- *      source logs in as a replica would, with masteruser and masterauth.
+ *   1. It connects (node/replication/node_dial.h), with TLS if tls-replication or tls-cluster asks
+ *      for it.
+ *   2. It proves the cluster's secret or logs in, as a replica does.
  *   3. It names the move (MOVE_LINK_WORD). The two nonces give the seed of the link's checksums.
  *
  * The caller gives up a dial that takes too long.
@@ -14,9 +14,8 @@
 #ifndef TARN_REPLICATOR_MOVE_DIAL_H
 #define TARN_REPLICATOR_MOVE_DIAL_H
 
-#include "base/io/connector.h"
 #include "node/moves/move_side.h"
-#include "node/replication/node_proof.h"
+#include "node/replication/node_dial.h"
 
 enum move_dial_stage {
     MOVE_DIAL_OFF,
@@ -29,25 +28,16 @@ enum move_dial_stage {
 
 struct move_dial {
     struct move_side *side; /* whose stream becomes the link */
-    struct connector *connector;
+    struct node_dial node;
     enum move_dial_stage stage;
-    bool uses_tls;
-    char host[MAP_NAME_BYTES]; /* of the target */
-    struct raft_id target;
-    char nonce[HANDSHAKE_NONCE_BYTES];
-    char target_nonce[HANDSHAKE_NONCE_BYTES];
+    char nonce[HANDSHAKE_NONCE_BYTES]; /* sent with the name of the move */
     struct buffer input;
     uint64_t seed;                    /* of the link, once the dial has succeeded */
     char error[MAP_MOVE_ERROR_BYTES]; /* why it has failed, or "" */
     bool is_denied;                   /* the target does not let this node log in */
-
-    pthread_mutex_t mutex; /* of what the connector's thread leaves here */
-    bool has_result;
-    int fd;
-    char reason[MAP_MOVE_ERROR_BYTES];
 };
 
-void move_dial_init(struct move_dial *dial, struct move_side *side);
+void move_dial_init(struct move_dial *dial, struct move_side *side, struct replicator *replicator);
 void move_dial_destroy(struct move_dial *dial);
 
 void move_dial_begin(struct move_dial *dial, const struct map_node *target);

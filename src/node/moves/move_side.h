@@ -69,7 +69,7 @@ void moves_end_work(struct moves *moves, struct move_work *work);
 
 /* ---- the two kinds. A step returns false when the side is over ---- */
 
-struct move_side *outgoing_new(const unsigned char id[MAP_ID_BYTES]);
+struct move_side *outgoing_new(struct moves *moves, const unsigned char id[MAP_ID_BYTES]);
 bool outgoing_step(struct move_side *side);
 /* The log is about to be another one. */
 void outgoing_leave_log(struct move_side *side);

@@ -81,7 +81,7 @@ static struct move_side *side_for(struct moves *moves, const unsigned char *id, 
     if (side != NULL || moves->sides_count == MOVE_SIDES_MAX) {
         return side;
     }
-    side = is_source ? outgoing_new(id) : incoming_new(id);
+    side = is_source ? outgoing_new(moves, id) : incoming_new(id);
     side->moves = moves;
     side->progress.is_source = is_source;
     memcpy(side->progress.id, id, MAP_ID_BYTES);

@@ -223,7 +223,7 @@ uint64_t outgoing_needs_log(const struct move_side *side) {
     return outgoing->feed == NULL ? RETENTION_NOBODY : batch_feed_needs_log(outgoing->feed);
 }
 
-struct move_side *outgoing_new(const unsigned char id[MAP_ID_BYTES]) {
+struct move_side *outgoing_new(struct moves *moves, const unsigned char id[MAP_ID_BYTES]) {
     struct outgoing *outgoing = memory_alloc_zeroed(sizeof(*outgoing));
     struct move_source_plan plan = {
         .outlet = {.context = outgoing,
@@ -240,7 +240,7 @@ struct move_side *outgoing_new(const unsigned char id[MAP_ID_BYTES]) {
     };
     memcpy(plan.id, id, MAP_ID_BYTES);
     outgoing->step = move_source_new(&plan);
-    move_dial_init(&outgoing->dial, &outgoing->side);
+    move_dial_init(&outgoing->dial, &outgoing->side, moves->replicator);
     return &outgoing->side;
 }
 

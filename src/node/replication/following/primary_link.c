@@ -1,8 +1,6 @@
 #include "node/replication/following/primary_link_engine.h"
 
-#include "base/io/connector.h"
 #include "base/io/network.h"
-#include "base/io/tls/tls.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -15,14 +13,12 @@
 #include "node/worker/slots/applying.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
 static void drop(struct primary_link *link) {
-    connector_give_up(link->connector);
-    stream_end(&link->stream);
+    node_dial_hang_up(&link->dial);
     if (link->follower != NULL) {
         read_leases_drop(&link->replicator->server->node);
     }
@@ -91,116 +87,47 @@ int64_t primary_link_read(struct primary_link *link, char *bytes, size_t length)
 
 /* ---- from one link to the next ---- */
 
-/* Begins the link on a socket that is connected, or connecting. With the replica's mutex. */
-static void connect_begin(struct primary_link *link, int fd) {
-    struct transport transport;
-    network_set_no_delay(fd);
-    transport_open(&transport, fd);
-    if (link->uses_tls) {
-        tls_dial(link->replicator->server->node.tls, &transport, link->replica->host);
+/* Acts on a step of the dial: fails the link, or leaves RESOLVING if the stream is open. */
+static void follow_dial(struct primary_link *link, const char *failure) {
+    if (failure != NULL) {
+        primary_link_fail(link, "%s", failure);
+    } else if (stream_is_open(&link->stream)) {
+        link->stage = LINK_CONNECTING;
+        following_step_linked(&link->step, link->replicator->now_ms);
+        log_notice("MASTER <-> REPLICA sync started");
     }
-    stream_begin(&link->stream, &(struct stream_plan){.loop = link->replicator->loop,
-                                                      .transport = &transport,
-                                                      .is_connecting = true});
-    link->stage = LINK_CONNECTING;
-    following_step_linked(&link->step, link->replicator->now_ms);
-    log_notice("MASTER <-> REPLICA sync started");
-}
-
-/* What a connector made. */
-struct connection_post {
-    uint64_t attempt;
-    int fd;
-    char reason[128];
-};
-
-static void take_connection(struct primary_link *link, struct connection_post *post) {
-    struct replica *replica = link->replica;
-    pthread_mutex_lock(&replica->mutex);
-    bool is_wanted = link->stage == LINK_RESOLVING && link->attempt == post->attempt &&
-                     following_step_counts(&link->step, replica->generation);
-    if (is_wanted && post->fd >= 0) {
-        connect_begin(link, post->fd);
-        post->fd = -1;
-    } else if (is_wanted) {
-        primary_link_fail(link, "%s", post->reason);
-    }
-    pthread_mutex_unlock(&replica->mutex);
-}
-
-/* Gives a connector's socket to the link, and closes it if the link does not want it any more. */
-static void connection_run(void *owner, void *argument) {
-    struct replicator *replicator = owner;
-    struct connection_post *post = argument;
-    if (replicator->primary_link != NULL) {
-        take_connection(replicator->primary_link, post);
-    }
-    if (post->fd >= 0) {
-        network_close(post->fd);
-    }
-}
-
-/* Passes the socket, or the reason why there is none, from the connector's thread to ours. */
-static void connector_has_ended(void *context, uint64_t attempt, int fd, const char *reason) {
-    struct replicator *replicator = context;
-    struct connection_post post = {.attempt = attempt, .fd = fd};
-    if (fd < 0) {
-        snprintf(post.reason, sizeof(post.reason), "%s", reason);
-    }
-    inbox_send(&replicator->inbox, connection_run, &post, sizeof(post));
 }
 
 /* The name of a cluster's node may get another address at any time. It is looked up again if the
  * address has not answered for so long. */
 #define NODE_CONNECT_MS 3000
 
-/* The connection comes by connection_run(). False with errno. */
-static bool resolve(struct primary_link *link, const struct network_connect_options *options) {
-    int64_t timeout_ms = link->replicator->settings.timeout_ms;
-    if (!raft_id_is_none(&link->replica->primary) && timeout_ms > NODE_CONNECT_MS) {
-        timeout_ms = NODE_CONNECT_MS;
-    }
-    link->attempt =
-        connector_start(link->connector, options, timeout_ms < INT_MAX ? (int)timeout_ms : INT_MAX);
-    link->stage = LINK_RESOLVING;
-    return link->attempt != 0;
-}
-
-/* Likewise, or it is on its way at once. */
-static bool connect_to(struct primary_link *link, const struct network_connect_options *options) {
-    const char *source = options->source_host;
-    if (!network_is_address(options->host) || (source[0] != '\0' && !network_is_address(source))) {
-        return resolve(link, options);
-    }
-    int fd = network_connect_start(options);
-    if (fd >= 0) {
-        connect_begin(link, fd);
-    }
-    return fd >= 0;
-}
-
 /* Begins to connect to the primary, at its port with or without TLS. */
 static void connect_now(struct primary_link *link) {
     struct replica *replica = link->replica;
-    link->uses_tls = replica_uses_tls(replica);
-    replica->port = link->uses_tls ? replica->ports.tls : replica->ports.plain;
-    if (replica->identity.wants_tls && !link->uses_tls) {
+    const bool uses_tls = replica_uses_tls(replica);
+    replica->port = uses_tls ? replica->ports.tls : replica->ports.plain;
+    if (replica->identity.wants_tls && !uses_tls) {
         log_warning(
             "The primary has no TLS port: the link is not encrypted, in spite of tls-replication.");
     }
     replica->attempts.total++;
     replica->attempts.current++;
     log_notice("Connecting to MASTER %s:%u", replica->host, replica->port);
-    struct network_connect_options options = {
+    struct node_dial_plan plan = {
         .host = replica->host,
         .port = replica->port,
-        .source_host = replica->identity.source_address,
+        .uses_tls = uses_tls,
+        .peer = replica->primary,
+        .timeout_ms = link->replicator->settings.timeout_ms,
+        .may_open_early = true,
     };
-    if (!connect_to(link, &options)) {
-        primary_link_fail(link, "%s", strerror(errno));
-        return;
+    if (!raft_id_is_none(&replica->primary) && plan.timeout_ms > NODE_CONNECT_MS) {
+        plan.timeout_ms = NODE_CONNECT_MS;
     }
+    link->stage = LINK_RESOLVING;
     replica->state = REPLICA_CONNECTING;
+    follow_dial(link, node_dial_begin(&link->dial, &plan));
 }
 
 static void connect_step(struct primary_link *link) {
@@ -248,7 +175,7 @@ static void check_silence(struct primary_link *link) {
 static void check_transport(struct primary_link *link) {
     const struct replica *replica = link->replica;
     if (link->stage != LINK_WAITING && replica->ports.plain != replica->ports.tls &&
-        link->uses_tls != replica_uses_tls(replica)) {
+        link->dial.uses_tls != replica_uses_tls(replica)) {
         primary_link_fail(link, "tls-replication has changed");
     }
 }
@@ -306,7 +233,8 @@ static void step(struct primary_link *link) {
         connect_if_ready(link);
         break;
     case LINK_RESOLVING:
-        break; /* take_connection() goes on. */
+        follow_dial(link, node_dial_poll(&link->dial));
+        break;
     case LINK_CONNECTING:
         connect_step(link);
         break;
@@ -388,7 +316,7 @@ struct primary_link *primary_link_new(struct replicator *replicator) {
     struct primary_link *link = memory_alloc_zeroed(sizeof(*link));
     link->replicator = replicator;
     link->replica = replicator->server->replica;
-    link->connector = connector_new(connector_has_ended, replicator);
+    node_dial_init(&link->dial, replicator, &link->stream);
     link->redis = redis_primary_new(replicator);
     following_step_init(&link->step);
     return link;
@@ -397,7 +325,7 @@ struct primary_link *primary_link_new(struct replicator *replicator) {
 void primary_link_free(struct primary_link *link) {
     if (link != NULL) {
         drop(link);
-        connector_free(link->connector);
+        node_dial_destroy(&link->dial);
         redis_primary_free(link->redis);
         memory_free(link);
     }

@@ -3,7 +3,7 @@
  *   WAITING -> RESOLVING -> CONNECTING -> SHAKING -> STREAM
  *
  *   WAITING     until it is time; what the last link brought is applied     [retry_at_ms]
- *   RESOLVING   a connector looks the name up and connects; an address goes to CONNECTING at once
+ *   RESOLVING   a thread resolves the name and connects; an address goes to CONNECTING at once
  *   CONNECTING  the socket is on its way                                    [writable]
  *   SHAKING     who we are is said, in the protocol of clients              [+TARN]
  *   STREAM      core/replication/follower.h

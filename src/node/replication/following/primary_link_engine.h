@@ -8,12 +8,12 @@
 #define TARN_REPLICATOR_PRIMARY_LINK_ENGINE_H
 
 #include "base/buffer.h"
-#include "base/io/connector.h"
 #include "base/io/stream.h"
 #include "core/replication/follower.h"
 #include "core/replication/handshake.h"
 #include "node/replication/following/following_step.h"
 #include "node/replication/following/primary_link.h"
+#include "node/replication/node_dial.h"
 
 enum link_stage {
     LINK_WAITING,
@@ -44,14 +44,11 @@ struct primary_link {
     enum link_stage stage;
     bool wants_time; /* there is a primary to be connected to, or a base to be taken */
     struct following_step step;
-    struct connector *connector; /* to a primary that is said by name */
-    uint64_t attempt;            /* the connector's, in RESOLVING */
+    struct node_dial dial;
     struct stream stream;
-    bool uses_tls;
     enum word words[WORDS];
     size_t words_count;
     size_t words_answered;
-    char nonce_of_primary[HANDSHAKE_NONCE_BYTES];
     struct buffer input; /* of the handshake */
     struct follower *follower;
     struct redis_primary *redis;

@@ -1,10 +1,8 @@
 #include "node/replication/following/primary_link_engine.h"
 
 #include "base/logger.h"
-#include "base/protocol/resp_command.h"
 #include "node/replication/failover.h"
 #include "node/replication/following/redis_primary.h"
-#include "node/replication/node_proof.h"
 #include "node/snapshot/replication.h"
 
 #include <stdio.h>
@@ -13,33 +11,23 @@
 /* A line of the primary's, while it speaks the protocol of clients. */
 #define LINE_BYTES_MAX ((size_t)4096)
 
-static void say(struct primary_link *link, enum word word, const struct span *args, size_t count) {
-    resp_command_append(&link->stream.out, args, count);
+/* Notes that a request has been sent, whose reply is due after those of earlier requests. */
+static void expect(struct primary_link *link, enum word word) {
     link->words[link->words_count++] = word;
 }
 
-static void say_auth(struct primary_link *link, const struct replica_identity *words) {
-    struct span args[3] = {span_of_string("AUTH")};
-    size_t count = 1;
-    if (words->user[0] != '\0') {
-        args[count++] = span_of_string(words->user);
-    }
-    args[count++] = span_of_string(words->password);
-    say(link, WORD_AUTH, args, count);
+static void say(struct primary_link *link, enum word word, const char *const *request) {
+    node_dial_send(&link->dial, request);
+    expect(link, word);
 }
 
 static void say_address(struct primary_link *link, const struct replica_identity *words) {
     char port[16];
     snprintf(port, sizeof(port), "%u", words->announced_port);
-    say(link, WORD_PORT,
-        (struct span[]){span_of_string("REPLCONF"), span_of_string("listening-port"),
-                        span_of_string(port)},
-        3);
+    say(link, WORD_PORT, (const char *[]){"REPLCONF", "listening-port", port, NULL});
     if (words->announced_address[0] != '\0') {
         say(link, WORD_ADDRESS,
-            (struct span[]){span_of_string("REPLCONF"), span_of_string("ip-address"),
-                            span_of_string(words->announced_address)},
-            3);
+            (const char *[]){"REPLCONF", "ip-address", words->announced_address, NULL});
     }
 }
 
@@ -50,10 +38,7 @@ static void say_address(struct primary_link *link, const struct replica_identity
  * it writes one for Redis 7.2, and ends the link if it has hashes whose fields expire. Other
  * servers answer an error, which does not matter. */
 static void say_version(struct primary_link *link) {
-    say(link, WORD_VERSION,
-        (struct span[]){span_of_string("REPLCONF"), span_of_string("version"),
-                        span_of_string(VALKEY_VERSION_READ)},
-        3);
+    say(link, WORD_VERSION, (const char *[]){"REPLCONF", "version", VALKEY_VERSION_READ, NULL});
 }
 
 /* Sends the whole handshake at once; the answers are read line by line. A node that has proved the
@@ -64,34 +49,23 @@ static void introduce(struct primary_link *link, bool has_proved) {
     char features[sizeof(HANDSHAKE_FEATURES) + 10];
     snprintf(features, sizeof(features), HANDSHAKE_FEATURES "%d", FEATURES_KNOWN);
     if (words->password[0] != '\0' && !has_proved) {
-        say_auth(link, words);
+        node_dial_send_auth(&link->dial);
+        expect(link, WORD_AUTH);
     }
-    say(link, WORD_PING, (struct span[]){span_of_string("PING")}, 1);
+    say(link, WORD_PING, (const char *[]){"PING", NULL});
     say_address(link, words);
     say(link, WORD_CAPA,
-        (struct span[]){span_of_string("REPLCONF"), span_of_string("capa"), span_of_string("eof"),
-                        span_of_string("capa"), span_of_string("psync2"), span_of_string("capa"),
-                        span_of_string(features)},
-        7);
+        (const char *[]){"REPLCONF", "capa", "eof", "capa", "psync2", "capa", features, NULL});
     say_version(link);
     handshake_nonce_draw(link->replica->nonce);
     struct history history = replication_history(link->replicator->server->replication);
     char name[HISTORY_TEXT_BYTES];
+    /* Without a hand-over the request ends behind the nonce. */
+    const char *failover = link->replica->hand_over == HAND_OVER_ASKED ? FAILOVER_WORD : NULL;
     say(link, WORD_LINK,
-        (struct span[]){
-            span_of_string("REPLCONF"), span_of_string(HANDSHAKE_WORD),
-            span_of_string(handshake_versions_format(versions, &handshake_own_versions)),
-            span_of_string(link->replica->nonce), span_of_string(FAILOVER_WORD),
-            span_of_string(history_format(name, &history))},
-        link->replica->hand_over == HAND_OVER_ASKED ? 6 : 4);
-}
-
-static struct node_proof proof_of(const struct primary_link *link) {
-    return (struct node_proof){
-        .primary = link->replica->primary,
-        .of_replica = span_of_string(link->replica->nonce),
-        .of_primary = span_of_string(link->nonce_of_primary),
-    };
+        (const char *[]){"REPLCONF", HANDSHAKE_WORD,
+                         handshake_versions_format(versions, &handshake_own_versions),
+                         link->replica->nonce, failover, history_format(name, &history), NULL});
 }
 
 void replica_handshake_begin(struct primary_link *link) {
@@ -103,36 +77,23 @@ void replica_handshake_begin(struct primary_link *link) {
         introduce(link, false);
         return;
     }
-    handshake_nonce_draw(link->replica->nonce);
-    say(link, WORD_NONCE,
-        (struct span[]){span_of_string("REPLCONF"), span_of_string(NODE_NONCE_WORD),
-                        span_of_string(link->replica->nonce)},
-        3);
+    node_dial_send_nonce(&link->dial);
+    expect(link, WORD_NONCE);
 }
 
 /* The primary has drawn its nonce. */
 static bool prove(struct primary_link *link, struct span nonce) {
-    char digits[NODE_PROOF_DIGITS + 1];
-    if (!handshake_nonce_is_valid(nonce)) {
+    if (!node_dial_send_proof(&link->dial, nonce)) {
         primary_link_fail(link, "it knows no cluster-secret: %.*s", (int)nonce.length, nonce.bytes);
         return false;
     }
-    memcpy(link->nonce_of_primary, nonce.bytes, nonce.length);
-    struct node_proof proof = proof_of(link);
-    struct span secret = span_of_string(link->replica->identity.cluster_secret);
-    node_proof_make(&proof, NODE_PROOF_OF_REPLICA, secret, digits);
-    say(link, WORD_PROOF,
-        (struct span[]){span_of_string("REPLCONF"), span_of_string(NODE_PROOF_WORD),
-                        span_of_string(digits)},
-        3);
+    expect(link, WORD_PROOF);
     return true;
 }
 
 /* The primary has proved what it is, if it has. */
 static bool check_proof(struct primary_link *link, struct span digits) {
-    struct node_proof proof = proof_of(link);
-    struct span secret = span_of_string(link->replica->identity.cluster_secret);
-    if (!node_proof_holds(&proof, NODE_PROOF_OF_PRIMARY, secret, digits)) {
+    if (!node_dial_peer_has_proved(&link->dial, digits)) {
         primary_link_fail(
             link, "it is not the node that was looked for, or has another cluster-secret: %.*s",
             (int)digits.length, digits.bytes);

@@ -1,0 +1,123 @@
+#include "node/replication/node_dial.h"
+
+#include "base/io/tls/tls.h"
+#include "base/protocol/resp_command.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+static const struct replica_identity *identity_of(const struct node_dial *dial) {
+    return &dial->replicator->server->replica->identity;
+}
+
+void node_dial_init(struct node_dial *dial, struct replicator *replicator, struct stream *stream) {
+    *dial = (struct node_dial){
+        .replicator = replicator, .stream = stream, .lookup = lookup_new(replicator->loop)};
+}
+
+void node_dial_destroy(struct node_dial *dial) {
+    lookup_free(dial->lookup);
+}
+
+/* ---- connecting ---- */
+
+static void open_stream(struct node_dial *dial, int fd) {
+    struct transport transport;
+    network_set_no_delay(fd);
+    transport_open(&transport, fd);
+    if (dial->uses_tls) {
+        tls_dial(dial->replicator->server->node.tls, &transport, dial->host);
+    }
+    buffer_free(&dial->stream->out);
+    stream_begin(dial->stream, &(struct stream_plan){.loop = dial->replicator->loop,
+                                                     .transport = &transport,
+                                                     .is_connecting = true});
+}
+
+const char *node_dial_begin(struct node_dial *dial, const struct node_dial_plan *plan) {
+    const char *source = identity_of(dial)->source_address;
+    const struct network_connect_options options = {
+        .host = plan->host, .port = plan->port, .source_host = source};
+    snprintf(dial->host, sizeof(dial->host), "%s", plan->host);
+    dial->uses_tls = plan->uses_tls;
+    dial->peer = plan->peer;
+    if (plan->may_open_early && network_is_address(plan->host) &&
+        (source[0] == '\0' || network_is_address(source))) {
+        const int fd = network_connect_start(&options);
+        if (fd < 0) {
+            return strerror(errno);
+        }
+        open_stream(dial, fd);
+        return NULL;
+    }
+    const int timeout_ms = plan->timeout_ms < INT_MAX ? (int)plan->timeout_ms : INT_MAX;
+    const int error = lookup_connect(dial->lookup, &options, timeout_ms);
+    return error == 0 ? NULL : strerror(error);
+}
+
+const char *node_dial_poll(struct node_dial *dial) {
+    struct lookup_result result = {.fd = -1};
+    if (lookup_take(dial->lookup, &result) && result.fd >= 0) {
+        open_stream(dial, result.fd);
+    }
+    return result.failure;
+}
+
+void node_dial_hang_up(struct node_dial *dial) {
+    lookup_give_up(dial->lookup);
+    stream_end(dial->stream);
+}
+
+/* ---- logging in ---- */
+
+void node_dial_send(struct node_dial *dial, const char *const *words) {
+    size_t count = 0;
+    while (words[count] != NULL) {
+        count++;
+    }
+    resp_command_begin(&dial->stream->out, count);
+    for (size_t i = 0; i < count; i++) {
+        resp_command_argument(&dial->stream->out, span_of_string(words[i]));
+    }
+}
+
+void node_dial_send_auth(struct node_dial *dial) {
+    const struct replica_identity *identity = identity_of(dial);
+    if (identity->user[0] == '\0') {
+        node_dial_send(dial, (const char *[]){"AUTH", identity->password, NULL});
+    } else {
+        node_dial_send(dial, (const char *[]){"AUTH", identity->user, identity->password, NULL});
+    }
+}
+
+void node_dial_send_nonce(struct node_dial *dial) {
+    handshake_nonce_draw(dial->nonce);
+    node_dial_send(dial, (const char *[]){"REPLCONF", NODE_NONCE_WORD, dial->nonce, NULL});
+}
+
+static struct node_proof proof_of(const struct node_dial *dial) {
+    return (struct node_proof){.primary = dial->peer,
+                               .of_replica = span_of_string(dial->nonce),
+                               .of_primary = span_of_string(dial->peer_nonce)};
+}
+
+bool node_dial_send_proof(struct node_dial *dial, struct span reply) {
+    const struct span secret = span_of_string(identity_of(dial)->cluster_secret);
+    if (secret.length == 0 || !handshake_nonce_is_valid(reply)) {
+        return false;
+    }
+    memcpy(dial->peer_nonce, reply.bytes, reply.length);
+    const struct node_proof proof = proof_of(dial);
+    char digits[NODE_PROOF_DIGITS + 1];
+    node_proof_make(&proof, NODE_PROOF_OF_REPLICA, secret, digits);
+    node_dial_send(dial, (const char *[]){"REPLCONF", NODE_PROOF_WORD, digits, NULL});
+    return true;
+}
+
+bool node_dial_peer_has_proved(const struct node_dial *dial, struct span reply) {
+    const struct span secret = span_of_string(identity_of(dial)->cluster_secret);
+    const struct node_proof proof = proof_of(dial);
+    return secret.length > 0 && node_proof_holds(&proof, NODE_PROOF_OF_PRIMARY, secret, reply);
+}

@@ -1,0 +1,61 @@
+/* Node dial: connects to another node's port for clients, and logs in there. A replica reaches its
+ * primary this way, and the source of a move its target.
+ *
+ *   1. node_dial_begin(), then node_dial_poll() until the owner's stream is open.
+ *   2. With a cluster secret, both sides prove that they know it (node_proof.h):
+ *      node_dial_send_nonce(), node_dial_send_proof(), node_dial_peer_has_proved().
+ *      Without one, node_dial_send_auth() logs in with masteruser and masterauth.
+ *
+ * Requests are appended to the stream. The owner sends them, reads the replies, and words errors.
+ * Thread: the replicator's. The steps need the replica's mutex, which guards the credentials.
+ */
+#ifndef TARN_REPLICATOR_NODE_DIAL_H
+#define TARN_REPLICATOR_NODE_DIAL_H
+
+#include "base/io/lookup.h"
+#include "base/io/stream.h"
+#include "node/replication/node_proof.h"
+#include "node/replication/replicator.h"
+
+struct node_dial {
+    struct replicator *replicator;
+    struct stream *stream; /* the owner's */
+    struct lookup *lookup;
+    char host[NETWORK_HOST_BYTES]; /* for TLS, which checks the peer's name */
+    bool uses_tls;
+    struct raft_id peer;
+    char nonce[HANDSHAKE_NONCE_BYTES];
+    char peer_nonce[HANDSHAKE_NONCE_BYTES];
+};
+
+struct node_dial_plan {
+    const char *host;
+    uint16_t port;
+    bool uses_tls;
+    struct raft_id peer; /* the node that has to prove the secret */
+    int64_t timeout_ms;  /* for each address of the host */
+    /* If no name has to be resolved, node_dial_begin() opens the stream at once, on a socket that
+     * is still connecting. The owner then watches the time. */
+    bool may_open_early;
+};
+
+void node_dial_init(struct node_dial *dial, struct replicator *replicator, struct stream *stream);
+void node_dial_destroy(struct node_dial *dial);
+
+/* Both return NULL, or why there is no connection. The replicator is woken when a poll is due. */
+const char *node_dial_begin(struct node_dial *dial, const struct node_dial_plan *plan);
+const char *node_dial_poll(struct node_dial *dial);
+/* Gives up connecting, and closes the stream. */
+void node_dial_hang_up(struct node_dial *dial);
+
+/* Appends a request. NULL ends WORDS. */
+void node_dial_send(struct node_dial *dial, const char *const *words);
+void node_dial_send_auth(struct node_dial *dial);
+void node_dial_send_nonce(struct node_dial *dial);
+/* REPLY is the text of the reply to the nonce. Returns false, and sends nothing, if the text is no
+ * nonce or this node has no secret any more. */
+bool node_dial_send_proof(struct node_dial *dial, struct span reply);
+/* REPLY is the text of the reply to this node's proof. */
+bool node_dial_peer_has_proved(const struct node_dial *dial, struct span reply);
+
+#endif
