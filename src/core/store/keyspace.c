@@ -59,12 +59,3 @@ uint64_t keyspace_volatile_keys(const struct keyspace *keyspace, uint32_t databa
     }
     return keys;
 }
-
-uint64_t keyspace_expiring_hashes(const struct keyspace *keyspace, uint32_t database) {
-    uint64_t keys = 0;
-    for (uint32_t i = 0; i < keyspace->store_count; i++) {
-        const struct database *found = keyspace->stores[i]->databases[database];
-        keys += found == NULL ? 0 : found->expiring_hashes;
-    }
-    return keys;
-}

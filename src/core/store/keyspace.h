@@ -41,7 +41,5 @@ uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database);
 /* Without the keys of hidden slots (hidden_slots.h). */
 uint64_t keyspace_visible_keys(const struct keyspace *keyspace, uint32_t database);
 uint64_t keyspace_volatile_keys(const struct keyspace *keyspace, uint32_t database);
-/* Hashes with fields that may expire. */
-uint64_t keyspace_expiring_hashes(const struct keyspace *keyspace, uint32_t database);
 
 #endif

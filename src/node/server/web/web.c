@@ -125,10 +125,6 @@ static void *thread_main(void *context) {
     return NULL;
 }
 
-struct loop *web_loop(const struct web *web) {
-    return web->loop;
-}
-
 struct page *web_page(const struct web *web) {
     return web->page;
 }

@@ -44,7 +44,6 @@ bool web_take_scrape(struct node *node, struct transport *transport, struct span
 bool web_send(struct web *web, inbox_function function, const void *argument, size_t size_bytes);
 
 /* For routes, on the thread. */
-struct loop *web_loop(const struct web *web);
 struct page *web_page(const struct web *web);
 const struct disk_trend *web_disk_trend(const struct web *web);
 /* False: only metrics-allow is set, or nothing. Then no surveys are taken unasked. */

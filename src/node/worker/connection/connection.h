@@ -310,17 +310,6 @@ static inline size_t connection_output_bytes(const struct connection *connection
     return connection->pieces_bytes + reply_bytes(&connection->reply) - connection->sent_bytes;
 }
 
-/* How far the reply has been sent. */
-static inline struct reply_mark connection_sent_mark(const struct connection *connection) {
-    if (connection->pieces_count != 0) {
-        return (struct reply_mark){0};
-    }
-    return (struct reply_mark){
-        .at = connection->sent_text,
-        .blocks_count = connection->sent_blocks + (connection->sent_of_block > 0),
-    };
-}
-
 static inline struct span *request_args(const struct connection *connection,
                                         const struct request *request) {
     return connection->requests->spans + request->args_at;
