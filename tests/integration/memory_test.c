@@ -130,6 +130,12 @@ static void await_next_ticks(redisContext *const *probes) {
 START_TEST(memory_that_a_client_had_is_free_for_others_at_once) {
     struct server server = server_start(server_worker_options[_i], DEBUG, NULL);
     redisContext *client = server_connect(&server);
+    if (!counts_all_memory(client)) {
+        unit_skip("only jemalloc counts the memory of clients");
+        redisFree(client);
+        server_stop(&server);
+        return;
+    }
     static const char *const policies[] = {"CONFIG SET maxmemory-policy noeviction",
                                            "CONFIG SET maxmemory-policy allkeys-lru"};
     redisContext *probes[PROBES];
@@ -137,7 +143,7 @@ START_TEST(memory_that_a_client_had_is_free_for_others_at_once) {
         probes[i] = server_connect(&server);
     }
     EXPECT(client, "+OK", "DEBUG POPULATE 1000 key 1000");
-    for (int round = 0; round < 10 && counts_all_memory(client); round++) {
+    for (int round = 0; round < 10; round++) {
         set_limit(client, 0);
         redisContext *large = begin_large(&server, client);
         EXPECT(client, "+OK", "CONFIG SET maxmemory-policy noeviction");

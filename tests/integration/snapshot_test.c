@@ -5,6 +5,8 @@
 #include "tests/unit/unit.h"
 
 #include <fcntl.h>
+#include <linux/capability.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sysexits.h>
@@ -144,12 +146,25 @@ START_TEST(a_whole_file_is_verified) {
 }
 END_TEST
 
+/* Makes file modes count for the programs that this test starts, also under root. Returns false if
+ * those programs can still write to the read-only file at PATH. */
+static bool obey_modes(const char *path) {
+    char command[256];
+    (void)prctl(PR_CAPBSET_DROP, CAP_DAC_OVERRIDE, 0, 0, 0); /* fails for other users */
+    snprintf(command, sizeof(command), "test -w %s", path);
+    return system(command) != 0; // NOLINT
+}
+
 START_TEST(a_file_that_may_not_be_written_to_can_be_verified) {
     struct fixture *fixture = fixture_open();
     char path[128];
     snprintf(path, sizeof(path), "%s/%s", fixture->folder, NAME);
     ck_assert_int_eq(chmod(path, 0400), 0);
-    ck_assert_int_eq(run(fixture, "verify " NAME), EX_OK);
+    if (obey_modes(path)) {
+        ck_assert_int_eq(run(fixture, "verify " NAME), EX_OK);
+    } else {
+        unit_skip("root cannot give up its right to write to every file here");
+    }
     fixture_close(fixture);
 }
 END_TEST

@@ -40,10 +40,11 @@ static inline pid_t thread_wait(const struct server *server, const char *name) {
 }
 
 /* The server's thread of that name stands still until it is let go of. -1: this machine does not
- * let the test do that. */
+ * let the test do that, and the test counts as skipped. */
 static inline pid_t thread_hold(const struct server *server, const char *name) {
     pid_t found = thread_wait(server, name);
     if (ptrace(PTRACE_SEIZE, found, NULL, NULL) != 0) {
+        unit_skip("ptrace is not allowed here");
         return -1;
     }
     ck_assert_int_eq(ptrace(PTRACE_INTERRUPT, found, NULL, NULL), 0);

@@ -28,10 +28,11 @@ static inline void shortage_set(rlim_t bytes) {
     ck_assert_int_eq(setrlimit(RLIMIT_AS, &limit), 0);
 }
 
-/* False: this build's allocator needs the address space for itself. */
+/* Returns false, and marks the test as skipped, if the allocator needs the address space. */
 static inline bool shortage_begin(size_t room_bytes) {
 #ifdef TARN_SANITIZED
     (void)room_bytes;
+    unit_skip("a sanitizer cannot run with little address space");
     return false;
 #else
     unsigned long pages = 0;

@@ -158,7 +158,19 @@ static void *allocate_apart(void *context) {
     return memory_alloc(APART_BYTES);
 }
 
+/* Returns false, and marks the test as skipped, in a build with the C library's allocator. */
+static bool require_jemalloc(void) {
+    const bool has_jemalloc = strcmp(memory_allocator_name(), "libc") != 0;
+    if (!has_jemalloc) {
+        unit_skip("this build has no jemalloc");
+    }
+    return has_jemalloc;
+}
+
 START_TEST(memory_of_threads_that_allocate_apart_is_counted_apart) {
+    if (!require_jemalloc()) {
+        return;
+    }
     struct memory_totals before;
     struct memory_totals after;
     static struct apart apart;
@@ -169,24 +181,23 @@ START_TEST(memory_of_threads_that_allocate_apart_is_counted_apart) {
     ck_assert_int_eq(pthread_join(thread, &block), 0);
     void *other = memory_alloc(APART_BYTES);
     memory_totals_read(&after);
-    if (strcmp(memory_allocator_name(), "libc") != 0) {
-        ck_assert_uint_ge(after.own - before.own, 2 * APART_BYTES);
-        ck_assert_uint_lt(after.own - before.own, 3 * APART_BYTES);
-        ck_assert_uint_ge(after.allocated - before.allocated, 3 * APART_BYTES);
-        memory_free(block);
-        memory_totals_read(&before);
-        ck_assert_uint_le(before.own, after.own - APART_BYTES);
-        block = NULL;
-    }
+    ck_assert_uint_ge(after.own - before.own, 2 * APART_BYTES);
+    ck_assert_uint_lt(after.own - before.own, 3 * APART_BYTES);
+    ck_assert_uint_ge(after.allocated - before.allocated, 3 * APART_BYTES);
+    memory_free(block);
+    memory_totals_read(&before);
+    ck_assert_uint_le(before.own, after.own - APART_BYTES);
     for (size_t i = 0; i < APART_PIECES; i++) {
         heap_free(&apart.heap, apart.pieces[i], HEAP_SMALL_BYTES_MAX);
     }
-    memory_free(block);
     memory_free(other);
 }
 END_TEST
 
 START_TEST(memory_purge_gives_freed_pages_back) {
+    if (!require_jemalloc()) {
+        return;
+    }
     enum { BLOCKS = 2000 };
     const size_t block_bytes = 10000;
     static char *blocks[BLOCKS];
@@ -199,9 +210,7 @@ START_TEST(memory_purge_gives_freed_pages_back) {
         memory_free(blocks[i]);
     }
     memory_purge();
-    if (strcmp(memory_allocator_name(), "libc") != 0) {
-        ck_assert_uint_lt(memory_resident_bytes(), held - BLOCKS * block_bytes / 2);
-    }
+    ck_assert_uint_lt(memory_resident_bytes(), held - BLOCKS * block_bytes / 2);
 }
 END_TEST
 

@@ -285,13 +285,16 @@ END_TEST
 
 /* The limit leaves room for the last segment's size class, and for the directory. */
 START_TEST(table_takes_about_nine_bytes_an_element_at_every_size) {
+    if (!HAS_SLABS) {
+        unit_skip("the heap has no slabs under a sanitizer");
+        return;
+    }
     struct fixture fixture;
     fixture_open(&fixture, 70000, 1);
     for (uint32_t i = 0; i < fixture.size; i++) {
         insert(&fixture, i);
         size_t room = fixture.count <= TABLE_FLAT_BUCKETS ? 256 : 12288;
-        REQUIRE(!HAS_SLABS ||
-                fixture.heap.used_bytes <= fixture.count * TABLE_ELEMENT_BYTES + room);
+        REQUIRE(fixture.heap.used_bytes <= fixture.count * TABLE_ELEMENT_BYTES + room);
     }
     table_free(&fixture.table, &fixture.heap);
     fixture_close(&fixture);
