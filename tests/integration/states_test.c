@@ -249,6 +249,34 @@ START_TEST(a_full_server_and_one_with_too_few_replicas) {
 }
 END_TEST
 
+static void expect_line(const redisContext *client, const char *begin) {
+    char line[256];
+    client_receive_line(client, line, sizeof(line));
+    ck_assert_msg(strncmp(line, begin, strlen(begin)) == 0, "%s instead of %s", line, begin);
+}
+
+/* One write to the socket, so that the requests run in one tick. */
+START_TEST(a_new_state_refuses_the_next_request_of_a_pipeline) {
+    struct server server = server_start(server_worker_options[_i], COMMON, NULL);
+    redisContext *client = server_connect(&server);
+    char pipeline[256];
+    const int length = snprintf(pipeline, sizeof(pipeline),
+                                "CONFIG SET min-replicas-to-write 1\r\nSET k 1\r\n"
+                                "CONFIG SET min-replicas-to-write 0\r\n");
+    ck_assert_int_eq(write(client->fd, pipeline, (size_t)length), length);
+    expect_line(client, "+OK");
+    expect_line(client, "-NOREPLICAS");
+    expect_line(client, "+OK");
+    const int more = snprintf(pipeline, sizeof(pipeline), "REPLICAOF 127.0.0.1 %d\r\nSET k 1\r\n",
+                              server_free_port());
+    ck_assert_int_eq(write(client->fd, pipeline, (size_t)more), more);
+    expect_line(client, "+OK");
+    expect_line(client, "-READONLY");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(a_transaction_drains_a_queue_of_a_full_server) {
     struct server server = server_start(server_worker_options[_i], COMMON, NULL);
     redisContext *client = server_connect(&server);
@@ -694,6 +722,7 @@ END_TEST
 int main(void) {
     const TTest *const tests[] = {
         a_full_server_and_one_with_too_few_replicas,
+        a_new_state_refuses_the_next_request_of_a_pipeline,
         a_transaction_drains_a_queue_of_a_full_server,
         a_transaction_can_kill_a_busy_script,
         a_primary_whose_quorum_is_out_of_reach,

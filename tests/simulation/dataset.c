@@ -26,7 +26,7 @@ struct dataset *dataset_new(const struct dataset_plan *plan) {
     node->commands = command_table_new(data_command_families, data_command_families_count);
     node->options = &dataset->options;
     node->store_options = &dataset->store_options;
-    users_init(&node->users);
+    users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
     stop_init(&node->stop);
     quorum_init(&node->quorum, NULL, NULL);
@@ -45,15 +45,15 @@ struct dataset *dataset_new(const struct dataset_plan *plan) {
 
 void dataset_free(struct dataset *dataset) {
     struct node *node = &dataset->node;
-    if (node->cutting != NULL) {
-        cutting_end(node->cutting);
+    if (node_state(node)->cutting != NULL) {
+        cutting_end(node_state(node)->cutting);
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_free(node->workers[i]);
     }
     slow_log_free(&node->slow_log);
     denial_log_free(&node->denials);
-    users_free(&node->users);
+    users_free(&node_state_writable(node)->users);
     stop_destroy(&node->stop);
     keyspace_free(node->keyspace);
     command_table_free((struct command_table *)(uintptr_t)node->commands);
@@ -66,7 +66,7 @@ void dataset_set_time(struct dataset *dataset, int64_t now_ms) {
     for (uint32_t i = 0; i < dataset->node.worker_count; i++) {
         struct worker *worker = dataset->node.workers[i];
         worker->now_ms = now_ms;
-        store_tick(worker->store, now_ms);
+        store_tick(worker_store(worker), now_ms);
     }
 }
 

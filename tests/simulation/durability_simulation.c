@@ -195,7 +195,7 @@ static void expire(struct simulation *simulation) {
     }
     simulation->pending = worker;
     removal_expire_step(worker);
-    store_bury_step(worker->store, TICK_BURIED_ELEMENTS_MAX);
+    store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
 }
 
 /* ---- snapshots ---- */
@@ -364,7 +364,7 @@ static void load(struct simulation *simulation, struct dataset *dataset,
     buffer_append_span(&simulation->report, buffer_span(&loading->report));
     check(simulation, !atomic_load(&loading->has_failed), "what was found can be loaded");
     loading_end(loading);
-    atomic_store(&node->is_loading, false);
+    node_set_flag(node, NODE_IS_LOADING, false);
 }
 
 static bool is_whole(const struct snapshot_reader *snapshot, struct buffer *report) {
@@ -572,8 +572,8 @@ static bool start(struct simulation *simulation) {
 
 static void attach_log(struct simulation *simulation) {
     struct node *node = &simulation->dataset->node;
-    node->log = simulation->oplog;
-    node->log_gates = node->log != NULL;
+    node_state_writable(node)->log = simulation->oplog;
+    node_state_writable(node)->log_gates = node_state(node)->log != NULL;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_configure(node->workers[i]);
     }
@@ -667,7 +667,7 @@ static void end_life(struct simulation *simulation) {
         simulation->written = end;
         simulation->synced = end;
     }
-    simulation->dataset->node.log = NULL;
+    node_state_writable(&simulation->dataset->node)->log = NULL;
     dataset_free(simulation->dataset);
     simulation->dataset = NULL;
     simulated_disk_start(simulation->simulated);

@@ -99,6 +99,7 @@ static struct balance_settings balance_read(const struct cluster_options *option
 }
 
 void cluster_settings_read(const struct cluster_seat *seat, struct cluster_settings *settings) {
+    ASSERT(node_is_stopped(&seat->server->node));
     const struct cluster_options *options = &seat->server->options->cluster;
     int64_t quorum = seat->server->options->worker.write_quorum;
     *settings = (struct cluster_settings){
@@ -269,10 +270,11 @@ static bool leads_itself(const struct cluster_seat *seat) {
 }
 
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before) {
+    ASSERT(node_is_stopped(&seat->server->node));
     struct node *node = &seat->server->node;
     notes_follow_map(node, &seat->face, before,
                      leads_itself(seat) && seat->face.is_primary &&
-                         !atomic_load(&node->is_loading));
+                         !node_has_flag(node, NODE_IS_LOADING));
 }
 
 /* Another shard has got the slot. Its keys go to a file, unless this node is its importer or may
@@ -293,6 +295,7 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
 
 /* A slot without an owner keeps its keys here, since this node may get the slot again. */
 void cluster_keep_leftovers(struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     uint16_t myself = seat->face.myself;
     bool is_open = !leads_itself(seat);
@@ -353,6 +356,7 @@ static void forget_loads(struct cluster_seat *seat) {
 }
 
 void cluster_drop_copy(struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(&seat->server->node));
     struct node *node = &seat->server->node;
     seat->drops_copy &= seat->has_copy;
     if (!seat->drops_copy || node_is_led(node) || seat->face.map->nodes_count > 1) {
@@ -372,7 +376,7 @@ static void caches_follow(const struct cluster_seat *seat, const struct slot_set
                           bool has_left_place) {
     const struct node *node = &seat->server->node;
     const struct cluster *face = &seat->face;
-    if (node->trackers == NULL) {
+    if (node_state(node)->trackers == NULL) {
         return;
     }
     if (has_left_place) {
@@ -408,6 +412,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     const struct slot_set whole = seat->face.whole;
     const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
                                                       : changes_shard(&seat->face, map, myself);
+    ASSERT(node_is_stopped(&seat->server->node));
     cluster_set_map(&seat->face, map, myself);
     if (!is_first) {
         cluster_note_slots(seat, &whole);
@@ -760,6 +765,7 @@ static void options_run(void *owner, void *argument) {
 }
 
 void cluster_options_changed(struct server *server) {
+    ASSERT(node_is_stopped(&server->node));
     struct cluster_seat *seat = server->seat;
     if (seat == NULL) {
         return;

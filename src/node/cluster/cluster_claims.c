@@ -80,6 +80,7 @@ static void follow_new_owner(struct cluster_seat *seat) {
 }
 
 void cluster_claims_look(struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     bool has_slots = map->shards[map->nodes[seat->face.myself].shard].slots > 0;
     if (!seat->claims.has_looked) {
@@ -91,5 +92,6 @@ void cluster_claims_look(struct cluster_seat *seat) {
 }
 
 void cluster_claims_end(struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(&seat->server->node));
     seat->claims = (struct cluster_claims){.has_looked = true};
 }

@@ -236,7 +236,7 @@ void cluster_role_loaded(struct cluster_seat *seat) {
 /* ---- reading ---- */
 
 static enum member_disk disk_of(const struct node *node) {
-    int error = atomic_load_explicit(&node->disk_error, memory_order_relaxed);
+    int error = atomic_load_explicit(&node->counters.disk_error, memory_order_relaxed);
     return error == 0 ? MEMBER_DISK_WRITES : error == ENOSPC ? MEMBER_DISK_FULL : MEMBER_DISK_FAILS;
 }
 

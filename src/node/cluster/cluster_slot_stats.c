@@ -187,6 +187,7 @@ static void reply_ordered(struct session *session, const struct cluster_seat *se
 }
 
 void cluster_slot_stats_reply(struct session *session, const struct cluster_seat *seat) {
+    ASSERT(node_is_stopped(session_node(session)));
     struct figures *figures = memory_alloc(sizeof(*figures));
     figures->count = 0;
     if (session->args_count == 5 && span_is(session->args[2], "slotsrange")) {

@@ -47,9 +47,9 @@ struct server {
     char *unix_socket;  /* absolute, since dir may change; NULL: this process has made none */
     ino_t unix_inode;   /* the socket's: somebody may put another file there */
     char *pid_file;     /* likewise */
-    char *followed_requirepass; /* the options as node.users has them: server_users.h */
+    char *followed_requirepass; /* the options as node_state.users has them: server_users.h */
     char *followed_user_lines;
-    /* Held while node.users changes. The HTTP listener reads users, and no stop holds it. */
+    /* Held while node_state.users changes. The HTTP listener reads users, and no stop holds it. */
     pthread_mutex_t users_mutex;
     struct figures_samples *samples;
     struct latency *latency;

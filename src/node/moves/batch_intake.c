@@ -88,7 +88,7 @@ static bool is_durable(struct batch_intake *intake) {
         return quorum_kept(&moves->node->quorum, false) == UINT64_MAX &&
                read_leases_have(moves->node, 0);
     }
-    const bool has_disk = atomic_load(&moves->node->log_gates);
+    const bool has_disk = atomic_load(&node_state(moves->node)->log_gates);
     const bool needs_sync = has_disk && intake->lacks_sync;
     if (!intake->has_position || intake->log_changes != moves->log_changes) {
         intake->has_position = true;
@@ -109,7 +109,8 @@ static bool is_durable(struct batch_intake *intake) {
 
 static void check_disk(struct batch_intake *intake) {
     const int64_t now_ms = intake->moves->replicator->now_ms;
-    const int error = atomic_load_explicit(&intake->moves->node->disk_error, memory_order_relaxed);
+    const int error =
+        atomic_load_explicit(&intake->moves->node->counters.disk_error, memory_order_relaxed);
     if (error == 0) {
         intake->disk_wrote_ms = now_ms;
     } else if (now_ms - intake->disk_wrote_ms >= BATCH_INTAKE_DISK_MS) {

@@ -47,7 +47,7 @@ static void apply_holds(void *context) {
     if (slot_set_next(&change->slots, 0) < SLOTS) {
         slot_holds_set(moves->node, &change->slots, SLOT_HOLD_NONE);
     }
-    const struct oplog *log = moves->node->log;
+    const struct oplog *log = node_state(moves->node)->log;
     change->side->held_position = log == NULL ? 0 : oplog_open_position(log);
 }
 

@@ -171,7 +171,7 @@ static void take_shown(struct moves *moves) {
 static struct move_view view_of(const struct moves *moves) {
     const struct moves_cluster *cluster = &moves->cluster;
     const struct node *node = moves->node;
-    const bool acts = !node_is_led(node) && !atomic_load(&node->is_loading) &&
+    const bool acts = !node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
                       atomic_load(&moves->replicator->server->saving) != NULL;
     return (struct move_view){
         .map = cluster->map,

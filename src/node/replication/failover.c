@@ -60,6 +60,7 @@ static void hold_writes(struct server *server) {
 /* Begins FAILOVER. Writes are paused now only if a target already follows the log. Otherwise they
  * would wait for a whole sync. */
 void failover_begin(struct server *server, const struct failover_plan *plan) {
+    ASSERT(node_is_stopped(&server->node));
     struct failover *failover = server->failover;
     struct replication_link links[REPLICATION_LINKS_MAX];
     uint32_t count = replication_links_read(server->replication, links);
@@ -81,6 +82,7 @@ static void become_primary(struct server *server) {
 }
 
 bool failover_abort(struct server *server, const char *reason) {
+    ASSERT(node_is_stopped(&server->node));
     enum failover_state state = set_state(server->failover, FAILOVER_NONE);
     if (state == FAILOVER_NONE) {
         return false;
@@ -168,13 +170,14 @@ static void run_hand_over(void *context) {
     const struct failover_move *move = &course->move;
     struct server *server = course->server;
     struct node *node = &server->node;
+    const struct node_state *state = node_state(node);
     if (!is_due(course)) {
         return;
     }
-    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+    for (uint32_t i = 0; state->log != NULL && i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
-    uint64_t log_end = node->log == NULL ? 0 : oplog_end_position(node->log);
+    uint64_t log_end = state->log == NULL ? 0 : oplog_end_position(state->log);
     if (!failover_step_may_hand_over(move, log_end)) {
         return;
     }
@@ -215,7 +218,7 @@ void failover_run(struct server *server) {
     if (step.state == FAILOVER_NONE) {
         return; /* The node may be loading its data, and have no log yet. */
     }
-    const struct oplog *log = server->node.log;
+    const struct oplog *log = node_state(&server->node)->log;
     struct replication_link links[REPLICATION_LINKS_MAX];
     struct failover_view view = {
         .links = links,

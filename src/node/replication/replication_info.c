@@ -26,8 +26,9 @@ static double sync_percent(const struct replica *replica, uint32_t slots_missing
     if (link->image_bytes_total > 0) {
         return 100.0 * (double)link->image_bytes / (double)link->image_bytes_total;
     }
-    return replica->server->node.follows_redis ? 0
-                                               : 100.0 * (double)(SLOTS - slots_missing) / SLOTS;
+    return node_state(&replica->server->node)->follows_redis
+               ? 0
+               : 100.0 * (double)(SLOTS - slots_missing) / SLOTS;
 }
 
 static void append_sync(struct buffer *info, const struct replica *replica, int64_t heard_ms) {
@@ -132,7 +133,8 @@ static void append_replica(struct buffer *info, uint32_t number,
 
 static void append_replicas(struct buffer *info, const struct server *server) {
     const struct node *node = &server->node;
-    const uint64_t end = node->log == NULL ? 0 : oplog_end_position(node->log);
+    const uint64_t end =
+        node_state(node)->log == NULL ? 0 : oplog_end_position(node_state(node)->log);
     struct replication_link *links = memory_alloc(REPLICATION_LINKS_MAX * sizeof(*links));
     uint32_t count = replication_links_read(server->replication, links);
     info_unsigned(info, "connected_slaves", count);
@@ -180,13 +182,14 @@ static void append_ids(struct buffer *info, struct server *server, int64_t offse
 }
 
 static void append_log(struct buffer *info, struct server *server) {
-    const struct oplog *log = server->node.log;
+    const struct node_state *state = node_state(&server->node);
+    const struct oplog *log = state->log;
     struct oplog_figures figures = {0};
     if (log != NULL) {
-        oplog_figures_read(server->node.log, &figures);
+        oplog_figures_read(state->log, &figures);
     }
     int64_t offset = (int64_t)figures.end;
-    if (server->node.follows_redis) {
+    if (state->follows_redis) {
         /* Of the primary's stream, in which its other replicas count, too. */
         pthread_mutex_lock(&server->replica->mutex);
         offset = (int64_t)server->replica->redis_stand.offset;

@@ -165,7 +165,8 @@ static void rest(struct replicator *replicator) {
 }
 
 static uint64_t sent_bytes(const struct replicator *replicator) {
-    return atomic_load_explicit(&replicator->server->node.link_written_bytes, memory_order_relaxed);
+    return atomic_load_explicit(&replicator->server->node.counters.link_written_bytes,
+                                memory_order_relaxed);
 }
 
 static void *thread_main(void *context) {

@@ -26,6 +26,7 @@ static void reply_text(struct session *session, struct buffer *error) {
 /* ---- changes ---- */
 
 static void emit(struct session *session, const struct effect *effect) {
+    ASSERT(node_is_stopped(session_node(session)));
     struct worker *worker = session->worker;
     struct call call = {
         .environment = &worker->executor.environment,

@@ -84,7 +84,7 @@ bool isolation_stop_others(struct session *session) {
 bool isolation_admits(struct session *session) {
     /* Monitors would see the commands of a run that is broken off twice. */
     session->needs_stop = !worker_is_alone(session->worker) &&
-                          UNLIKELY(atomic_load(&session_node(session)->monitors) != 0) &&
+                          UNLIKELY(atomic_load(&session_node(session)->counters.monitors) != 0) &&
                           !is_in_exec(session);
     return !session->needs_stop;
 }
@@ -134,7 +134,7 @@ bool isolation_reaches(struct script_run *run, const struct queued_command *comm
 
 /* A script gets no write token on a replica, and begins anew in a stop. Returns whether it does. */
 static bool retries_on_replica(struct script_run *run) {
-    if (LIKELY(!run->worker->node->is_replica)) {
+    if (LIKELY(!node_state(run->worker->node)->is_replica)) {
         return false;
     }
     ASSERT(!run->has_token);

@@ -41,6 +41,7 @@ static void flush_command(struct session *session) {
         reply_error(session->reply, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
     }
+    ASSERT(node_is_stopped(session_node(session)));
     scripts_flush(session_node(session)->scripts);
     reply_ok(session->reply);
 }

@@ -59,6 +59,7 @@ static void lend_floor(void *context) {
     while (import->floor == FLOOR_OF_IMPORT) {
         pthread_cond_wait(&import->changed, &import->mutex);
     }
+    stop_hold(&import->server->node.stop);
     pthread_mutex_unlock(&import->mutex);
 }
 
@@ -70,6 +71,7 @@ static void take_floor(struct first_import *import) {
     while (import->floor != FLOOR_OF_IMPORT) {
         pthread_cond_wait(&import->changed, &import->mutex);
     }
+    stop_hold(&import->server->node.stop);
     import->delay_us = import->server->options->server.key_load_delay;
     pthread_mutex_unlock(&import->mutex);
 }

@@ -29,7 +29,7 @@ static bool change_web(void *context, struct buffer *error) {
 
 static bool change_access(void *context, struct buffer *error) {
     struct server *server = context;
-    server->node.protected_mode = server->options->server.protected_mode;
+    node_state_writable(&server->node)->protected_mode = server->options->server.protected_mode;
     return change_web(context, error);
 }
 
@@ -82,7 +82,7 @@ static bool change_dir(void *context, struct buffer *error) {
 static bool change_appendonly(void *context, struct buffer *error) {
     const struct server *server = context;
     struct saving *saving = atomic_load(&server->saving);
-    if (saving == NULL || atomic_load(&server->node.is_loading)) {
+    if (saving == NULL || node_has_flag(&server->node, NODE_IS_LOADING)) {
         buffer_append_string(error, "The data set is being loaded.");
         return false;
     }
@@ -95,9 +95,10 @@ static bool change_appendonly(void *context, struct buffer *error) {
 
 static bool change_appendfsync(void *context, struct buffer *error) {
     const struct server *server = context;
+    const struct node_state *state = node_state(&server->node);
     (void)error;
-    if (server->node.log != NULL && server->node.log_gates) {
-        oplog_set_sync(server->node.log, saving_sync(&server->options->server));
+    if (state->log != NULL && state->log_gates) {
+        oplog_set_sync(state->log, saving_sync(&server->options->server));
     }
     return true;
 }
@@ -111,6 +112,7 @@ static uint64_t behind_bytes_max(const struct client_output_limit *limit, int64_
 }
 
 void replication_configure(struct server *server) {
+    ASSERT(node_is_stopped(&server->node));
     const struct server_options *options = &server->options->server;
     const struct client_output_limit *limit =
         &server->options->worker.client_output_buffer_limit[CLIENT_CLASS_REPLICA];

@@ -568,10 +568,10 @@ struct beginning {
 static void attach_log(void *context) {
     const struct beginning *beginning = context;
     struct node *node = &beginning->server->node;
-    node->log = beginning->log;
+    node_state_writable(node)->log = beginning->log;
     replication_set_log(beginning->server->replication, beginning->log);
-    node->log_memory = beginning->memory;
-    node->log_gates = beginning->log != NULL && beginning->memory == NULL;
+    node_state_writable(node)->log_memory = beginning->memory;
+    node_state_writable(node)->log_gates = beginning->log != NULL && beginning->memory == NULL;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_configure(node->workers[i]);
         gate_follow(node->workers[i]);
@@ -605,7 +605,7 @@ static void serve(void *context) {
     struct node *node = &server->node;
     loading_end(server->persistence->loading);
     server->persistence->loading = NULL;
-    atomic_store(&node->is_loading, false);
+    node_set_flag(node, NODE_IS_LOADING, false);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         loop_wake(node->workers[i]->loop);
     }
@@ -796,9 +796,9 @@ void persistence_stop(struct server *server) {
     atomic_store(&persistence->is_given_up, true);
     join_check(persistence);
     struct saving *saving = atomic_exchange(&server->saving, NULL);
-    server->node.log = NULL;
+    node_state_writable(&server->node)->log = NULL;
     replication_set_log(server->replication, NULL);
-    server->node.log_memory = NULL;
+    node_state_writable(&server->node)->log_memory = NULL;
     if (saving != NULL) {
         int error = saving_free(saving);
         if (error != 0) {

@@ -97,9 +97,9 @@ static void node_init(struct server *server) {
     node->tls_options = &options->tls;
     node->tls = tls_new();
     node->server = server;
-    users_init(&node->users);
+    users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
-    node->protected_mode = options->server.protected_mode;
+    node_state_writable(node)->protected_mode = options->server.protected_mode;
     node->cron = cron;
     node->measure_memory = node_measure_memory;
     pthread_mutex_init(&node->memory_mutex, NULL);
@@ -179,14 +179,14 @@ void server_free(struct server *server) {
     failover_destroy(server->failover);
     replica_destroy(server->replica);
     replication_destroy(server->replication);
-    applying_free(server->node.applying);
+    applying_free(node_state(&server->node)->applying);
     scripts_free(server->node.scripts);
     features_free(&server->node.features);
     slow_log_free(&server->node.slow_log);
     hot_tracking_free(&server->node);
     hot_keys_free(server->node.hot_keys);
     denial_log_free(&server->node.denials);
-    users_free(&server->node.users);
+    users_free(&node_state_writable(&server->node)->users);
     memory_free(server->followed_requirepass);
     memory_free(server->followed_user_lines);
     stop_destroy(&server->node.stop);
@@ -284,6 +284,7 @@ static bool listen_at(struct server *server, int64_t port, bool is_tls) {
 }
 
 bool server_listen_tcp(struct server *server) {
+    ASSERT(node_is_stopped(&server->node));
     bool is_done = listen_at(server, server->options->server.port, false) &&
                    listen_at(server, server->options->tls.port, true);
     if (!is_done) {
@@ -599,6 +600,7 @@ static void reload_run(void *context) {
         log_warning("Can't open the log file %s: %s", options->logfile, strerror(errno));
     }
     log_notice("Received SIGHUP: the log is reopened, the configuration read again.");
+    ASSERT(node_is_stopped(&reload->server->node));
     reload->is_done = config_reload(reload->server->config, &reload->notes, &reload->error);
     server_users_follow_reload(reload->server, &reload->error);
     if (!load_tls(reload->server)) {

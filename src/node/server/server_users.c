@@ -25,7 +25,7 @@ bool server_users_load(struct server *server, struct connection *running, struct
     bool is_done = config_users_load(server->config, &fresh, error);
     if (is_done) {
         pthread_mutex_lock(&server->users_mutex);
-        users_replace(&server->node.users, &fresh);
+        users_replace(&node_state_writable(&server->node)->users, &fresh);
         pthread_mutex_unlock(&server->users_mutex);
         login_review_all(&server->node, running);
         remember_options(server);
@@ -35,10 +35,12 @@ bool server_users_load(struct server *server, struct connection *running, struct
 }
 
 void server_users_follow_set(struct server *server) {
+    ASSERT(node_is_stopped(&server->node));
     const char *password = server->options->server.requirepass;
     if (remember(&server->followed_requirepass, password)) {
         pthread_mutex_lock(&server->users_mutex);
-        user_set_password(server->node.users.default_user, span_of_string(password));
+        user_set_password(node_state_writable(&server->node)->users.default_user,
+                          span_of_string(password));
         pthread_mutex_unlock(&server->users_mutex);
     }
 }
@@ -49,7 +51,8 @@ static void reload_passwords(struct server *server, struct buffer *error) {
     users_init(&fresh);
     if (config_users_load(server->config, &fresh, error)) {
         pthread_mutex_lock(&server->users_mutex);
-        user_copy_passwords(server->node.users.default_user, fresh.default_user);
+        user_copy_passwords(node_state_writable(&server->node)->users.default_user,
+                            fresh.default_user);
         pthread_mutex_unlock(&server->users_mutex);
         remember_options(server);
     }
@@ -57,6 +60,7 @@ static void reload_passwords(struct server *server, struct buffer *error) {
 }
 
 void server_users_follow_reload(struct server *server, struct buffer *error) {
+    ASSERT(node_is_stopped(&server->node));
     const struct server_options *options = &server->options->server;
     if (options->aclfile[0] == '\0' && strcmp(server->followed_user_lines, options->user) != 0) {
         server_users_load(server, NULL, error);
@@ -66,6 +70,7 @@ void server_users_follow_reload(struct server *server, struct buffer *error) {
 }
 
 void server_users_update_options(struct server *server) {
-    config_users_adopt(server->config, &server->node.users);
+    ASSERT(node_is_stopped(&server->node));
+    config_users_adopt(server->config, &node_state(&server->node)->users);
     remember_options(server);
 }

@@ -73,13 +73,13 @@ static void count_replicas(void *context) {
     struct replication_link links[REPLICATION_LINKS_MAX];
     census->replicas = 0;
     census->behind = 0;
-    if (node_is_led(node) || node->log == NULL) {
+    if (node_is_led(node) || node_state(node)->log == NULL) {
         return;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
-    uint64_t end = oplog_end_position(node->log);
+    uint64_t end = oplog_end_position(node_state(node)->log);
     census->replicas = replication_links_read(census->server->replication, links);
     for (uint32_t i = 0; i < census->replicas; i++) {
         const struct feed_figures *figures = &links[i].figures;

@@ -36,8 +36,9 @@ static void append_all(const struct node *node) {
 
 /* Completes a move's digest that is half done: the worker's own cut waits for it. */
 static void finish_other_cut(const struct worker *worker) {
-    while (worker->store->open_cut != NULL && worker->store->open_cut != worker->cut) {
-        cut_step(worker->store->open_cut, &(struct cut_work){0});
+    while (worker_store(worker)->open_cut != NULL &&
+           worker_store(worker)->open_cut != worker_store_state(worker)->cut) {
+        cut_step(worker_store(worker)->open_cut, &(struct cut_work){0});
     }
 }
 
@@ -47,7 +48,7 @@ static void finish_image(struct node *node) {
     append_all(node); /* An image must not have what stands behind its position. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
         finish_other_cut(node->workers[i]);
-        while (node->workers[i]->cut != NULL) {
+        while (worker_store_state(node->workers[i])->cut != NULL) {
             cutting_step(node->workers[i]);
             if (node->workers[i]->cut_waits) {
                 pause_a_moment();
@@ -81,7 +82,8 @@ static int write_file(const struct server *server, const struct disk *folder, co
         return error;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        snapshot_save_store(writer, node->workers[i]->store, server->options->store.maxmemory != 0);
+        snapshot_save_store(writer, worker_store(node->workers[i]),
+                            server->options->store.maxmemory != 0);
     }
     return snapshot_writer_finish(writer, &(struct snapshot_finish){.name = name,
                                                                     .end = SNAPSHOT_OWN_POSITION,
@@ -104,14 +106,14 @@ static bool load(const struct loading_plan *plan, struct buffer *report) {
     tracking_flushed(node);
     struct loading *loading = loading_begin(plan);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        while (loading_has_work(node->workers[i])) {
+        while (worker_has_loader(node->workers[i])) {
             loading_step(node->workers[i]);
         }
     }
     bool has_failed = atomic_load(&loading->has_failed);
     buffer_append_span(report, buffer_span(&loading->report));
     loading_end(loading);
-    atomic_store(&node->is_loading, false);
+    node_set_flag(node, NODE_IS_LOADING, false);
     return !has_failed;
 }
 
@@ -245,7 +247,7 @@ static void record_all(const struct server *server) {
     const struct node *node = &server->node;
     const struct keyspace *keyspace = node->keyspace;
     struct recording recording = {
-        .worker = node->workers[0], .log = node->log, .payload = BUFFER_EMPTY};
+        .worker = node->workers[0], .log = node_state(node)->log, .payload = BUFFER_EMPTY};
     for (uint32_t database = 0; database < keyspace->database_count; database++) {
         const struct effect flush = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
         record(&recording, NULL, &flush);
@@ -282,7 +284,7 @@ enum reload_status reload_snapshot(struct server *server, const struct reload_op
     }
     if (error == 0 && !options->no_save) {
         folder.remove(folder.context, name);
-    } else if (error == 0 && node->log != NULL) {
+    } else if (error == 0 && node_state(node)->log != NULL) {
         record_all(server);
     }
     disk_close(&folder);
@@ -294,7 +296,8 @@ enum reload_status reload_snapshot(struct server *server, const struct reload_op
 /* Up to where the data is the log's. A replica's log goes on meanwhile, and ahead of the data: what
  * comes behind this place is still to be applied, once. */
 static uint64_t data_end(struct node *node) {
-    return node->is_replica ? applying_drain(node) : oplog_end_position(node->log);
+    return node_state(node)->is_replica ? applying_drain(node)
+                                        : oplog_end_position(node_state(node)->log);
 }
 
 /* What was appended must be in the files before it is read from there. */
@@ -357,7 +360,7 @@ enum reload_status reload_log(struct server *server, struct buffer *report) {
     struct node *node = &server->node;
     append_all(node);
     uint64_t end = data_end(node);
-    int error = wait_until_written(node->log, end);
+    int error = wait_until_written(node_state(node)->log, end);
     if (error != 0) {
         buffer_append_string(report, strerror(error));
         return RELOAD_NOT_SAVED;

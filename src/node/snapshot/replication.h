@@ -95,7 +95,7 @@ struct replication {
     /* In a cluster, the node's name there, by which its links know it. */
     unsigned char cluster_id[MESSAGE_NODE_ID_BYTES];
     bool is_in_cluster;
-    const struct oplog *log; /* node.log, for threads that do not stand still; or NULL */
+    const struct oplog *log; /* node_state.log, for threads that do not stand still; or NULL */
 };
 
 void replication_init(struct replication *replication);
@@ -178,7 +178,8 @@ uint32_t replication_expected(struct replication *replication,
 /* Whether the backlog is kept for whoever comes. */
 void replication_set_backlog(struct replication *replication, bool has_backlog);
 
-/* node.log is another one, or none. With each change of it, before the one that was is closed. */
+/* node_state.log is another one, or none. With each change of it, before the one that was is
+ * closed. */
 void replication_set_log(struct replication *replication, const struct oplog *log);
 /* Where the log ends; 0: there is none. */
 uint64_t replication_log_end(struct replication *replication);

@@ -32,6 +32,7 @@ enum oplog_sync saving_sync(const struct server_options *options) {
 }
 
 uint64_t saving_changes(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     uint64_t changes = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         changes += node->workers[i]->executor.changes;
@@ -323,7 +324,7 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
 static struct saving_facts facts_read(const struct saving *saving) {
     return (struct saving_facts){
         .log = saving->log == NULL ? SAVING_LOG_NONE : saving->log_kind,
-        .is_replica = saving->server->node.is_replica,
+        .is_replica = node_state(&saving->server->node)->is_replica,
         .is_at_home = saving->dir != NULL && strcmp(saving->dir, saving->start_dir) == 0,
         .now_ms = clock_boot_ms(),
         .store_bytes = node_heap_bytes(&saving->server->node),
@@ -455,6 +456,7 @@ enum saving_job saving_running_job(struct saving *saving) {
 }
 
 void saving_start_read(struct saving *saving, struct saving_start *start) {
+    ASSERT(node_is_stopped(&saving->server->node));
     *start = (struct saving_start){
         .log = saving->log_folder, .dir = saving->start_dir, .name = saving->start_name};
 }
@@ -475,8 +477,8 @@ bool saving_rests(const struct saving *saving, int64_t now_ms) {
 
 /* Bytes of the log that the last snapshot does not hold. */
 static uint64_t log_grown(const struct saving *saving) {
-    const struct oplog *log = saving->server->node.log;
-    if (log == NULL || !saving->server->node.log_gates) {
+    const struct oplog *log = node_state(&saving->server->node)->log;
+    if (log == NULL || !node_state(&saving->server->node)->log_gates) {
         return 0;
     }
     uint64_t end = oplog_end_position(log);
@@ -486,6 +488,7 @@ static uint64_t log_grown(const struct saving *saving) {
 /* With the mutex. */
 static enum saving_job job_asked(const struct saving *saving, uint64_t changes, int64_t now_ms) {
     const struct node *node = &saving->server->node;
+    const struct node_state *state = node_state(node);
     uint64_t grown_bytes = log_grown(saving);
     /* What is published may be older than the base. */
     changes = changes > saving->changes_base ? changes - saving->changes_base : 0;
@@ -496,9 +499,9 @@ static enum saving_job job_asked(const struct saving *saving, uint64_t changes, 
                                 .store_bytes = node_heap_bytes(node),
                                 .grown_bytes = grown_bytes,
                                 .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
-                                .is_replica = node->is_replica,
-                                .has_log = node->log != NULL,
-                                .has_log_on = node->log != NULL && node->log_gates,
+                                .is_replica = state->is_replica,
+                                .has_log = state->log != NULL,
+                                .has_log_on = state->log != NULL && state->log_gates,
                             });
 }
 
@@ -512,10 +515,10 @@ void saving_cron(struct saving *saving) {
     pthread_mutex_lock(&saving->mutex);
     saving_disk_cron(saving, now_ms);
     enum saving_job job = job_asked(saving, changes, now_ms);
-    atomic_store(&node->refuses_writes,
-                 atomic_load(&node->lacks_base) ||
-                     saving_rules_refuse_writes(&saving->step, saving_options(saving)));
-    atomic_store(&node->refuses_for_room, saving->step.failed_bytes != 0);
+    node_set_flag(node, NODE_REFUSES_WRITES,
+                  node_has_flag(node, NODE_LACKS_BASE) ||
+                      saving_rules_refuse_writes(&saving->step, saving_options(saving)));
+    node_set_flag(node, NODE_REFUSES_FOR_ROOM, saving->step.failed_bytes != 0);
     pthread_mutex_unlock(&saving->mutex);
     if (job != SAVING_JOBS) {
         saving_request(saving, job);
@@ -524,6 +527,7 @@ void saving_cron(struct saving *saving) {
 
 void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status) {
     const struct node *node = &saving->server->node;
+    const struct node_state *state = node_state(node);
     pthread_mutex_lock(&saving->mutex);
     int64_t now_ms = clock_boot_ms();
     struct saving_tally snapshots = saving_step_tally(&saving->step, true, now_ms);
@@ -545,15 +549,15 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
         .disk_reserve_bytes = saving->disk.reserve_bytes,
         .disk_max = saving->disk.max,
         .undo = saving->undo.figures,
-        .has_log = node->log != NULL && node->log_gates,
+        .has_log = state->log != NULL && state->log_gates,
     };
     pthread_mutex_unlock(&saving->mutex);
-    if (node->cutting != NULL) {
-        status->keys_done = atomic_load(&node->cutting->keys_done);
-        status->writes_held = atomic_load(&node->cutting->writes_held);
+    if (state->cutting != NULL) {
+        status->keys_done = atomic_load(&state->cutting->keys_done);
+        status->writes_held = atomic_load(&state->cutting->writes_held);
     }
     if (status->has_log) {
-        oplog_figures_read(node->log, &status->log);
+        oplog_figures_read(state->log, &status->log);
     }
 }
 

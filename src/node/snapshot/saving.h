@@ -46,7 +46,8 @@ struct served_log {
 /* The node's links to others, as far as saving needs them. */
 struct saving_links {
     void *context;
-    /* Held while a link to a primary appends to node.log, and so while node.log changes. */
+    /* Held while a link to a primary appends to node_state.log, and so while node_state.log
+     * changes. */
     pthread_mutex_t *appending;
     /* All of the data is here: it may be saved. */
     bool (*is_whole)(void *context);

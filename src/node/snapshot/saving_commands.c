@@ -53,7 +53,7 @@ static void save_command(struct session *session) {
  * for. */
 struct blocked *saving_save_after_flush(struct connection *connection) {
     const struct node *node = connection->home->node;
-    if (node->log_gates || node->server->options->server.save.count == 0) {
+    if (node_state(node)->log_gates || node->server->options->server.save.count == 0) {
         return NULL;
     }
     uint64_t number = saving_request(atomic_load(&node->server->saving), SAVING_SNAPSHOT);

@@ -95,7 +95,7 @@ static uint64_t log_end_max(const struct saving *saving, const struct oplog *log
     /* Room that was set aside is there to be written to. */
     uint64_t used = sum_without_window(saving, disk->log_bytes - disk->log_unwritten);
     /* Until it is whole a replica must go on: nothing else would let its log go. */
-    if (atomic_load(&saving->server->node.is_incomplete)) {
+    if (node_has_flag(&saving->server->node, NODE_IS_INCOMPLETE)) {
         return 0;
     }
     if (disk->is_full) {
@@ -107,7 +107,8 @@ static uint64_t log_end_max(const struct saving *saving, const struct oplog *log
 }
 
 bool saving_log_lacks_room(const struct node *node) {
-    return node->log != NULL && node->log_gates && file_lacks_room(oplog_error(node->log));
+    const struct node_state *state = node_state(node);
+    return state->log != NULL && state->log_gates && file_lacks_room(oplog_error(state->log));
 }
 
 /* With the mutex. */
@@ -157,7 +158,7 @@ static void log_bytes_read(struct saving_disk *disk, struct oplog *log) {
 uint64_t saving_disk_used(const struct saving *saving) {
     struct node *node = &saving->server->node;
     struct saving_disk now = saving->disk;
-    log_bytes_read(&now, node->log_memory == NULL ? node->log : NULL);
+    log_bytes_read(&now, node_state(node)->log_memory == NULL ? node_state(node)->log : NULL);
     return sum_of(&now, now.log_bytes);
 }
 
@@ -168,7 +169,7 @@ static bool wants_look(struct saving *saving, int64_t now_ms) {
     bool is_short = disk->max != SAVING_DISK_NO_MAX &&
                     sum_of(disk, disk->log_bytes) >= part(disk->max, PARTS_SHORT);
     bool is_over = disk->divergence_max != 0 && disk->divergence_bytes > disk->divergence_max;
-    bool has_reserve = disk->reserve_bytes != 0 || !saving->server->node.log_gates;
+    bool has_reserve = disk->reserve_bytes != 0 || !node_state(&saving->server->node)->log_gates;
     bool is_soon = is_new || is_short || is_over || !has_reserve;
     int64_t pause_ms = is_soon ? DISK_LOOK_MS : DISK_LOOK_IDLE_MS;
     if (now_ms - disk->looked_ms < pause_ms) {
@@ -182,7 +183,7 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
     struct node *node = &saving->server->node;
     struct saving_disk *disk = &saving->disk;
     const struct server_options *options = saving_options(saving);
-    struct oplog *log = node->log_memory == NULL ? node->log : NULL;
+    struct oplog *log = node_state(node)->log_memory == NULL ? node_state(node)->log : NULL;
     bool was_at_max = node_log_is_at_max(node);
     disk->max = max_of(options, disk->file_system_bytes);
     disk->divergence_max = (uint64_t)options->divergence_size_max;

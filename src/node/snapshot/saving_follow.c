@@ -198,11 +198,11 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
 static void attach(struct saving *saving, struct oplog *log) {
     struct node *node = &saving->server->node;
     pthread_mutex_lock(saving->links.appending);
-    node->log = log;
+    node_state_writable(node)->log = log;
     replication_set_log(saving->server->replication, log);
-    node->log_memory =
+    node_state_writable(node)->log_memory =
         log != NULL && saving->log_kind == SAVING_LOG_MEMORY ? saving->log_folder : NULL;
-    node->log_gates = log != NULL && saving->log_kind == SAVING_LOG_KEPT;
+    node_state_writable(node)->log_gates = log != NULL && saving->log_kind == SAVING_LOG_KEPT;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         node->workers[i]->appended = 0;
         gate_configure(node->workers[i]);

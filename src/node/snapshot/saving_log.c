@@ -78,7 +78,7 @@ static struct log_place place_of_next(const struct log_switch *change) {
                                      .origin = oplog_origin(change->old),
                                      .end = oplog_end_position(change->old)};
     }
-    return log_place_next(&before, saving->server->node.is_replica);
+    return log_place_next(&before, node_state(&saving->server->node)->is_replica);
 }
 
 static struct oplog *open_next(const struct log_switch *change, const struct log_place *place,
@@ -100,12 +100,14 @@ static struct oplog *open_next(const struct log_switch *change, const struct log
  * log's memory must not seem to be data until it is freed: that would evict keys. */
 static void attach(const struct log_switch *change, struct oplog *log) {
     struct node *node = &change->saving->server->node;
-    atomic_store(&node->former_log_bytes, change->old == NULL ? 0 : node_log_memory_all(node));
+    atomic_store(&node->counters.former_log_bytes,
+                 change->old == NULL ? 0 : node_log_memory_all(node));
     bool goes_on = change->old != NULL && log != NULL;
-    node->log = log;
+    node_state_writable(node)->log = log;
     replication_set_log(change->saving->server->replication, log);
-    node->log_memory = change->kind == SAVING_LOG_MEMORY ? change->folder : NULL;
-    node->log_gates = false;
+    node_state_writable(node)->log_memory =
+        change->kind == SAVING_LOG_MEMORY ? change->folder : NULL;
+    node_state_writable(node)->log_gates = false;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (!goes_on) {
             node->workers[i]->appended = 0;
@@ -115,11 +117,11 @@ static void attach(const struct log_switch *change, struct oplog *log) {
     }
 }
 
-/* Under a stop, while no link appends to node.log. */
+/* Under a stop, while no link appends to node_state.log. */
 static void switch_locked(struct log_switch *change) {
     struct saving *saving = change->saving;
     struct node *node = &saving->server->node;
-    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+    for (uint32_t i = 0; node_state(node)->log != NULL && i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
     struct oplog *next = NULL;
@@ -175,7 +177,7 @@ static int close_old(const struct log_switch *change) {
     change->saving->history = oplog_origin(change->old).history;
     int error = oplog_close(change->old);
     folder_close(change->saving, change->old_folder, change->old_kind);
-    atomic_store(&change->saving->server->node.former_log_bytes, 0);
+    atomic_store(&change->saving->server->node.counters.former_log_bytes, 0);
     return error;
 }
 
@@ -270,7 +272,7 @@ void saving_log_trim(struct saving *saving) {
 static void let_log_gate(void *context) {
     struct saving *saving = context;
     oplog_set_sync(saving->log, saving_sync(saving_options(saving)));
-    saving->server->node.log_gates = true;
+    node_state_writable(&saving->server->node)->log_gates = true;
     for (uint32_t i = 0; i < saving->server->node.worker_count; i++) {
         gate_follow(saving->server->node.workers[i]);
     }

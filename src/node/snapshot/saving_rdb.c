@@ -24,6 +24,7 @@
 #include <time.h>
 
 void saving_rdb_terms_read(const struct server *server, struct saving_rdb_terms *terms) {
+    ASSERT(node_is_stopped(&server->node));
     terms->options = server->options->store; /* Plain numbers. */
     terms->compresses = server->options->server.rdbcompression;
     terms->has_checksum = server->options->server.rdbchecksum;

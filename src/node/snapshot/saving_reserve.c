@@ -189,7 +189,7 @@ void saving_reserve_lend(struct saving *saving) {
 /* With the mutex. */
 static void describe(const struct saving *saving, struct buffer *text) {
     const struct saving_disk *disk = &saving->disk;
-    const struct oplog *log = saving->server->node.log;
+    const struct oplog *log = node_state(&saving->server->node)->log;
     bool is_full = disk->is_full || saving_log_lacks_room(&saving->server->node);
     bool may_delete =
         is_full ? !disk->is_used_up : log != NULL && oplog_end_position(log) < disk->short_end;

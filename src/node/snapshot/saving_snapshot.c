@@ -35,7 +35,8 @@ static void begin_image(void *context) {
         gate_append(node->workers[i]);
     }
     saving->begin_history = oplog_origin(saving->log).history;
-    saving->begin = node->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
+    saving->begin =
+        node_state(node)->is_replica ? applying_drain(node) : oplog_end_position(saving->log);
     const char *dir = saving_options(saving)->dir;
     saving_file_name(saving_options(saving)->dbfilename, saving->name);
     if (saving->job == SAVING_COPY) {

@@ -48,7 +48,7 @@ static const char *refusal_of(const struct node *node, const struct undo_request
     if (request->kind != UNDO_HISTORY && request->wish.time_ms > clock_wall_ms()) {
         return "ERR The time is in the future by this node's clock";
     }
-    return node->log != NULL && node->log_gates
+    return node_state(node)->log != NULL && node_state(node)->log_gates
                ? NULL
                : "ERR This node keeps no log of its changes: UNDO needs appendonly yes";
 }

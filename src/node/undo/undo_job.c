@@ -38,10 +38,11 @@ static bool copy_arguments(struct undo_job *job) {
 
 static void read_node(struct undo_job *job) {
     const struct node *node = &job->server->node;
+    const struct node_state *state = node_state(node);
     job->options = job->server->options->store; /* Plain numbers. */
     job->compresses = job->server->options->server.rdbcompression;
-    job->log_end = node->log == NULL ? 0 : oplog_end_position(node->log);
-    job->demotions = node->demotions;
+    job->log_end = state->log == NULL ? 0 : oplog_end_position(state->log);
+    job->demotions = state->demotions;
     job->request.wish.wants_slots = node->cluster != NULL;
     notes_whole_slots(node, &job->whole);
     if (node->cluster == NULL) {

@@ -83,7 +83,7 @@ static const char *obstacle_of(const struct worker *worker) {
     if (worker->log_has_failed || node_log_is_at_max(node)) {
         return "the log has no room, or cannot be written";
     }
-    if (atomic_load(&node->refuses_writes)) {
+    if (node_has_flag(node, NODE_REFUSES_WRITES)) {
         return "writes are refused after a failed snapshot";
     }
     return admission_has_replicas(node) ? NULL : "there are not enough good replicas";
@@ -102,7 +102,7 @@ static enum difference_permit ask_for_room(struct lane *lane, size_t growth_byte
         removal_has_room_for(worker, growth_bytes + spare_bytes(worker->node))) {
         return DIFFERENCE_GO;
     }
-    return list_is_empty(&worker->store->graveyard)
+    return list_is_empty(&worker_store(worker)->graveyard)
                ? DIFFERENCE_REFUSE
                : wait_for(lane, "deleted keys are being freed");
 }
@@ -170,7 +170,7 @@ static void check_slots(const struct lane *lane) {
     const struct slot_set *chosen = &job->request.choice.slots;
     for (uint32_t slot = past->slot_first;
          (slot = slot_set_next(chosen, slot)) < past->slot_first + past->slot_count; slot++) {
-        if (store_owns(worker->store, (uint16_t)slot) &&
+        if (store_owns(worker_store(worker), (uint16_t)slot) &&
             !notes_is_whole_slot(worker->node, (uint16_t)slot)) {
             leave_slot(job, (uint16_t)slot);
         }
@@ -184,7 +184,7 @@ static enum difference_status compare(struct lane *lane) {
         lane->difference = difference_new(&(struct difference_plan){
             .part = lane->lanes->part,
             .choice = &job->request.choice,
-            .store = worker->store,
+            .store = worker_store(worker),
             .moment_ms = job->request.wish.time_ms,
             .writes = job->request.kind == UNDO_APPLY,
             .caller = {.context = lane, .enter = enter, .write = permit_write, .found = count_key},
@@ -206,11 +206,12 @@ static enum difference_status compare(struct lane *lane) {
 
 static enum difference_status confirm(struct lane *lane) {
     const struct node *node = lane->task.worker->node;
-    if (node->log == NULL || lane->appended == 0) {
+    const struct node_state *state = node_state(node);
+    if (state->log == NULL || lane->appended == 0) {
         return DIFFERENCE_DONE;
     }
-    const bool is_synced = node->log_gates && oplog_syncs_always(node->log);
-    if (node->log_gates && oplog_safe_position(node->log) < lane->appended) {
+    const bool is_synced = state->log_gates && oplog_syncs_always(state->log);
+    if (state->log_gates && oplog_safe_position(state->log) < lane->appended) {
         lane->obstacle = "the log cannot be written";
     } else if (quorum_position(&node->quorum, quorum_gate_members(node) - 1, is_synced) <
                lane->appended) {
@@ -267,7 +268,8 @@ static bool lane_step(struct store_task *task) {
     if (!is_busy(lane)) {
         return false;
     }
-    if (job->request.kind == UNDO_APPLY && task->worker->node->demotions != job->demotions) {
+    if (job->request.kind == UNDO_APPLY &&
+        node_state(task->worker->node)->demotions != job->demotions) {
         undo_job_fail(job, "the node has become a replica meanwhile");
     }
     enum difference_status status = DIFFERENCE_DONE;

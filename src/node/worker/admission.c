@@ -258,7 +258,8 @@ static unsigned flags_of(const struct worker *worker, const struct connection *c
 
 /* CLIENT PAUSE is on, and holds it. */
 static bool is_paused_for(const struct worker *worker, unsigned flags) {
-    return atomic_load_explicit(&worker->node->pause_mode, memory_order_relaxed) == PAUSE_ALL ||
+    return atomic_load_explicit(&node_state(worker->node)->pause_mode, memory_order_relaxed) ==
+               PAUSE_ALL ||
            (flags & WRITES) != 0;
 }
 
@@ -300,8 +301,8 @@ int64_t admission_heard_from_ms(const struct node *node) {
 /* Most starts are short: who comes then waits for their end instead of being refused. */
 static bool waits_for_loading(const struct worker *worker, const struct command_entry *entry) {
     const struct node *node = worker->node;
-    return atomic_load(&node->is_loading) && (entry->command->flags & COMMAND_LOADING) == 0 &&
-           clock_monotonic_us() < node->loading_refuses_from_us;
+    return node_has_flag(node, NODE_IS_LOADING) && (entry->command->flags & COMMAND_LOADING) == 0 &&
+           clock_monotonic_us() < node_state(node)->loading_refuses_from_us;
 }
 
 /* CLIENT CAPA redirect. True: the reply sends the client to the primary. EXEC has that error as its
@@ -340,7 +341,7 @@ static bool refuse_as_replica(struct worker *worker, struct connection *connecti
     } else if ((flags & COMMAND_STALE) == 0 && admission_is_cut_off(node)) {
         refusal =
             (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? STALE_IN_SCRIPT : ADMISSION_CUT_OFF;
-    } else if (atomic_load(&node->is_incomplete) && (flags & COMMAND_LOADING) == 0 &&
+    } else if (node_has_flag(node, NODE_IS_INCOMPLETE) && (flags & COMMAND_LOADING) == 0 &&
                !holds_for(connection, entry, runs_while_incomplete)) {
         refusal = LOADING;
     }
@@ -363,8 +364,9 @@ static bool writes_have_rule(const struct connection *connection, const struct c
 static bool may_delete(const struct node *node, const struct connection *connection,
                        const struct command_entry *entry) {
     return writes_have_rule(connection, entry, RULE_DELETES) &&
-           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) || node->log == NULL ||
-            oplog_end_position(node->log) < atomic_load(&node->deletions_end));
+           (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) ||
+            node_state(node)->log == NULL ||
+            oplog_end_position(node_state(node)->log) < atomic_load(&node->deletions_end));
 }
 
 static void refuse_for_room(struct worker *worker, struct connection *connection,
@@ -382,8 +384,9 @@ static void refuse_for_room(struct worker *worker, struct connection *connection
 static bool refuse_for_state(struct worker *worker, struct connection *connection,
                              const struct command_entry *entry, unsigned flags) {
     const struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
     bool is_write = (flags & COMMAND_WRITE) != 0;
-    if (atomic_load(&node->is_loading)) {
+    if (node_has_flag(node, NODE_IS_LOADING)) {
         if ((flags & COMMAND_LOADING) != 0) {
             return false;
         }
@@ -397,7 +400,8 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
         return false;
     }
     bool deletes = may_delete(node, connection, entry);
-    if (atomic_load(&node->refuses_writes) && !(deletes && atomic_load(&node->refuses_for_room))) {
+    if (node_has_flag(node, NODE_REFUSES_WRITES) &&
+        !(deletes && node_has_flag(node, NODE_REFUSES_FOR_ROOM))) {
         admission_reject(worker, connection, entry, SNAPSHOT_FAILED);
         return true;
     }
@@ -405,7 +409,7 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
         refuse_for_room(worker, connection, entry);
         return true;
     }
-    int error = node->log == NULL || !node->log_gates ? 0 : oplog_error(node->log);
+    int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
     if (error == 0 || (deletes && file_lacks_room(error))) {
         bool is_refused = is_write && !admission_has_replicas(node);
         if (is_refused) {
@@ -491,13 +495,14 @@ static enum admission for_moves(struct worker *worker, struct connection *connec
 static enum admission for_keyed_refusal(struct worker *worker, struct connection *connection,
                                         const struct request *request) {
     const struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
     const struct command_entry *entry = request->command;
-    const bool is_loading = atomic_load(&node->is_loading);
-    if (node->busy_error != NULL) {
-        admission_reject(worker, connection, entry, node->busy_error);
+    const bool is_loading = node_has_flag(node, NODE_IS_LOADING);
+    if (state->busy_error != NULL) {
+        admission_reject(worker, connection, entry, state->busy_error);
         return ADMISSION_REFUSED;
     }
-    if (is_loading && clock_monotonic_us() < node->loading_refuses_from_us) {
+    if (is_loading && clock_monotonic_us() < state->loading_refuses_from_us) {
         return held_for(worker, WAIT_FOR_LOADING);
     }
     if (is_loading) {
@@ -598,6 +603,28 @@ static inline enum admission for_features(struct worker *worker, struct connecti
 
 /* ---- the decision ---- */
 
+/* Causes of refusals that change only under a stop, or on the worker's own thread. */
+static bool has_steady_cause(const struct worker *worker) {
+    const struct node *node = worker->node;
+    return node_is_led(node) || node_state(node)->busy_error != NULL ||
+           node->options->min_replicas_to_write > 0 || worker->lacks_lease;
+}
+
+/* Causes that another thread may bring about at any moment. */
+static bool has_sudden_cause(const struct node *node) {
+    return node_flags_refuse(node) || node_log_is_at_max(node) ||
+           (node_state(node)->log != NULL && oplog_error(node_state(node)->log) != 0) ||
+           key_holds_any(node);
+}
+
+void admission_refresh(struct worker *worker) {
+    worker->private_may_refuse = has_steady_cause(worker) || has_sudden_cause(worker->node);
+}
+
+bool admission_is_fresh(const struct worker *worker) {
+    return worker->private_may_refuse || !has_steady_cause(worker);
+}
+
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request) {
     const struct command_entry *entry = request->command;
@@ -619,10 +646,10 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (UNLIKELY(is_suspended(worker, connection, request))) {
         return ADMISSION_SUSPENDED;
     }
-    if (LIKELY(!worker->may_refuse)) {
+    if (LIKELY(!admission_may_refuse(worker))) {
         return for_features(worker, connection, request);
     }
-    const char *busy_error = worker->node->busy_error;
+    const char *busy_error = node_state(worker->node)->busy_error;
     if (UNLIKELY(busy_error != NULL)) {
         if (holds_for(connection, entry, runs_while_busy)) {
             return ADMISSION_GRANTED;
@@ -634,7 +661,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
         return held_for(worker, WAIT_FOR_LOADING);
     }
     if (UNLIKELY(worker->lacks_lease) && needs_lease(connection, entry) &&
-        !atomic_load(&worker->node->is_loading)) {
+        !node_has_flag(worker->node, NODE_IS_LOADING)) {
         enum admission admission = without_lease(worker, connection, entry);
         if (admission != ADMISSION_GRANTED) {
             return admission;
@@ -652,7 +679,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
 bool admission_may_serve(const struct worker *worker, const struct queued_command *command) {
     const struct command *row = command->command->command;
     /* A former primary of a cluster keeps its blocked writes until a map names the successor. */
-    const bool has_made_way = worker->node->cluster != NULL && worker->node->is_replica;
+    const bool has_made_way = worker->node->cluster != NULL && node_state(worker->node)->is_replica;
     bool is_held =
         worker->lacks_lease || (worker->is_paused && is_paused_for(worker, row->flags)) ||
         ((worker->log_has_failed || has_made_way) && (row->flags & WRITES) != 0) ||
@@ -712,7 +739,7 @@ static bool has_level(struct worker *worker, struct connection *connection,
 bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script) {
-    if (UNLIKELY(worker->may_refuse) && !script->has_written &&
+    if (UNLIKELY(admission_may_refuse(worker)) && !script->has_written &&
         refuse_for_state(worker, connection, command->command, command->command->command->flags)) {
         return false;
     }

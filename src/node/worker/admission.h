@@ -24,6 +24,21 @@ enum admission {
 #define ADMISSION_CUT_OFF                                                                          \
     "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
 
+/* Finds out whether the node's state may refuse or hold any command, and notes that for
+ * admission_may_refuse(). No other function writes the note. Each tick begins with this call, and a
+ * worker repeats it after a change of its own. So a change by another thread counts from the next
+ * tick on. */
+void admission_refresh(struct worker *worker);
+
+/* False: the node's state refuses and holds nothing, and admission need not look at it. */
+static inline bool admission_may_refuse(const struct worker *worker) {
+    return worker->private_may_refuse;
+}
+
+/* False: the role, an option or a busy script refuses commands, and admission_refresh() was not
+ * called since. For assertions. */
+bool admission_is_fresh(const struct worker *worker);
+
 /* Whatever can refuse or hold a data command here must also make admission_is_plain() false. */
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request);
@@ -42,9 +57,11 @@ static inline bool admission_is_plain(const struct worker *worker,
                                       const struct request *request) {
     const struct command_entry *entry = request->command;
     const struct node *node = worker->node;
+    ASSERT_IN_TESTS(admission_is_fresh(worker));
     return entry != NULL && entry->is_plain &&
            command_arity_fits(entry->command, request->args_count) &&
-           admission_has_plain_client(connection) && !worker->is_paused && !worker->may_refuse &&
+           admission_has_plain_client(connection) && !worker->is_paused &&
+           !admission_may_refuse(worker) &&
            entry->command->features <=
                atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
            (node->cluster == NULL ||
@@ -58,7 +75,7 @@ bool admission_queue_relies_on_lease(const struct worker *worker,
 /* A replica that must not answer with data that may be old: ADMISSION_CUT_OFF. */
 static inline bool admission_is_cut_off(const struct node *node) {
     return node_is_led(node) && !node->options->replica_serve_stale_data &&
-           atomic_load(&node->is_cut_off);
+           node_has_flag(node, NODE_IS_CUT_OFF);
 }
 
 /* As many replicas as min-replicas-to-write asks for were heard within min-replicas-max-lag. */

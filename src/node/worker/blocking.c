@@ -26,9 +26,9 @@ void blocking_begin(struct connection *connection, struct blocked *blocked) {
         blocked->due_us = DEADLINE_NEVER;
         return;
     }
-    atomic_fetch_add(&node->blocked_clients, 1);
+    atomic_fetch_add(&node->counters.blocked_clients, 1);
     if (blocked->due_us != DEADLINE_NEVER) {
-        atomic_fetch_add(&node->blocked_with_timeout, 1);
+        atomic_fetch_add(&node->counters.blocked_with_timeout, 1);
     }
     if (blocked->kind->is_there != NULL) {
         gate_await_begin(node);
@@ -111,8 +111,9 @@ void blocking_forget(struct connection *connection) {
         return;
     }
     if (!blocking_is_for_job(blocked)) {
-        atomic_fetch_sub(&home->node->blocked_clients, 1);
-        atomic_fetch_sub(&home->node->blocked_with_timeout, blocked->due_us != DEADLINE_NEVER);
+        atomic_fetch_sub(&home->node->counters.blocked_clients, 1);
+        atomic_fetch_sub(&home->node->counters.blocked_with_timeout,
+                         blocked->due_us != DEADLINE_NEVER);
         if (blocked->kind->is_there != NULL) {
             gate_await_end(home->node);
         }
@@ -165,6 +166,7 @@ static bool follows_map(const struct node *node, const struct blocked *blocked) 
 }
 
 void blocking_end_all(struct node *node) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);

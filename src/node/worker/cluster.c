@@ -556,6 +556,7 @@ static void redirect_blocked(const struct cluster *cluster, struct connection *c
 }
 
 void cluster_redirect_blocked(const struct cluster *cluster, const struct node *node) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);

@@ -47,7 +47,7 @@ static uint64_t redacted_of(const struct worker *worker, const struct queued_com
 
 static void tell_monitors(struct worker *worker, const struct connection *connection,
                           const struct queued_command *command) {
-    if (atomic_load(&worker->node->monitors) == 0) {
+    if (atomic_load(&worker->node->counters.monitors) == 0) {
         worker_configure_notes(worker); /* The last monitor may have gone. */
     } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
         monitor_feed(worker, connection, command, redacted_of(worker, command));
@@ -145,6 +145,9 @@ static bool run_session(struct worker *worker, struct connection *connection,
     struct slot_script script = slot_load_begin_script(worker, command);
     *session = session_of(worker, connection, command);
     command->command->command->session(session);
+    if ((command->command->command->flags & COMMAND_ALL_WORKERS) != 0) {
+        admission_refresh(worker); /* REPLICAOF and CONFIG SET count for the next request. */
+    }
     if (session->waits || session->needs_stop || session->blocked != NULL) {
         return false;
     }
@@ -523,7 +526,7 @@ static bool notes_own_wait(const struct command_entry *entry) {
 static inline bool serves_under_lease(const struct worker *worker) {
     const struct node *node = worker->node;
     return UNLIKELY(node->cluster != NULL) && node->cluster->is_primary &&
-           (LIKELY(!worker->lacks_lease) || !atomic_load(&node->is_loading));
+           (LIKELY(!worker->lacks_lease) || !node_has_flag(node, NODE_IS_LOADING));
 }
 
 /* Notes what the reply of EXEC has to wait for: as much as the queued commands would alone, and the

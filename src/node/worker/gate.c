@@ -15,7 +15,7 @@ bool gate_is_write(const struct call *call) {
 }
 
 static void note_slot(struct worker *worker, uint16_t slot) {
-    uint64_t *changed = &worker->node->slots[slot].changed;
+    uint64_t *changed = &node_slot_writable(worker->node, slot)->changed;
     if (*changed != GATE_SLOT_OPEN) {
         *changed = GATE_SLOT_OPEN;
         worker->changed_slots[worker->changed_count++] = slot;
@@ -50,7 +50,7 @@ static void record(void *context, const struct call *call, const struct place *p
 static void record_of_replica(void *context, const struct call *call, const struct place *place,
                               const struct effect *effect) {
     const struct worker *worker = context;
-    if (worker->node->log != NULL && !worker->node->is_replica) {
+    if (node_state(worker->node)->log != NULL && !node_state(worker->node)->is_replica) {
         record(context, call, place, effect);
     }
     if (place != NULL && !call->is_of_primary) {
@@ -59,10 +59,11 @@ static void record_of_replica(void *context, const struct call *call, const stru
 }
 
 void gate_configure(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     struct call_observer *observer = &worker->executor.environment.observer;
     observer->context = worker;
-    observer->effect = worker->node->log == NULL ? NULL : record;
-    observer->databases = worker->node->log == NULL ? NULL : notes_count_databases;
+    observer->effect = node_state(worker->node)->log == NULL ? NULL : record;
+    observer->databases = node_state(worker->node)->log == NULL ? NULL : notes_count_databases;
     if (node_is_led(worker->node)) {
         observer->effect = record_of_replica;
     } else {
@@ -70,15 +71,17 @@ void gate_configure(struct worker *worker) {
     }
     ASSERT(worker->changed_count == 0 && !worker->has_changed_all);
     struct node *node = worker->node;
-    const struct store *store = worker->store;
+    const struct node_state *state = node_state(node);
+    const struct store *store = worker_store(worker);
     worker->locks.changed = 0;
     for (uint32_t i = 0; i < store->slot_count; i++) {
-        node->slots[store->slot_first + i].changed = 0;
+        node_slot_writable(node, (uint16_t)(store->slot_first + i))->changed = 0;
     }
-    node->all_changed = node->log == NULL ? 0 : oplog_end_position(node->log);
+    node_state_writable(node)->all_changed =
+        state->log == NULL ? 0 : oplog_end_position(state->log);
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
-        connection->last_change = connection->last_change == 0 ? 0 : node->all_changed;
+        connection->last_change = connection->last_change == 0 ? 0 : state->all_changed;
     }
     quorum_gate_void(worker);
     read_leases_follow_log(node);
@@ -102,37 +105,38 @@ static void settle(struct worker *worker, uint64_t position) {
     worker->group_is_open = false;
     worker->appended = position;
     for (uint32_t i = 0; i < worker->changed_count; i++) {
-        node->slots[worker->changed_slots[i]].changed = position;
+        node_slot_writable(node, worker->changed_slots[i])->changed = position;
     }
     worker->changed_count = 0;
     if (UNLIKELY(worker->has_changed_all)) {
         worker->has_changed_all = false;
-        node->all_changed = position;
+        node_state_writable(node)->all_changed = position;
     }
 }
 
 void gate_add(struct worker *worker) {
     if (oplog_batch_bytes(&worker->batch) != 0) {
-        settle(worker, oplog_add(worker->node->log, &worker->batch));
+        settle(worker, oplog_add(node_state(worker->node)->log, &worker->batch));
     }
 }
 
 /* The worker may write the frame itself. If the disk stalls it there, no gate sees the wait. */
 void gate_append(struct worker *worker) {
     struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
     bool has_effects = oplog_batch_bytes(&worker->batch) != 0;
     if (!has_effects &&
-        (node->log == NULL || LIKELY(worker->appended <= oplog_end_position(node->log)))) {
+        (state->log == NULL || LIKELY(worker->appended <= oplog_end_position(state->log)))) {
         return;
     }
     int64_t began_us = clock_coarse_us();
     if (has_effects) {
-        settle(worker, oplog_append(node->log, &worker->batch, OPLOG_NOW));
+        settle(worker, oplog_append(state->log, &worker->batch, OPLOG_NOW));
     } else {
-        oplog_seal(node->log, OPLOG_NOW);
+        oplog_seal(state->log, OPLOG_NOW);
     }
     int64_t took_us = clock_coarse_us() - began_us;
-    if (UNLIKELY(took_us > WAITS_STALL_US) && node->log_gates) {
+    if (UNLIKELY(took_us > WAITS_STALL_US) && state->log_gates) {
         waits_count_stall(worker, took_us);
     }
     if (node->worker_count == 1) {
@@ -170,18 +174,18 @@ void gate_await_end(struct node *node) {
 }
 
 static bool log_gates(const struct node *node) {
-    return node->log != NULL && node->log_gates;
+    return node_state(node)->log != NULL && node_state(node)->log_gates;
 }
 
 static bool may_leave(const struct worker *worker, const struct connection *connection) {
-    const struct oplog *log = worker->node->log;
+    const struct oplog *log = node_state(worker->node)->log;
     return LIKELY(oplog_safe_position(log) >= connection->gate) ||
            ((connection->flags & CONNECTION_HAS_WRITTEN) == 0 && oplog_error(log) != 0);
 }
 
 /* Output waits for the log. Answers its error once that is so old that who waits is told, or 0. */
 static int due_error(struct worker *worker) {
-    int error = log_gates(worker->node) ? oplog_error(worker->node->log) : 0;
+    int error = log_gates(worker->node) ? oplog_error(node_state(worker->node)->log) : 0;
     if (error == 0) {
         worker->gated_due_us = DEADLINE_NEVER;
         return 0;

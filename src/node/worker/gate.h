@@ -20,7 +20,8 @@
  * here, and is written first when the disk takes writes again. That goes for all answers of one
  * pipeline that wait together.
  *
- * node->log is NULL while nothing reads a log. It is set and cleared under a stop of all workers.
+ * node_state.log is NULL while nothing reads a log. It is set and cleared under a stop of all
+ * workers.
  */
 #ifndef TARN_WORKER_GATE_H
 #define TARN_WORKER_GATE_H
@@ -30,8 +31,8 @@
 /* Shorter troubles of the disk are not told to those whose changes are under way. */
 #define GATE_FAILURE_MS 1000
 
-/* Has this worker's effects recorded, or not, as node->log says, whose positions may be of another
- * log than before. Under a stop, for each worker. */
+/* Has this worker's effects recorded, or not, as node_state.log says, whose positions may be of
+ * another log than before. Under a stop, for each worker. */
 void gate_configure(struct worker *worker);
 
 /* The effects to come are not of the group of those before: another request, another key that
@@ -56,12 +57,12 @@ void gate_await_end(struct node *node);
 
 /* Others may have appended what this worker's replies show from here on. */
 static inline void gate_follow(struct worker *worker) {
-    if (worker->node->log != NULL) {
-        worker->appended = oplog_open_position(worker->node->log);
+    if (node_state(worker->node)->log != NULL) {
+        worker->appended = oplog_open_position(node_state(worker->node)->log);
     }
 }
 
-/* In node.slots, changed: by the worker that has the store, and not in the log yet. */
+/* In node_slot(), changed: by the worker that has the store, and not in the log yet. */
 #define GATE_SLOT_OPEN UINT64_MAX
 
 static inline void gate_raise(struct connection *connection, uint64_t position) {
@@ -74,11 +75,13 @@ static inline void gate_raise(struct connection *connection, uint64_t position) 
 static inline void gate_look(const struct worker *worker, struct connection *connection,
                              uint16_t slot) {
     const struct node *node = worker->node;
-    uint64_t changed = node->slots[slot].changed;
+    uint64_t changed = node_slot(node, slot)->changed;
     if (changed == GATE_SLOT_OPEN || worker->has_changed_all) {
         connection->flags |= CONNECTION_FOLLOWS;
     } else {
-        gate_raise(connection, changed > node->all_changed ? changed : node->all_changed);
+        gate_raise(connection, changed > node_state(node)->all_changed
+                                   ? changed
+                                   : node_state(node)->all_changed);
     }
 }
 

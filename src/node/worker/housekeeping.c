@@ -95,20 +95,20 @@ static void publish_counters(struct worker *worker) {
 
 /* Whether the next tick is to go on with the store's housekeeping at once. */
 static bool has_chores(const struct worker *worker) {
-    return !list_is_empty(&worker->store->graveyard) || worker->evicts_on ||
-           serving_is_due(worker) || cutting_has_work(worker) || loading_has_work(worker) ||
+    return !list_is_empty(&worker_store(worker)->graveyard) || worker->evicts_on ||
+           serving_is_due(worker) || cutting_has_work(worker) || worker_has_loader(worker) ||
            digesting_has_work(worker);
 }
 
 void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     if (UNLIKELY(worker->node->worker_count > 1) &&
-        !locks_take_own(worker, is_urgent || worker->cut != NULL || worker->loader != NULL)) {
+        !locks_take_own(worker, is_urgent || worker_has_cut(worker) || worker_has_loader(worker))) {
         return;
     }
-    if (!list_is_empty(&worker->store->graveyard)) {
-        store_bury_step(worker->store, TICK_BURIED_ELEMENTS_MAX);
+    if (!list_is_empty(&worker_store(worker)->graveyard)) {
+        store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
     }
-    if (UNLIKELY(atomic_load_explicit(&worker->node->is_loading, memory_order_relaxed))) {
+    if (UNLIKELY(node_has_flag(worker->node, NODE_IS_LOADING))) {
         loading_step(worker);
     } else if (LIKELY(!worker->log_has_failed)) {
         removal_expire_step(worker);
@@ -117,8 +117,8 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
             moved_slots_step(worker);
         }
     }
-    shapes_fit(&worker->store->shapes, worker->store->heap.used_bytes);
-    tracking_step(worker, worker->store);
+    shapes_fit(&worker_store(worker)->shapes, worker_store(worker)->heap.used_bytes);
+    tracking_step(worker, worker_store(worker));
     if (!digesting_step(worker)) {
         cutting_step(worker);
     }

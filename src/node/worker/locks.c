@@ -1,6 +1,7 @@
 #define _GNU_SOURCE 1
 
 #include "node/worker/locks.h"
+#include "node/worker/admission.h"
 
 #include "base/io/clock.h"
 #include "node/worker/gate.h"
@@ -26,6 +27,14 @@ static void pause_processor(void) {
 #endif
 }
 
+void locks_begin_thread(struct worker *worker) {
+    worker->locks.thread = (uintptr_t)pthread_self();
+}
+
+bool locks_is_own_thread(const struct worker *worker) {
+    return worker->locks.thread == (uintptr_t)pthread_self();
+}
+
 void locks_begin_tick(struct worker *worker) {
     worker->locks.is_contended = false;
     worker->locks.still_waits = false;
@@ -41,7 +50,7 @@ bool locks_is_stalled(const struct worker *worker) {
 
 /* The worker has just locked the owner's store. Takes over what it must know of that store. */
 static void enter(struct worker *worker, struct worker *owner) {
-    struct store *store = owner->store;
+    struct store *store = worker_store(owner);
     worker->locks.taken |= worker_bit(owner);
     worker->locks.usable |= worker_bit(owner);
     worker->locks.borrowed += owner != worker;
@@ -57,13 +66,15 @@ static void enter(struct worker *worker, struct worker *owner) {
         store->watches.alarm = &worker->may_hold;
     }
     worker->may_hold |= store->open_cut != NULL || !list_is_empty(&store->watches.ready);
-    worker->may_refuse |= key_holds_any(worker->node);
+    if (UNLIKELY(key_holds_any(worker->node))) {
+        admission_refresh(worker); /* The store's last holder may have held a key. */
+    }
     notices_receive(worker); /* Events of the store's earlier changes come before the next ones. */
 }
 
 /* Unlocks the owner's store, and wakes the owner if it waits for the store or has work in it. */
 static void leave(struct worker *worker, struct worker *owner) {
-    const struct store *store = owner->store;
+    const struct store *store = worker_store(owner);
     bool has_chores = !list_is_empty(&store->graveyard) || !list_is_empty(&store->watches.ready);
     tick_work_leave(&worker->work, store);
     removal_note_keys(owner);
@@ -94,6 +105,14 @@ static bool lock(struct worker *worker, struct worker *owner) {
 static struct worker *holder_of(const struct worker *owner) {
     unsigned state = atomic_load_explicit(&owner->locks.state, memory_order_relaxed);
     return (state & LOCKS_HOLDER) == 0 ? NULL : owner->node->workers[(state & LOCKS_HOLDER) - 1];
+}
+
+bool locks_is_held(const struct node *node, uint32_t store_index) {
+    if (node_is_stopped(node)) {
+        return true;
+    }
+    const struct worker *holder = holder_of(node->workers[store_index]);
+    return holder != NULL && locks_is_own_thread(holder);
 }
 
 /* Whether a short wait for the owner's store is of no use. */
@@ -136,7 +155,7 @@ static bool spin(struct worker *worker, struct worker *owner, int64_t time_us, b
 /* Waits for the end of the holder's group, unless another worker waits already. Two workers that
  * take turns lose less than two that lock each request. */
 static bool await_group(struct worker *worker, struct worker *owner) {
-    atomic_uint *waiters = &worker->node->lock_waiters;
+    atomic_uint *waiters = &worker->node->counters.lock_waiters;
     bool is_locked = atomic_fetch_add(waiters, 1) == 0 && spin(worker, owner, GROUP_US, false);
     atomic_fetch_sub(waiters, 1);
     return is_locked;

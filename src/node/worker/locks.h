@@ -5,7 +5,8 @@
  *
  * Rules
  *  1. A worker touches only the stores in `usable`. That goes for its own store, too, and for the
- *     state that belongs to a store, such as its cut.
+ *     state that belongs to a store, such as its cut. Test builds assert this in worker_store(),
+ *     worker_store_state() and node_slot().
  *  2. Before a store is released, the effects on it go to the log's open frame, and its key events
  *     to the listeners' workers. So log and listeners get the changes of a key in their order.
  *  3. Nobody waits for a lock for long, so there is no deadlock. A request that finds its store
@@ -33,6 +34,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct node;
 struct worker;
 
 /* The state of a lock: the index of the worker that has it plus one, or 0; and one flag. */
@@ -48,6 +50,7 @@ struct locks {
     bool still_waits;  /* for its own store: that was busy in this tick */
     uint64_t borrowed; /* how often it has locked another worker's store */
     uint64_t busy;     /* how often a store that it needed was locked */
+    uintptr_t thread;  /* the worker's, once it runs: locks_is_held() */
     _Alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
     atomic_int processor;                            /* on which its tick began */
     atomic_int_least64_t long_since_ms; /* when a command began that may take long; 0: none runs */
@@ -59,6 +62,14 @@ struct locks {
 
 /* A command counts as long once it has run for this time. */
 #define LOCKS_STALLED_MS 5
+
+/* The worker's thread begins. */
+void locks_begin_thread(struct worker *worker);
+/* Whether the calling thread is that worker's. For assertions. */
+bool locks_is_own_thread(const struct worker *worker);
+/* Whether the calling thread has locked the store with this index, or holds the stop. For
+ * assertions. */
+bool locks_is_held(const struct node *node, uint32_t store_index);
 
 /* At the begin of each tick of a node with several workers. */
 void locks_begin_tick(struct worker *worker);

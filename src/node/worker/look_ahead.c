@@ -81,7 +81,7 @@ struct looks {
 static inline void look_at_slot(const struct node *node, struct look look, struct looks *looks) {
     const struct table *table = store_table(keyspace_store(node->keyspace, look.slot),
                                             look.connection->database, look.slot);
-    __builtin_prefetch(&node->slots[look.slot]);
+    node_slot_prefetch(node, look.slot);
     if (table == NULL) {
         return;
     }

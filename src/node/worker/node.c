@@ -1,5 +1,6 @@
 #include "node/worker/node.h"
 
+#include "base/hash/crc64.h"
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/io/memory_disk.h"
@@ -8,13 +9,29 @@
 
 #include <errno.h>
 
+void node_set_flag(struct node *node, enum node_flag flag, bool is_set) {
+    if (node_has_flag(node, flag) == is_set) {
+        return; /* All workers read this cache line. */
+    }
+    if (is_set) {
+        atomic_fetch_or(&node->private_flags, (unsigned)flag);
+    } else {
+        atomic_fetch_and(&node->private_flags, ~(unsigned)flag);
+    }
+}
+
+uint64_t node_constants_checksum(const struct node *node) {
+    return crc64_add(0, span_of((const char *)node, offsetof(struct node, constants_checksum)));
+}
+
 int node_disk_error(const struct node *node) {
-    int error = node->log == NULL || !node->log_gates ? 0 : oplog_error(node->log);
+    const struct node_state *state = node_state(node);
+    int error = state->log == NULL || !state->log_gates ? 0 : oplog_error(state->log);
     if (node_log_is_at_max(node) || file_lacks_room(error)) {
         return ENOSPC;
     }
-    if (error == 0 && atomic_load(&node->refuses_writes)) {
-        return atomic_load(&node->refuses_for_room) ? ENOSPC : EIO;
+    if (error == 0 && node_has_flag(node, NODE_REFUSES_WRITES)) {
+        return node_has_flag(node, NODE_REFUSES_FOR_ROOM) ? ENOSPC : EIO;
     }
     return error;
 }
@@ -29,12 +46,12 @@ uint64_t node_heap_bytes(const struct node *node) {
 
 uint64_t node_used_memory(const struct node *node) {
     return node_heap_bytes(node) +
-           atomic_load_explicit(&node->memory_other_bytes, memory_order_relaxed);
+           atomic_load_explicit(&node->counters.memory_other_bytes, memory_order_relaxed);
 }
 
 uint64_t node_counted_memory(const struct node *node) {
     return node_heap_bytes(node) +
-           atomic_load_explicit(&node->memory_counted_bytes, memory_order_relaxed);
+           atomic_load_explicit(&node->counters.memory_counted_bytes, memory_order_relaxed);
 }
 
 bool node_is_over_memory_by(const struct node *node, int64_t bytes) {
@@ -49,9 +66,9 @@ uint64_t node_log_memory(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         bytes += atomic_load_explicit(&node->workers[i]->batch_bytes, memory_order_relaxed);
     }
-    if (node->log != NULL) {
+    if (node_state(node)->log != NULL) {
         struct oplog_figures figures;
-        oplog_figures_read(node->log, &figures);
+        oplog_figures_read(node_state(node)->log, &figures);
         bytes += figures.pending_bytes + figures.unsynced_bytes + figures.spare_bytes;
     }
     return bytes;
@@ -59,14 +76,16 @@ uint64_t node_log_memory(const struct node *node) {
 
 uint64_t node_log_memory_all(const struct node *node) {
     uint64_t bytes = node_log_memory(node);
-    return node->log_memory == NULL ? bytes : bytes + memory_disk_bytes(node->log_memory);
+    return node_state(node)->log_memory == NULL
+               ? bytes
+               : bytes + memory_disk_bytes(node_state(node)->log_memory);
 }
 
 /* Memory that workers allocate and that is not data: for images and for the log. The server's other
  * threads have an arena of their own, which memory_totals_read() tells apart. */
 static uint64_t own_bytes_of_workers(const struct node *node) {
-    return atomic_load_explicit(&node->cutting_bytes, memory_order_relaxed) +
-           atomic_load_explicit(&node->former_log_bytes, memory_order_relaxed) +
+    return atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
+           atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +
            node_log_memory_all(node);
 }
 
@@ -94,27 +113,29 @@ static void measure_memory(struct node *node) {
     uint64_t own_after = own_bytes_of_workers(node);
     uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
-    atomic_store_explicit(&node->memory_other_bytes, other, memory_order_relaxed);
-    atomic_store_explicit(&node->memory_counted_bytes, other > own ? other - own : 0,
+    atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
+    atomic_store_explicit(&node->counters.memory_counted_bytes, other > own ? other - own : 0,
                           memory_order_relaxed);
     /* Last, since these two make others believe the figures. */
-    atomic_store_explicit(&node->memory_measured_thread, thread, memory_order_release);
-    atomic_store_explicit(&node->memory_measured_us, begin_us, memory_order_release);
+    atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);
+    atomic_store_explicit(&node->counters.memory_measured_us, begin_us, memory_order_release);
 }
 
 void node_measure_memory(struct node *node) {
     int64_t now_us = clock_monotonic_us();
     pthread_mutex_lock(&node->memory_mutex);
     /* Nothing to do if another worker has measured while this one waited for the mutex. */
-    if (atomic_load_explicit(&node->memory_measured_us, memory_order_relaxed) <= now_us) {
+    if (atomic_load_explicit(&node->counters.memory_measured_us, memory_order_relaxed) <= now_us) {
         measure_memory(node);
     }
     pthread_mutex_unlock(&node->memory_mutex);
 }
 
 void node_refresh_memory(struct node *node) {
-    int64_t measured_us = atomic_load_explicit(&node->memory_measured_us, memory_order_acquire);
-    int64_t measured = atomic_load_explicit(&node->memory_measured_thread, memory_order_acquire);
+    int64_t measured_us =
+        atomic_load_explicit(&node->counters.memory_measured_us, memory_order_acquire);
+    int64_t measured =
+        atomic_load_explicit(&node->counters.memory_measured_thread, memory_order_acquire);
     if (node->measure_memory != NULL &&
         (clock_monotonic_us() - measured_us >= NODE_MEMORY_KEPT_US ||
          measured - thread_bytes(node) >= NODE_MEMORY_FREED_BYTES)) {

@@ -1,9 +1,20 @@
-/* Node: what the workers of one process share. Constant after startup, but for atomics and what is
- * written under a stop of all workers.
+/* Node: what the threads of one process share. Each field follows one rule of access.
+ *
+ *  1. Constant: written only while no worker runs. Test builds compare a checksum at each stop.
+ *  2. State, such as role, log and users: written only by the thread that holds the stop (stop.h).
+ *     node_state() gives readers a const pointer. node_state_writable() asserts the stop.
+ *  3. Flags that refuse requests: any thread, by node_set_flag().
+ *  4. Counters: atomic, any thread.
+ *  5. Parts that synchronise themselves.
+ *  6. Figures of a slot: for the thread that has locked the slot's store (locks.h). node_slot()
+ *     asserts the lock in test builds.
+ *
+ * tests/layers refuses the fields named private_* outside of this header and node.c.
  */
 #ifndef TARN_WORKER_NODE_H
 #define TARN_WORKER_NODE_H
 
+#include "base/assertion.h"
 #include "base/io/background.h"
 #include "core/access/users.h"
 #include "core/commands/command.h"
@@ -13,6 +24,7 @@
 #include "node/worker/access/denial_log.h"
 #include "node/worker/connection/client_links.h"
 #include "node/worker/features.h"
+#include "node/worker/locks.h"
 #include "node/worker/session/slow_log.h"
 #include "node/worker/stop.h"
 #include "node/worker/worker_options.h"
@@ -63,90 +75,57 @@ struct node_slot {
     uint32_t written_bytes;
 };
 
-struct node {
-    struct keyspace *keyspace;
-    const struct command_table *commands;
-    const struct worker_options *options;
-    const struct store_options *store_options;
-    const struct tls_options *tls_options;
-    struct tls *tls; /* base/io/tls/tls.h */
-    struct background *background;
-    uint32_t worker_count;
-    struct worker *workers[KEYSPACE_STORES_MAX];
-    struct stop stop;
-    struct write_token write_token;
-    struct server *server;   /* for the server layer's session commands */
-    struct scripts *scripts; /* for node/scripts/ */
-    struct cluster *cluster; /* NULL: the node is in none: cluster.h */
-    /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
-     * answers what EXEC waits for before it runs. The worker is woken when that is there. The
-     * server layer's. */
-    struct blocked *(*plan_queue)(struct worker *worker, struct connection *connection);
-    /* Called after FLUSHALL. Answers the wait for the snapshot that the reply needs, or NULL. Set
-     * by the server layer; NULL where there is none. */
-    struct blocked *(*save_after_flush)(struct connection *connection);
-    /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. On any worker. The server
-     * layer's. */
-    void (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
-    struct users users; /* written under a stop */
-    struct denial_log denials;
-    bool protected_mode; /* written under a stop */
-    struct slow_log slow_log;
-    struct hot_keys *hot_keys;         /* NULL: keys are not sampled */
-    struct hot_tracking *hot_tracking; /* of the last HOTKEYS START, or NULL; under a stop */
-    struct features features;
-    struct oplog *log;             /* NULL: nothing reads a log; written under a stop */
-    const struct disk *log_memory; /* where the log is if it is in memory, or NULL; likewise */
-    atomic_bool log_gates; /* replies wait for the log: appendonly is on; written under a stop */
-    struct node_slot slots[SLOTS]; /* each for the worker that has its store */
-    struct slot_load *slot_loads;  /* what clients cost in each; NULL: not counted: slot_load.h */
-    uint64_t all_changed; /* log position behind the last change of node scope; under a stop */
-    struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
-    /* Replicas that read the log and report nothing, so that no quorum counts them: those that said
-     * SYNC, such as redis-cli --replica. */
-    atomic_uint_least32_t silent_replicas;
-    struct loading *loading;         /* what the node begins with, while it is loaded, or NULL */
-    int64_t loading_refuses_from_us; /* monotonic clock: requests wait until then */
-    struct cutting *cutting;         /* of the snapshot being taken, or NULL; under a stop */
-    struct cutting_turn cutting_turn;
-    struct applying *applying;   /* NULL: it has not been a replica; written under a stop */
-    struct digesting *digesting; /* NULL: nobody compares; set before the workers run */
-    struct trackers *trackers;   /* NULL: no client has tracked; written under a stop */
-    struct key_holds *key_holds; /* keys whose writes wait; NULL: none ever do */
-    atomic_bool is_replica;      /* the log is another node's; written under a stop */
-    uint64_t demotions;          /* how often it has become a replica; changes under a stop */
-    /* The data is that of a redis-server, the log its own; written under a stop, never together
-     * with is_replica. */
+/* Rule 2: written only by the thread that holds the stop. A worker reads these fields without a
+ * lock. Another thread reads only the atomic fields, unless a mutex of its own covers the write. */
+struct node_state {
+    /* The role. */
+    atomic_bool is_replica; /* the log is another node's */
+    /* The data is that of a redis-server, the log its own. Never together with is_replica. */
     atomic_bool follows_redis;
-    /* The error that names the primary, or "": redirection.h. Written under a stop. */
+    uint64_t demotions;        /* how often it has become a replica */
+    struct applying *applying; /* NULL: it has not been a replica */
+
+    /* The log. */
+    struct oplog *log;             /* NULL: nothing reads a log */
+    const struct disk *log_memory; /* where the log is if it is in memory, or NULL */
+    atomic_bool log_gates;         /* replies wait for the log: appendonly is on */
+    uint64_t all_changed;          /* log position behind the last change of node scope */
+
+    /* Work in all stores. */
+    struct loading *loading;           /* what the node begins with, while it is loaded, or NULL */
+    int64_t loading_refuses_from_us;   /* monotonic clock: requests wait until then */
+    struct cutting *cutting;           /* of the snapshot being taken, or NULL */
+    struct digesting *digesting;       /* NULL: nobody compares */
+    struct hot_tracking *hot_tracking; /* of the last HOTKEYS START, or NULL */
+    atomic_bool active_expire_is_off;  /* DEBUG SET-ACTIVE-EXPIRE 0 */
+
+    /* Clients. */
+    struct trackers *trackers; /* NULL: no client has tracked */
+    struct users users;
+    bool protected_mode;
+    const char *busy_error;              /* the answer while a script runs long; else NULL */
+    atomic_int pause_mode;               /* enum pause_mode */
+    atomic_int_least64_t pause_until_ms; /* clock_monotonic_us() / 1000 */
+    /* Of the role, too: the error that names the primary, or "": redirection.h. */
     char redirection[NODE_REDIRECTION_BYTES];
-    /* A command or another event took long enough for latency-monitor-threshold: for the server
-     * layer's LATENCY; or NULL. Called by any worker, at any time. */
-    void (*latency_event)(struct node *node, const char *event, int64_t duration_ms);
-    /* Why the connection may not run this COMMAND_PROTECTED command, or NULL: the server layer's
-     * answer; NULL allows all. Called by any worker, at any time. */
-    const char *(*protected_refusal)(const struct node *node, const struct connection *connection,
-                                     const struct command *command);
-    /* Appends why the log must not grow now, and what helps: sentences. The server layer's; called
-     * by any worker while node_log_is_at_max(). */
-    void (*describe_shortage)(struct node *node, struct buffer *text);
-    /* The log has grown, or more of it is written, and log_is_awaited was set: for who reads it; or
-     * somebody begins to wait for what replicas report. By
-     * any worker or thread of the log, must not wait; NULL: nobody does. Written before the workers
-     * start. */
-    void (*log_grew)(struct node *node);
-    atomic_bool log_is_awaited;
-    struct client_links links; /* without read: there are none; written before the workers start */
-    /* A client's input begins with a request for the metrics. True: the server layer has taken the
-     * transport. Called on the connection's home; NULL: every client speaks RESP. */
-    bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
-    /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS, for the server layer; or NULL. */
-    void (*cron)(struct node *node);
+};
 
-    /* A script runs long: what others are answered; else NULL. By the worker that runs it, while
-     * all others stand still. */
-    const char *busy_error;
+/* Rule 3: any thread may set a flag. From its next tick on, each worker then takes the slow path of
+ * admission: admission_refresh() needs no change for a new flag. */
+enum node_flag {
+    NODE_IS_LOADING = 1 << 0,       /* the data is not whole yet: LOADING */
+    NODE_REFUSES_WRITES = 1 << 1,   /* the last snapshot failed: MISCONF */
+    NODE_REFUSES_FOR_ROOM = 1 << 2, /* that snapshot lacked room, which deletions give */
+    NODE_LACKS_BASE = 1 << 3,       /* a promoted node's copy is not on disk yet: replica_copy.h */
+    NODE_IS_CUT_OFF = 1 << 4,       /* a replica whose link is down: perhaps MASTERDOWN */
+    NODE_IS_INCOMPLETE = 1 << 5,    /* a replica that waits for images: LOADING */
+};
+/* These flags refuse nothing alone, only together with NODE_REFUSES_WRITES or on a replica. */
+#define NODE_FLAGS_OF_DETAIL                                                                       \
+    (NODE_REFUSES_FOR_ROOM | NODE_LACKS_BASE | NODE_IS_CUT_OFF | NODE_IS_INCOMPLETE)
 
+/* Rule 4: counters, and figures that one thread publishes for all. Any thread, at any time. */
+struct node_counters {
     atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
     atomic_uint_least64_t next_client_id;
     atomic_uint_least32_t clients; /* connected */
@@ -164,36 +143,147 @@ struct node {
     atomic_uint_least64_t quorum_messages_lost; /* pushes left out for want of a quorum */
     atomic_uint_least64_t link_read_bytes;      /* from the primary, and ... */
     atomic_uint_least64_t link_written_bytes;   /* ... to replicas */
-    atomic_int pause_mode;                      /* enum pause_mode */
-    atomic_int_least64_t pause_until_ms;        /* clock_monotonic_us() / 1000 */
-    /* Refreshes the next two, which the stores' heaps are not part of: node_measure_memory().
-     * Called by any worker; NULL: they stay as they are. */
-    void (*measure_memory)(struct node *node);
+    /* Replicas that read the log and report nothing, so that no quorum counts them: those that said
+     * SYNC, such as redis-cli --replica. */
+    atomic_uint_least32_t silent_replicas;
+    /* Of node_measure_memory(). The stores' heaps are not part of these bytes. */
     atomic_uint_least64_t memory_other_bytes;    /* in use */
     atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */
-    pthread_mutex_t memory_mutex;                /* taken by the worker that measures */
     atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
     atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
-    atomic_uint_least64_t former_log_bytes; /* of a log that node.log left, until it is closed */
-    atomic_bool active_expire_is_off;       /* DEBUG SET-ACTIVE-EXPIRE 0 */
-    atomic_bool is_loading;                 /* the data is not whole yet: LOADING */
+    atomic_uint_least64_t former_log_bytes;      /* of a replaced log, until it is closed */
+    atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
+};
+
+/* The fields that each request reads come first, far from those that are written often. */
+struct node {
+    /* ---- Rule 1: constant while workers run ---- */
+    struct keyspace *keyspace;
+    const struct command_table *commands;
+    const struct worker_options *options; /* the values of all options follow rule 2 */
+    const struct store_options *store_options;
+    const struct tls_options *tls_options;
+    struct tls *tls; /* base/io/tls/tls.h */
+    struct background *background;
+    uint32_t worker_count;
+    struct worker *workers[KEYSPACE_STORES_MAX];
+    struct server *server;        /* for the server layer's session commands */
+    struct scripts *scripts;      /* for node/scripts/ */
+    struct cluster *cluster;      /* NULL: the node is in none: cluster.h */
+    struct hot_keys *hot_keys;    /* NULL: keys are not sampled */
+    struct key_holds *key_holds;  /* keys whose writes wait; NULL: none ever do */
+    struct slot_load *slot_loads; /* what clients cost in each slot; NULL: not counted */
+    struct client_links links;    /* without read: there are none */
+
+    /* The server layer's functions. Any worker may call them, unless the comment names one. */
+    /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
+     * answers what EXEC waits for before it runs. The worker is woken when that is there. */
+    struct blocked *(*plan_queue)(struct worker *worker, struct connection *connection);
+    /* Called after FLUSHALL. Answers the wait for the snapshot that the reply needs, or NULL. May
+     * be NULL. */
+    struct blocked *(*save_after_flush)(struct connection *connection);
+    /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. */
+    void (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
+    /* For LATENCY: an event took long enough for latency-monitor-threshold. May be NULL. */
+    void (*latency_event)(struct node *node, const char *event, int64_t duration_ms);
+    /* Why the connection may not run this COMMAND_PROTECTED command, or NULL. NULL allows all. */
+    const char *(*protected_refusal)(const struct node *node, const struct connection *connection,
+                                     const struct command *command);
+    /* Appends why the log must not grow now, and what helps: sentences. Called while
+     * node_log_is_at_max(). */
+    void (*describe_shortage)(struct node *node, struct buffer *text);
+    /* Wakes the log's reader: the log has grown or more of it is written, and log_is_awaited was
+     * set; or a client begins to wait for what replicas report. The log's threads call it, too.
+     * Must not wait. May be NULL. */
+    void (*log_grew)(struct node *node);
+    /* A client's input begins with a request for the metrics. True: the server layer has taken the
+     * transport. Called on the connection's home; NULL: every client speaks RESP. */
+    bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
+    /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS. May be NULL. */
+    void (*cron)(struct node *node);
+    /* node_measure_memory(), or NULL: the figures of memory stay as they are. */
+    void (*measure_memory)(struct node *node);
+
+    uint64_t constants_checksum; /* of all fields above, when the workers started */
+
+    /* ---- Rule 2: written only under a stop. node_state(), node_state_writable() ---- */
+    struct node_state private_state;
+
+    /* ---- Rule 3: refuses requests. node_has_flag(), node_set_flag() ---- */
+    atomic_uint private_flags;
     /* From this position of the log on writes are refused: the disk is full, or log-size-max is
      * reached; 0: nowhere. */
     atomic_uint_least64_t log_end_max;
     atomic_uint_least64_t deletions_end; /* up to which those with RULE_DELETES go on then */
-    atomic_bool is_cut_off;              /* a replica whose link is down: perhaps MASTERDOWN */
-    atomic_bool is_incomplete;           /* a replica that waits for images: LOADING */
-    atomic_bool refuses_writes;          /* the last snapshot failed: MISCONF */
-    atomic_bool lacks_base; /* a promoted node's copied data is not on disk yet: replica_copy.h */
-    atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
-    atomic_bool refuses_for_room; /* it lacked room, which deletions give */
+
+    /* ---- Rule 5: each part has its own mutex or atomics, and its header has the rules ---- */
+    struct features features;
+    struct cutting_turn cutting_turn;
+    struct denial_log denials;
+    struct slow_log slow_log;
+    struct stop stop;
+    struct write_token write_token;
+    struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
+    atomic_bool log_is_awaited;   /* gate_tell_reader() is to call log_grew */
+    pthread_mutex_t memory_mutex; /* taken by the worker that measures */
+
+    /* ---- Rule 6: for the thread that has locked the slot's store. node_slot() ---- */
+    struct node_slot private_slots[SLOTS];
+
+    /* ---- Rule 4: counters ---- */
+    struct node_counters counters;
 };
+
+/* Whether the calling thread may write what rule 2 guards. For assertions. */
+static inline bool node_is_stopped(const struct node *node) {
+    return stop_is_held(&node->stop);
+}
+
+static inline const struct node_state *node_state(const struct node *node) {
+    return &node->private_state;
+}
+
+/* The only way to write the state. The pointer must not be kept beyond the stop. */
+static inline struct node_state *node_state_writable(struct node *node) {
+    ASSERT(node_is_stopped(node));
+    return &node->private_state;
+}
+
+static inline bool node_has_flag(const struct node *node, enum node_flag flag) {
+    return (atomic_load(&node->private_flags) & (unsigned)flag) != 0;
+}
+
+void node_set_flag(struct node *node, enum node_flag flag, bool is_set);
+
+/* Whether any flag is set that may refuse a request by itself. */
+static inline bool node_flags_refuse(const struct node *node) {
+    return (atomic_load_explicit(&node->private_flags, memory_order_relaxed) &
+            ~(unsigned)NODE_FLAGS_OF_DETAIL) != 0;
+}
+
+static inline const struct node_slot *node_slot(const struct node *node, uint16_t slot) {
+    ASSERT_IN_TESTS(locks_is_held(node, node->keyspace->owners[slot]));
+    return &node->private_slots[slot];
+}
+
+static inline struct node_slot *node_slot_writable(struct node *node, uint16_t slot) {
+    ASSERT_IN_TESTS(locks_is_held(node, node->keyspace->owners[slot]));
+    return &node->private_slots[slot];
+}
+
+/* Needs no lock. */
+static inline void node_slot_prefetch(const struct node *node, uint16_t slot) {
+    __builtin_prefetch(&node->private_slots[slot]);
+}
+
+/* The checksum of the fields of rule 1, as they are now. */
+uint64_t node_constants_checksum(const struct node *node);
 
 /* What happens to the data is another node's business: clients may not change it, nothing expires
  * by itself. */
 static inline bool node_is_led(const struct node *node) {
-    return node->is_replica || node->follows_redis;
+    return node_state(node)->is_replica || node_state(node)->follows_redis;
 }
 
 /* The slot's store, in a set of stores. */
@@ -210,7 +300,8 @@ _Static_assert(KEYSPACE_STORES_MAX == 64, "sets of workers are 64 bits");
 /* The log must not grow now: what wants to write to it is refused, or waits. */
 static inline bool node_log_is_at_max(const struct node *node) {
     uint64_t max = atomic_load_explicit(&node->log_end_max, memory_order_relaxed);
-    return max != 0 && node->log != NULL && oplog_end_position(node->log) >= max;
+    return max != 0 && node_state(node)->log != NULL &&
+           oplog_end_position(node_state(node)->log) >= max;
 }
 
 /* 0, or the errno for which the node keeps no writes now: ENOSPC if its disk is full, or the log

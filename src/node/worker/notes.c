@@ -9,7 +9,8 @@
 /* ---- change notes ---- */
 
 static bool writes_change_notes(const struct node *node) {
-    return node->log != NULL && node->log_gates && !node->is_replica;
+    const struct node_state *state = node_state(node);
+    return state->log != NULL && state->log_gates && !state->is_replica;
 }
 
 /* Adds the note to the worker's open group, or as a new group if there is none. */
@@ -131,7 +132,8 @@ void notes_describe_command(const struct span *args, uint32_t args_count,
 /* A command that is answered while a script is busy must leave the script's group alone. */
 void notes_end_command(struct worker *worker, const struct connection *connection,
                        const struct queued_command *command, uint64_t redacted) {
-    if ((connection->flags & CONNECTION_IN_GROUP) != 0 || worker->node->busy_error != NULL) {
+    if ((connection->flags & CONNECTION_IN_GROUP) != 0 ||
+        node_state(worker->node)->busy_error != NULL) {
         return;
     }
     struct span args[1 + NOTE_ARGUMENTS_MAX] = {span_of_string(command->command->full_name)};
@@ -150,6 +152,7 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
 }
 
 void notes_flush_all(struct worker *worker, const struct note_change *origin) {
+    ASSERT(node_is_stopped(worker->node));
     const struct keyspace *keyspace = worker->node->keyspace;
     struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
     gate_begin_group(worker);
@@ -171,7 +174,7 @@ void notes_flush_all(struct worker *worker, const struct note_change *origin) {
 /* The note gets a frame of its own, outside of any worker's batch. */
 void notes_write_slots(struct node *node) {
     const struct cluster *cluster = node->cluster;
-    if (node->log == NULL || node_is_led(node) || !cluster->is_primary) {
+    if (node_state(node)->log == NULL || node_is_led(node) || !cluster->is_primary) {
         return;
     }
     struct buffer room = BUFFER_EMPTY;
@@ -180,7 +183,8 @@ void notes_write_slots(struct node *node) {
         .kind = NOTE_SLOTS, .slots = cluster->noted, .slots_after = cluster->whole};
     effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(&note, &room),
                                                        .slot = EFFECT_NODE_SLOT});
-    atomic_store(&node->cluster->noted_position, oplog_append(node->log, &batch, OPLOG_NOW));
+    atomic_store(&node->cluster->noted_position,
+                 oplog_append(node_state(node)->log, &batch, OPLOG_NOW));
     oplog_batch_free(&batch);
     buffer_free(&room);
     gate_progress(node);
@@ -192,6 +196,7 @@ static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
 }
 
 void notes_trust_map(const struct node *node, bool is_log_empty) {
+    ASSERT(node_is_stopped(node));
     if (node->cluster != NULL && (is_log_empty || atomic_load(&node->cluster->is_noted))) {
         set_noted(node->cluster, &node->cluster->whole);
     }
@@ -214,6 +219,7 @@ static bool follow_imports(struct cluster *cluster) {
 /* A writer's note is written even if the log is at its maximum: it must precede the next write. */
 void notes_follow_map(struct node *node, struct cluster *cluster, const struct slot_set *before,
                       bool is_writer) {
+    ASSERT(node_is_stopped(node));
     if (!is_writer) {
         /* A primary of an earlier version writes no notes, so the map must tell of losses. */
         struct slot_set lost = *before;
@@ -236,7 +242,7 @@ void notes_learn(const struct node *node, const struct effect *effect) {
 
 /* Whether the worker may append a note that no request has caused. */
 static bool may_write_unasked(const struct worker *worker) {
-    return worker->node->log != NULL && !worker->is_paused && !worker->log_has_failed &&
+    return node_state(worker->node)->log != NULL && !worker->is_paused && !worker->log_has_failed &&
            !worker->lacks_lease && !node_log_is_at_max(worker->node);
 }
 
@@ -244,13 +250,13 @@ static bool may_write_unasked(const struct worker *worker) {
  * would owe padding again at once. */
 void notes_pay_padding(const struct worker *worker) {
     struct node *node = worker->node;
-    if (!may_write_unasked(worker) || !oplog_owes_padding(node->log) || node_is_led(node) ||
-        quorum_is_awaited(&node->quorum)) {
+    if (!may_write_unasked(worker) || !oplog_owes_padding(node_state(node)->log) ||
+        node_is_led(node) || quorum_is_awaited(&node->quorum)) {
         return;
     }
     struct oplog_batch batch = OPLOG_BATCH_EMPTY;
     note_write_padding(&batch.bytes, 0);
-    oplog_append(node->log, &batch, OPLOG_NOW);
+    oplog_append(node_state(node)->log, &batch, OPLOG_NOW);
     oplog_batch_free(&batch);
     gate_progress(node);
 }
@@ -263,7 +269,7 @@ void notes_look(const struct worker *worker) {
         return;
     }
     const uint64_t noted_position = atomic_load(&node->cluster->noted_position);
-    if (oplog_end_position(node->log) - noted_position >= NOTES_DISTANCE_BYTES) {
+    if (oplog_end_position(node_state(node)->log) - noted_position >= NOTES_DISTANCE_BYTES) {
         notes_write_slots(node);
     }
 }

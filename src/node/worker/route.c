@@ -56,8 +56,8 @@ static bool plan_exec(const struct worker *worker, const struct connection *conn
                       struct route *route) {
     struct transaction_needs needs = transaction_needs(worker->node, connection);
     route->stores = needs.stores;
-    if (needs.stop ||
-        (worker->node->is_replica && transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
+    if (needs.stop || (node_state(worker->node)->is_replica &&
+                       transaction_has_rule(connection, RULE_RUNS_SCRIPT))) {
         route->kind = ROUTE_STOP;
     } else if (needs.home || needs.stores == 0) {
         to_worker(worker, connection->home->index, route);
@@ -119,6 +119,11 @@ static bool plan(const struct worker *worker, const struct connection *connectio
         route->kind = ROUTE_IN_STEPS;
     } else {
         route->stores = route_key_stores(node, command, args, request->args_count);
+        /* A bad numkeys leaves a request without keys. Its bytes still count for the slot of its
+         * first key: slot_load.h. */
+        if (request->first_key != 0) {
+            route->stores |= node_store_bit(node, request->first_slot);
+        }
     }
     return false;
 }
@@ -170,7 +175,7 @@ static void note_length(struct worker *worker, const struct connection *connecti
  * or the bit of a store that stayed busy. */
 static inline uint64_t take_stores(struct worker *worker, uint64_t stores) {
     uint64_t busy = (stores & ~worker->locks.usable) == 0 ? 0 : locks_take(worker, stores);
-    if (UNLIKELY(worker->node->is_replica) && busy == 0) {
+    if (UNLIKELY(node_state(worker->node)->is_replica) && busy == 0) {
         applying_catch_up(worker, stores);
     }
     return busy;
@@ -227,7 +232,7 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
     }
     if ((command->flags & COMMAND_GATHERS) != 0) {
         bool is_here = (command->flags & COMMAND_PUBSUB) != 0 &&
-                       (atomic_load(&node->subscriber_workers) & ~worker_bit(worker)) == 0;
+                       (atomic_load(&node->counters.subscriber_workers) & ~worker_bit(worker)) == 0;
         return is_here ? ROUTE_HERE : ROUTE_STOP;
     }
     if (command->session != NULL) { /* TIME looks at nothing that is another worker's. */

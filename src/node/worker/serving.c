@@ -139,7 +139,8 @@ static bool is_ready_for(const struct waiter_key *key, const struct entry *entry
 /* On a replica, XREAD must not get an entry of one stream while an earlier entry of another stream
  * is still to be applied. Locks the stores of the waiter's keys to find out. */
 static bool sees_one_moment(struct worker *worker, const struct waiter *waiter) {
-    if (LIKELY(!worker->node->is_replica) || (waiter->owners & (waiter->owners - 1)) == 0) {
+    if (LIKELY(!node_state(worker->node)->is_replica) ||
+        (waiter->owners & (waiter->owners - 1)) == 0) {
         return true;
     }
     locks_try(worker, waiter->owners);
@@ -150,7 +151,7 @@ static bool sees_one_moment(struct worker *worker, const struct waiter *waiter) 
 /* Serves the key's queue. False: a command in it needs a store that is busy, or behind. */
 static bool serve_key(struct worker *worker, struct worker *owner, const struct watch *watch) {
     for (struct list *link = watch->queue.next; link != &watch->queue;) {
-        const struct entry *entry = value_of(worker, owner->store, watch);
+        const struct entry *entry = value_of(worker, worker_store(owner), watch);
         if (entry == NULL && watch->removals == 0) {
             break; /* Nothing is left for those behind. */
         }
@@ -181,7 +182,7 @@ static struct worker *next_owner(const struct worker *worker) {
     uint64_t first = 0;
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         struct worker *owner = worker->node->workers[locks_first(left)];
-        const struct list *ready = &owner->store->watches.ready;
+        const struct list *ready = &worker_store(owner)->watches.ready;
         if (list_is_empty(ready)) {
             continue;
         }
@@ -197,13 +198,13 @@ static struct worker *next_owner(const struct worker *worker) {
 bool serving_step(struct worker *worker) {
     bool is_served = true;
     for (struct worker *owner; is_served && (owner = next_owner(worker)) != NULL;) {
-        struct watch_table *watches = &owner->store->watches;
+        struct watch_table *watches = &worker_store(owner)->watches;
         struct watch *watch = watch_take_ready(watches);
         is_served = serve_key(worker, owner, watch);
         if (!is_served) {
             watch_return_ready(watches, watch);
         }
-        watch_release(watches, &owner->store->heap, watch);
+        watch_release(watches, &worker_store(owner)->heap, watch);
     }
     worker->serving_needs_stop |= !is_served;
     return !worker->serving_needs_stop;
@@ -217,7 +218,7 @@ void serving_look_again(struct worker *worker) {
     if (!worker->is_paused && !worker->log_has_failed && !worker->lacks_lease &&
         (!is_held || worker->cron_is_due)) {
         worker->has_passed_over = false;
-        watch_ready_all(&worker->store->watches);
+        watch_ready_all(&worker_store(worker)->watches);
     }
 }
 

@@ -14,7 +14,7 @@ bool steps_are_possible(const struct worker *worker, const struct request *reque
      * all keys at once. The stores of a replica show one moment only while all are locked. */
     return (request->command->command->rules & RULE_READS_IN_STEPS) != 0 &&
            request->args_count <= STEPS_KEYS_MAX + 1 && worker->node->cluster == NULL &&
-           !worker->node->is_replica &&
+           !node_state(worker->node)->is_replica &&
            (worker->executor.environment.observer.event_classes & EVENT_KEY_MISS) == 0;
 }
 

@@ -24,6 +24,8 @@ void stop_init(struct stop *stop) {
     stop->taker = NULL;
     atomic_init(&stop->is_taken, false);
     stop->stops = 0;
+    atomic_init(&stop->holder, 0);
+    atomic_init(&stop->started_workers, 0);
 }
 
 void stop_destroy(struct stop *stop) {
@@ -81,8 +83,32 @@ uint64_t stop_count(struct stop *stop) {
     return stops;
 }
 
+bool stop_is_held(const struct stop *stop) {
+    return atomic_load_explicit(&stop->holder, memory_order_relaxed) == (uintptr_t)pthread_self() ||
+           atomic_load_explicit(&stop->started_workers, memory_order_relaxed) == 0;
+}
+
+void stop_hold(struct stop *stop) {
+    atomic_store_explicit(&stop->holder, (uintptr_t)pthread_self(), memory_order_relaxed);
+}
+
+static bool constants_are_unchanged(const struct node *node) {
+    return atomic_load_explicit(&node->stop.started_workers, memory_order_relaxed) == 0 ||
+           node->constants_checksum == node_constants_checksum(node);
+}
+
+void stop_enter(struct worker *worker) {
+    if (worker->node->worker_count == 1) {
+        stop_hold(&worker->node->stop);
+    }
+}
+
 void stop_leave(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
+    ASSERT_IN_TESTS(constants_are_unchanged(worker->node));
+    if (worker->node->worker_count == 1) {
+        atomic_store_explicit(&stop->holder, 0, memory_order_relaxed);
+    }
     pthread_mutex_lock(&stop->mutex);
     stop->gone_workers |= worker_bit(worker);
     pthread_cond_broadcast(&stop->changed);
@@ -119,6 +145,12 @@ static void halt(struct stop *stop, const struct worker *executor) {
     }
 }
 
+/* All other workers stand still now. */
+static void begin_alone(struct worker *executor) {
+    stop_hold(&executor->node->stop);
+    locks_begin_alone(executor);
+}
+
 /* Before the others go on: does for all stores what a release of their locks would do. */
 static void end_alone(struct worker *executor) {
     const struct node *node = executor->node;
@@ -131,6 +163,10 @@ static void end_alone(struct worker *executor) {
         }
     }
     locks_end_alone(executor);
+    ASSERT_IN_TESTS(constants_are_unchanged(node));
+    if (node->worker_count > 1) {
+        atomic_store_explicit(&executor->node->stop.holder, 0, memory_order_relaxed);
+    }
 }
 
 /* Takes the next connection that waits for the stop, or returns NULL. The others stay in the list,
@@ -159,9 +195,9 @@ static void execute(struct stop *stop, struct worker *worker) {
     halt(stop, worker);
     pthread_mutex_unlock(&stop->mutex);
 
-    locks_begin_alone(worker);
+    begin_alone(worker);
     worker_read_clock(worker);
-    if (worker->node->is_replica) {
+    if (node_state(worker->node)->is_replica) {
         applying_catch_up(worker, node_all_workers(worker->node));
     }
     serving_step(worker);
@@ -235,7 +271,7 @@ void stop_take_over(struct worker *worker) {
         pthread_cond_wait(&stop->changed, &stop->mutex);
     }
     pthread_mutex_unlock(&stop->mutex);
-    locks_begin_alone(worker);
+    begin_alone(worker);
 }
 
 void stop_give_back(struct worker *worker) {

@@ -10,6 +10,9 @@
  * A script that has written cannot wait for a stop, since it is half done. It takes over where it
  * stands: stop_take_over(). Then all other workers stand still, an executor that waits for others
  * included. What it was to run comes later.
+ *
+ * A thread holds the stop while it is the executor and all others stand still, or has taken over.
+ * The thread of a node's only worker always holds it. While no worker runs, every thread does.
  */
 #ifndef TARN_WORKER_STOP_H
 #define TARN_WORKER_STOP_H
@@ -49,6 +52,8 @@ struct stop {
     struct worker *taker;     /* it has taken over, or is about to; or NULL */
     atomic_bool is_taken;     /* the same, for a look without the mutex */
     uint64_t stops;           /* so far */
+    atomic_uintptr_t holder;  /* the thread that holds the stop, or 0 */
+    atomic_uint started_workers; /* between worker_start() and the end of worker_join() */
 };
 
 void stop_init(struct stop *stop);
@@ -84,9 +89,17 @@ static inline bool stop_is_taken(const struct stop *stop) {
     return atomic_load_explicit(&stop->is_taken, memory_order_acquire);
 }
 
+/* Whether the calling thread holds the stop. For assertions: node_is_stopped(). */
+bool stop_is_held(const struct stop *stop);
+/* The calling thread holds the stop from now on. Only for a visit that lends its stop to another
+ * thread and waits: that thread calls this first, and the visit calls it when the wait is over. */
+void stop_hold(struct stop *stop);
+
 /* The number of stops so far. Any thread. */
 uint64_t stop_count(struct stop *stop);
 
+/* The worker's thread begins. */
+void stop_enter(struct worker *worker);
 /* The worker's thread ends: no stop waits for it any more. */
 void stop_leave(struct worker *worker);
 

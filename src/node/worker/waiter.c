@@ -25,7 +25,7 @@ static void let_go(struct waiter *waiter) {
 
 /* Takes it out of the queues in that worker's store, which is usable. */
 static void leave(const struct worker *owner, struct waiter *waiter) {
-    struct store *store = owner->store;
+    struct store *store = worker_store(owner);
     for (uint32_t i = 0; i < waiter->keys_count; i++) {
         struct waiter_key *key = &waiter->keys[i];
         if (store_owns(store, key->slot) && key->place.watch != NULL) {
@@ -74,8 +74,8 @@ static void look_again_run(struct worker *worker, struct post *post) {
     struct waiter *waiter = notice->waiter;
     for (uint32_t i = 0; i < waiter->keys_count; i++) {
         const struct waiter_key *key = &waiter->keys[i];
-        if (store_owns(worker->store, key->slot)) {
-            watch_touch(&worker->store->watches, waiter->database,
+        if (store_owns(worker_store(worker), key->slot)) {
+            watch_touch(&worker_store(worker)->watches, waiter->database,
                         waiter->blocked.command.args[key->argument], WATCH_READIES);
         }
     }

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/worker/access/certificate_login.h"
+#include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/client_info.h"
@@ -23,7 +24,6 @@
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/cutting.h"
 #include "node/worker/slots/digesting.h"
-#include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/loading.h"
 #include "node/worker/slots/removal.h"
 #include "node/worker/slots/replica_expiry.h"
@@ -96,7 +96,7 @@ static void take_turn(struct worker *worker, struct connection *connection) {
 
 /* At home, and all parsed requests have run. Without a log no reply waits at a gate. */
 static void requests_finished(struct worker *worker, struct connection *connection) {
-    if (worker->node->log != NULL) {
+    if (node_state(worker->node)->log != NULL) {
         waits_keep_key(connection);
     }
     connection_requests_done(connection);
@@ -124,7 +124,8 @@ static void requests_finished(struct worker *worker, struct connection *connecti
 
 /* What is full will have room by itself; where it has failed, changes are refused. */
 static bool log_is_full(const struct node *node) {
-    return oplog_is_full(node->log) && !(node->log_gates && oplog_error(node->log) != 0);
+    const struct node_state *state = node_state(node);
+    return oplog_is_full(state->log) && !(state->log_gates && oplog_error(state->log) != 0);
 }
 
 static bool may_write(const struct worker *worker, const struct connection *connection,
@@ -148,7 +149,7 @@ static bool must_hold(struct worker *worker, const struct connection *connection
     if (!may_write(worker, connection, request)) {
         return false;
     }
-    if (worker->node->log != NULL && log_is_full(worker->node)) {
+    if (node_state(worker->node)->log != NULL && log_is_full(worker->node)) {
         atomic_store(&worker->awaits_log, true);
         worker->writes_held += !request->is_late;
         request->is_late = true;
@@ -267,11 +268,12 @@ static void run_requests(struct worker *worker, struct connection *connection) {
 }
 
 void worker_run_stopped(struct worker *worker, struct connection *connection) {
+    ASSERT(node_is_stopped(worker->node));
     struct request_list *list = connection->requests;
     struct route route = {0};
     enum dispatch_outcome outcome = DISPATCH_DONE;
     if (connection->home != worker || !connection->closes) {
-        worker->may_refuse |= key_holds_any(worker->node);
+        admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
         struct request *request = &list->items[list->next];
         worker->running = connection;
         bool lacks_room =
@@ -396,22 +398,20 @@ static void store_stage(struct worker *worker, bool is_urgent) {
 /* Those that are held go on, if what they wait for may have come. */
 static void release_stage(struct worker *worker) {
     struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
     if (UNLIKELY(node->cluster != NULL)) {
         cluster_read_lease(worker);
         if (worker->index == 0) {
-            atomic_store_explicit(&node->disk_error, node_disk_error(node), memory_order_relaxed);
+            atomic_store_explicit(&node->counters.disk_error, node_disk_error(node),
+                                  memory_order_relaxed);
         }
     }
-    bool is_full = node->log != NULL && oplog_is_full(node->log);
+    bool is_full = state->log != NULL && oplog_is_full(state->log);
     worker->log_has_failed =
-        node->log != NULL && node->log_gates && (is_full || oplog_error(node->log) != 0);
-    worker->may_hold = worker->cut != NULL || is_full || serving_is_due(worker) ||
+        state->log != NULL && state->log_gates && (is_full || oplog_error(state->log) != 0);
+    worker->may_hold = worker_has_cut(worker) || is_full || serving_is_due(worker) ||
                        atomic_load_explicit(&worker->awaits_chunk, memory_order_relaxed);
-    worker->may_refuse =
-        node_is_led(node) || atomic_load_explicit(&node->is_loading, memory_order_relaxed) ||
-        atomic_load_explicit(&node->refuses_writes, memory_order_relaxed) ||
-        node_log_is_at_max(node) || (node->log != NULL && oplog_error(node->log) != 0) ||
-        node->options->min_replicas_to_write > 0 || key_holds_any(node) || worker->lacks_lease;
+    admission_refresh(worker);
     gate_open_step(worker);
     quorum_gate_open_step(worker);
     blocking_step(worker);
@@ -522,11 +522,11 @@ static void release_allowed(struct worker *worker) {
 }
 
 void worker_serve_busy(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     struct tick_work work = worker->work;
-    bool may_refuse = worker->may_refuse;
     bool has_appended = oplog_batch_bytes(&worker->batch) == 0;
     worker->work = (struct tick_work){0};
-    worker->may_refuse = true;
+    admission_refresh(worker);
     loop_run(worker->loop, 0);
     mail_receive_travellers(worker);
     skip_readers(worker);
@@ -553,7 +553,6 @@ void worker_serve_busy(struct worker *worker) {
     if (has_appended) {
         mail_send_stage(worker);
     }
-    worker->may_refuse = may_refuse;
     worker->work = work;
 }
 
@@ -635,14 +634,14 @@ void worker_tick(struct worker *worker) {
     worker_read_clock(worker);
     bool is_only = worker->node->worker_count == 1;
     if (LIKELY(is_only)) {
-        tick_work_enter(&worker->work, worker->store);
+        tick_work_enter(&worker->work, worker_store(worker));
     } else {
         locks_begin_tick(worker);
     }
     bool is_urgent = take_chores(worker);
     bool has_waited = worker->locks.has_reserved;
     if (UNLIKELY(worker->is_paused) &&
-        clock_monotonic_us() / 1000 >= atomic_load(&worker->node->pause_until_ms)) {
+        clock_monotonic_us() / 1000 >= atomic_load(&node_state(worker->node)->pause_until_ms)) {
         worker_end_pause(worker);
     }
 
@@ -681,7 +680,7 @@ void worker_tick(struct worker *worker) {
     deadlines_step(worker);
 
     if (LIKELY(is_only)) {
-        tick_work_leave(&worker->work, worker->store);
+        tick_work_leave(&worker->work, worker_store(worker));
     }
     if (is_sampled) {
         uint64_t took_ns = (uint64_t)(clock_thread_cpu_ns() - cpu_ns);
@@ -701,13 +700,14 @@ void worker_configure_notes(struct worker *worker) {
         options->latency_monitor_threshold < from_us / 1000) {
         from_us = options->latency_monitor_threshold * 1000;
     }
-    worker->note_from_us = atomic_load(&worker->node->monitors) != 0 ? 0 : from_us;
+    worker->note_from_us = atomic_load(&worker->node->counters.monitors) != 0 ? 0 : from_us;
     worker->executor.times_all = options->latency_monitor_threshold > 0 ||
                                  hot_tracking_is_active(worker->node) ||
                                  (slower_than_us >= 0 && slower_than_us < EXECUTOR_EXACT_BELOW_US);
 }
 
 void worker_configure(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     const struct worker_options *options = worker->node->options;
     worker->executor.tracks_latency = options->latency_tracking;
     hot_keys_configure(worker);
@@ -744,9 +744,9 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     memset(worker, 0, sizeof(*worker));
     worker->node = node;
     worker->index = index;
-    worker->store = node->keyspace->stores[index];
-    worker->store->background = node->background;
-    worker->store->watches.alarm = &worker->may_hold;
+    worker->private_store = node->keyspace->stores[index];
+    worker_store(worker)->background = node->background;
+    worker_store(worker)->watches.alarm = &worker->may_hold;
     worker->loop = loop_new();
     if (worker->loop == NULL) {
         memory_free(worker);
@@ -795,7 +795,7 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     worker->notices = notices_new();
     worker_configure(worker);
     worker_read_clock(worker);
-    store_tick(worker->store, worker->now_ms);
+    store_tick(worker_store(worker), worker->now_ms);
     worker->steady_ms = clock_monotonic_us() / 1000;
     return worker;
 }
@@ -862,8 +862,8 @@ void worker_free(struct worker *worker) {
     for (struct list *link; (link = list_pop_front(&worker->spare_lists)) != NULL;) {
         request_list_free(LIST_ENTRY(link, struct request_list, link));
     }
-    worker->store->background = NULL;
-    worker->store->watches.alarm = NULL;
+    worker_store(worker)->background = NULL;
+    worker_store(worker)->watches.alarm = NULL;
     executor_free(&worker->executor);
     oplog_batch_free(&worker->batch);
     key_tally_free(&worker->group_keys);
@@ -875,6 +875,8 @@ void worker_free(struct worker *worker) {
 
 static void *thread_main(void *context) {
     struct worker *worker = context;
+    locks_begin_thread(worker);
+    stop_enter(worker);
     housekeeping_start(worker);
     while (!worker->is_stopping) {
         worker_tick(worker);
@@ -885,9 +887,17 @@ static void *thread_main(void *context) {
 }
 
 int worker_start(struct worker *worker) {
+    struct node *node = worker->node;
+    if (atomic_fetch_add(&node->stop.started_workers, 1) == 0) {
+        node->constants_checksum = node_constants_checksum(node);
+    }
     loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, HOUSEKEEPING_PERIOD_MS,
                      cron_is_due, worker);
-    return pthread_create(&worker->thread, NULL, thread_main, worker);
+    int error = pthread_create(&worker->thread, NULL, thread_main, worker);
+    if (error != 0) {
+        atomic_fetch_sub(&node->stop.started_workers, 1);
+    }
+    return error;
 }
 
 static void stop_running(struct worker *worker, struct post *post) {
@@ -900,4 +910,5 @@ void worker_join(struct worker *worker) {
     post->run = stop_running;
     worker_post(worker, post);
     pthread_join(worker->thread, NULL);
+    atomic_fetch_sub(&worker->node->stop.started_workers, 1);
 }

@@ -10,7 +10,8 @@
  *  1. No reply and no connection leaves a worker before the tick's append.
  *  2. What a tick does is bounded by the TICK_* constants, which tests assert through the counters.
  *  3. Other threads touch a worker only by its mailboxes, or while it stands still. The fields that
- *     belong to its store are for the worker that has locked the store.
+ *     belong to its store are for the worker that has locked the store: worker_store() and
+ *     worker_store_state() assert that in test builds.
  */
 #ifndef TARN_WORKER_WORKER_H
 #define TARN_WORKER_WORKER_H
@@ -86,6 +87,18 @@ struct post {
     void (*run)(struct worker *worker, struct post *post);
 };
 
+/* What a worker keeps for its store. Only the worker's own thread, or the holder of the stop,
+ * begins and ends a loader or a cut. */
+struct store_state {
+    struct store *replica_names; /* NULL until there are any: replica_expiry.h */
+    struct loader *loader;       /* the store's part of node_state.loading, until it is done */
+    struct cutting *cutting;     /* the image that the store has a part in, until it is done */
+    struct cut *cut;             /* that part, or NULL */
+    size_t cut_kept;             /* bytes that only the cut still has, as last said */
+    bool cut_holds_writes;       /* some wait for the slot that is half done */
+    bool wants_cut_gap;          /* a digest waits for the end of that slot: move_digest.h */
+};
+
 struct worker {
     struct mailbox mailbox;     /* of posts */
     struct mailbox store_posts; /* of posts that need the worker's store */
@@ -96,18 +109,12 @@ struct worker {
 
     /* Read by all workers, and seldom written. */
     _Alignas(CACHE_LINE_BYTES) struct node *node;
-    struct store *store;
+    struct store *private_store;
     uint32_t index;
     struct loop *loop;
 
-    /* The store's: for the worker that has locked it. */
-    struct store *replica_names; /* NULL until there are any: replica_expiry.h */
-    struct loader *loader;       /* the store's part of node->loading, until it is done */
-    struct cutting *cutting;     /* the image that the store has a part in, until it is done */
-    struct cut *cut;             /* that part, or NULL */
-    size_t cut_kept;             /* bytes that only the cut still has, as last said */
-    bool cut_holds_writes;       /* some wait for the slot that is half done */
-    bool wants_cut_gap;          /* a digest waits for the end of that slot: move_digest.h */
+    /* For the thread that has locked the store. */
+    struct store_state private_store_state;
     /* The store's, too, published for all. */
     _Alignas(CACHE_LINE_BYTES) atomic_uint_least64_t heap_bytes; /* its used_bytes */
     atomic_uint_least64_t heap_held_bytes;                       /* its held_bytes */
@@ -140,15 +147,15 @@ struct worker {
     struct list gated;    /* by write_link: output that waits for the log: gate.h */
     bool gated_may_go;    /* some of them: the tick had no writes left for them */
     struct list held;     /* by run_link: requests that wait for a gate, for room in log or image */
-    enum wait_cause hold_cause; /* of the request that was last told to wait */
-    struct list quorum_gates;   /* whose replies wait for others: quorum_gate.h */
-    bool is_late;               /* a command took long since the clock was read */
-    bool evicts_on;             /* memory is short, and the next tick shall evict more */
-    uint64_t memory_ceiling;    /* while evictions go on: commands may take no more */
-    bool may_hold;              /* log or image may have no room in this tick */
-    bool log_has_failed;        /* at the tick's begin: nothing new can be appended for now */
-    bool may_refuse;          /* the node's state may forbid commands in this tick, or hold them */
-    struct oplog_batch batch; /* effects that are not appended yet */
+    enum wait_cause hold_cause;    /* of the request that was last told to wait */
+    struct list quorum_gates;      /* whose replies wait for others: quorum_gate.h */
+    bool is_late;                  /* a command took long since the clock was read */
+    bool evicts_on;                /* memory is short, and the next tick shall evict more */
+    uint64_t memory_ceiling;       /* while evictions go on: commands may take no more */
+    bool may_hold;                 /* log or image may have no room in this tick */
+    bool log_has_failed;           /* at the tick's begin: nothing new can be appended for now */
+    bool private_may_refuse;       /* admission_may_refuse() */
+    struct oplog_batch batch;      /* effects that are not appended yet */
     uint16_t changed_slots[SLOTS]; /* by those effects */
     uint32_t changed_count;
     bool has_changed_all;       /* by an effect of node scope */
@@ -259,6 +266,30 @@ static inline void worker_ask_chores(struct worker *worker) {
     }
 }
 
+/* The worker's own store. The calling thread, which may be another worker's, has locked it. */
+static inline struct store *worker_store(const struct worker *worker) {
+    ASSERT_IN_TESTS(locks_is_held(worker->node, worker->index));
+    return worker->private_store;
+}
+
+/* Likewise. The state belongs to the store, so a const worker does not make it const. */
+static inline struct store_state *worker_store_state(const struct worker *worker) {
+    ASSERT_IN_TESTS(locks_is_held(worker->node, worker->index));
+    return (struct store_state *)(uintptr_t)&worker->private_store_state;
+}
+
+/* Whether the worker's store has a part in an image. The worker's own thread needs no lock. */
+static inline bool worker_has_cut(const struct worker *worker) {
+    ASSERT_IN_TESTS(node_is_stopped(worker->node) || locks_is_own_thread(worker));
+    return worker->private_store_state.cut != NULL;
+}
+
+/* Whether the worker's store is being loaded. Likewise. */
+static inline bool worker_has_loader(const struct worker *worker) {
+    ASSERT_IN_TESTS(node_is_stopped(worker->node) || locks_is_own_thread(worker));
+    return worker->private_store_state.loader != NULL;
+}
+
 /* The worker, or its store, in a set of them. */
 static inline uint64_t worker_bit(const struct worker *worker) {
     return UINT64_C(1) << worker->index;
@@ -297,7 +328,7 @@ static inline bool worker_keeps_expired(const struct worker *worker,
 /* Tells other threads how much memory the worker's store takes now. The store must be usable.
  * Writes only what has changed, since all workers read this cache line. */
 static inline void worker_publish_heap(struct worker *worker) {
-    const struct heap *heap = &worker->store->heap;
+    const struct heap *heap = &worker_store(worker)->heap;
     if (atomic_load_explicit(&worker->heap_bytes, memory_order_relaxed) != heap->used_bytes ||
         atomic_load_explicit(&worker->heap_held_bytes, memory_order_relaxed) != heap->held_bytes) {
         atomic_store_explicit(&worker->heap_bytes, heap->used_bytes, memory_order_relaxed);

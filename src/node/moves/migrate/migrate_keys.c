@@ -8,6 +8,7 @@
 #include "core/store/payload/rdb_form.h"
 #include "core/store/payload/value_codec.h"
 #include "node/moves/migrate/migrate.h"
+#include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 
@@ -71,7 +72,7 @@ static enum migrate_result hold_all(struct migrate_job *job) {
 /* Holds and watches the keys that exist, and notes what the target must be asked for them. */
 static enum migrate_result start(struct migrate_job *job, struct worker *worker) {
     enum migrate_result result = hold_all(job);
-    worker->may_refuse = true; /* Writes to the keys wait from this tick on. */
+    admission_refresh(worker); /* Writes to the keys wait from this tick on. */
     struct call call = call_of(job, worker);
     bool has_any = false;
     for (uint32_t i = 0; i < job->plan.keys_count && result == MIGRATE_DONE; i++) {

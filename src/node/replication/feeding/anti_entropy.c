@@ -126,14 +126,14 @@ static void digest_is_done(void *context, const struct message_digest *digest) {
 /* Under a stop. */
 static void attach(void *context) {
     struct anti_entropy *entropy = context;
-    entropy->replicator->server->node.digesting = entropy->digesting;
+    node_state_writable(&entropy->replicator->server->node)->digesting = entropy->digesting;
 }
 
 static void detach(void *context) {
     struct anti_entropy *entropy = context;
     struct node *node = &entropy->replicator->server->node;
     digesting_give_up(node);
-    node->digesting = NULL;
+    node_state_writable(node)->digesting = NULL;
 }
 
 void anti_entropy_attach(struct anti_entropy *entropy) {

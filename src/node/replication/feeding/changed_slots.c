@@ -3,14 +3,15 @@
 #include "node/worker/slots/applying.h"
 
 bool changed_slots_add(struct node *node, uint64_t since, struct slot_set *slots) {
-    if (node->is_replica) {
+    ASSERT(node_is_stopped(node));
+    if (node_state(node)->is_replica) {
         applying_drain(node);
     }
-    if (node->all_changed > since) {
+    if (node_state(node)->all_changed > since) {
         return false;
     }
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
-        if (node->slots[slot].changed > since) {
+        if (node_slot(node, (uint16_t)slot)->changed > since) {
             slot_set_add(slots, (uint16_t)slot);
         }
     }

@@ -90,7 +90,7 @@ bool link_socket_send(struct link_socket *socket) {
     bool is_there = stream_flush(&socket->stream);
     if (socket->stream.sent_bytes != sent_bytes) {
         socket->moved_ms = socket->replicator->now_ms;
-        atomic_fetch_add_explicit(&socket->replicator->server->node.link_written_bytes,
+        atomic_fetch_add_explicit(&socket->replicator->server->node.counters.link_written_bytes,
                                   socket->stream.sent_bytes - sent_bytes, memory_order_relaxed);
     }
     socket->reason = is_there ? socket->reason : HAS_LEFT;

@@ -48,16 +48,14 @@ static struct worker *owner_of(const struct primary_heal *heal) {
 static void hold_keys(void *context) {
     struct primary_heal *heal = context;
     struct node *node = node_of(heal);
-    heal->is_held = node->log != NULL && !node->is_replica;
+    const struct node_state *state = node_state(node);
+    heal->is_held = state->log != NULL && !state->is_replica;
     for (uint32_t i = 0; i < heal->count && heal->is_held; i++) {
         heal->is_held = key_holds_add(node, &heal->keys[i].hold);
     }
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        node->workers[i]->may_refuse = true; /* Writes to the keys wait from this tick on. */
-    }
-    if (node->log != NULL) {
-        heal->position = oplog_end_position(node->log);
-        heal->history = oplog_origin(node->log).history;
+    if (state->log != NULL) {
+        heal->position = oplog_end_position(state->log);
+        heal->history = oplog_origin(state->log).history;
     }
 }
 
@@ -110,14 +108,15 @@ static void write_keys(struct primary_heal *heal, struct worker *worker) {
 
 static bool may_write(const struct primary_heal *heal) {
     const struct node *node = node_of(heal);
+    const struct node_state *state = node_state(node);
     struct history history = {0};
-    if (node->log != NULL) {
-        history = oplog_origin(node->log).history;
+    if (state->log != NULL) {
+        history = oplog_origin(state->log).history;
     }
     const struct value_node view = {
-        .has_log = node->log != NULL,
+        .has_log = state->log != NULL,
         .has_turned = !history_equal(&history, &heal->history),
-        .is_replica = node->is_replica,
+        .is_replica = state->is_replica,
         .is_paused = owner_of(heal)->is_paused,
     };
     return value_step_may_write(&view);

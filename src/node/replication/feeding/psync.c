@@ -8,11 +8,12 @@
 /* False: the reply says why there is no link. */
 static bool may_begin(struct session *session) {
     struct node *node = session_node(session);
-    if (atomic_load(&node->is_loading)) {
+    if (node_has_flag(node, NODE_IS_LOADING)) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return false;
     }
-    if (!replica_is_whole(session_server(session)->replica) || atomic_load(&node->is_cut_off)) {
+    if (!replica_is_whole(session_server(session)->replica) ||
+        node_has_flag(node, NODE_IS_CUT_OFF)) {
         reply_error(session->reply, "NOMASTERLINK Can't SYNC while not connected with my master");
         return false;
     }

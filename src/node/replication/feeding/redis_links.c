@@ -229,7 +229,7 @@ static void link_close(struct link_socket *socket) {
     log_notice("The link to replica %s:%u ends: %s", link->socket.address, link->socket.port,
                reason[0] == '\0' ? "it has what it asked for" : reason);
     if (link->is_old && link->was_in_stream) {
-        atomic_fetch_sub(&links->server->node.silent_replicas, 1);
+        atomic_fetch_sub(&links->server->node.counters.silent_replicas, 1);
     }
     redis_feed_free(link->feed);
     redis_stream_free(link->own_stream);
@@ -422,7 +422,7 @@ static void link_check(struct link *link) {
     if (is_in_stream && !link->was_in_stream) {
         link->was_in_stream = true;
         if (link->is_old) {
-            atomic_fetch_add(&links->server->node.silent_replicas, 1);
+            atomic_fetch_add(&links->server->node.counters.silent_replicas, 1);
         }
         link->socket.began_ms = links->replicator->now_ms;
         log_notice("Synchronization with replica %s:%u succeeded", link->socket.address,
@@ -432,7 +432,7 @@ static void link_check(struct link *link) {
     if (is_too_far_behind(link, &figures)) {
         link->socket.reason =
             "it is further behind than client-output-buffer-limit lets a replica be";
-        atomic_fetch_add(&links->server->node.clients_over_output, 1);
+        atomic_fetch_add(&links->server->node.counters.clients_over_output, 1);
         return;
     }
     link->socket.reason = is_in_stream ? reason_to_end(link, &figures) : NULL;

@@ -152,7 +152,7 @@ static void begin_link(struct session *session) {
         reply_error(session->reply, "ERR REPLCONF " HANDSHAKE_WORD " must be the last request");
         return;
     }
-    if (atomic_load(&session_node(session)->is_loading)) {
+    if (node_has_flag(session_node(session), NODE_IS_LOADING)) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return;
     }

@@ -79,7 +79,7 @@ static uint64_t source_start(void *context) {
 /* Writes are held for a successor, and the disk does not take what came before. */
 static bool gives_from_memory(const struct replica_links *links) {
     return UNLIKELY(oplog_error(links->log.log) != 0) &&
-           atomic_load(&links->node->pause_mode) != PAUSE_NONE;
+           atomic_load(&node_state(links->node)->pause_mode) != PAUSE_NONE;
 }
 
 static uint64_t source_end(void *context) {
@@ -124,7 +124,7 @@ static bool source_images_begin(void *context, const struct slot_set *slots) {
     if (!replica_is_whole(link->links->server->replica)) {
         return false; /* A replica that is being copied itself. */
     }
-    if (node->is_replica) {
+    if (node_state(node)->is_replica) {
         stop_visit(node, catch_up, node);
     }
     image_queue_begin(&link->images, slots);
@@ -479,7 +479,7 @@ struct feeding_source replica_links_source(const struct replica_links *links) {
     return (struct feeding_source){
         .has_log = links->log.log != NULL,
         .is_whole = replica_is_whole(links->server->replica),
-        .is_cut_off = atomic_load(&links->node->is_cut_off) ||
+        .is_cut_off = node_has_flag(links->node, NODE_IS_CUT_OFF) ||
                       primary_link_has_left(links->replicator->primary_link),
     };
 }

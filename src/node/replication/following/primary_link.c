@@ -46,7 +46,7 @@ void primary_link_fail(struct primary_link *link, const char *format, ...) {
         replica->attempts.current = 0;
     }
     replica->state = REPLICA_WAITING;
-    atomic_store(&link->replicator->server->node.is_cut_off, true);
+    node_set_flag(&link->replicator->server->node, NODE_IS_CUT_OFF, true);
     drop(link);
     following_step_failed(&link->step, link->replicator->now_ms);
 }
@@ -70,8 +70,8 @@ int64_t primary_link_read(struct primary_link *link, char *bytes, size_t length)
     struct network_result result = stream_read(&link->stream, bytes, length);
     switch (result.status) {
     case NETWORK_MOVED:
-        atomic_fetch_add_explicit(&link->replicator->server->node.link_read_bytes, result.bytes,
-                                  memory_order_relaxed);
+        atomic_fetch_add_explicit(&link->replicator->server->node.counters.link_read_bytes,
+                                  result.bytes, memory_order_relaxed);
         return (int64_t)result.bytes;
     case NETWORK_WOULD_BLOCK:
         return 0;
@@ -198,7 +198,7 @@ static void check_generation(struct primary_link *link) {
 
 static void connect_if_ready(struct primary_link *link) {
     struct replica *replica = link->replica;
-    struct applying *applying = link->replicator->server->node.applying;
+    struct applying *applying = node_state(&link->replicator->server->node)->applying;
     const struct following_wait wait = {
         .has_primary = replica->host[0] != '\0',
         .has_applied = applying_is_idle(applying),
@@ -216,7 +216,7 @@ static void connect_if_ready(struct primary_link *link) {
 /* With the mutex. */
 static void step(struct primary_link *link) {
     struct replica *replica = link->replica;
-    struct applying *applying = link->replicator->server->node.applying;
+    struct applying *applying = node_state(&link->replicator->server->node)->applying;
     check_generation(link);
     replica->link_generation = link->step.generation;
     link->wants_time = replica->state != REPLICA_OFF || replica->copy.needs_base;

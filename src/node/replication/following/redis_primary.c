@@ -102,7 +102,7 @@ static void import_end(struct redis_primary *redis) {
     redis->left_out |= result->left_out;
     imported_scripts_end(&redis->scripts);
     importer_free(&redis->importer);
-    if (redis->node->log != NULL) {
+    if (node_state(redis->node)->log != NULL) {
         gate_append(worker);
     }
     for (uint32_t i = 0; i < redis->node->worker_count; i++) {
@@ -114,11 +114,11 @@ static void import_end(struct redis_primary *redis) {
 
 static void set_follows_redis(struct redis_primary *redis, bool follows_redis) {
     struct node *node = redis->node;
-    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+    for (uint32_t i = 0; node_state(node)->log != NULL && i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
-    node->follows_redis = follows_redis;
-    node->is_replica = !follows_redis;
+    node_state_writable(node)->follows_redis = follows_redis;
+    node_state_writable(node)->is_replica = !follows_redis;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_configure(node->workers[i]);
         gate_follow(node->workers[i]);
@@ -132,8 +132,8 @@ static void enter(void *context) {
     if (!visit_begin(redis)) {
         return;
     }
-    if (redis->node->log != NULL) {
-        struct history_origin origin = oplog_fork(redis->node->log);
+    if (node_state(redis->node)->log != NULL) {
+        struct history_origin origin = oplog_fork(node_state(redis->node)->log);
         replication_lineage_turn(server->replication, &origin.history, origin.begin);
     }
     slot_set_clear(&redis->replica->slots->missing);
@@ -144,16 +144,17 @@ static void enter(void *context) {
 static void leave(void *context) {
     struct redis_primary *redis = context;
     const struct node *node = redis->node;
+    const struct node_state *state = node_state(node);
     if (!visit_begin(redis)) {
         return;
     }
     set_follows_redis(redis, false);
-    applying_begin(node->applying, node->log == NULL ? 0 : oplog_end_position(node->log));
+    applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
 }
 
 bool redis_primary_leave(struct redis_primary *redis) {
     redis->generation = redis->replica->generation;
-    return !redis->node->follows_redis || visit(redis, leave, NULL);
+    return !node_state(redis->node)->follows_redis || visit(redis, leave, NULL);
 }
 
 /* ---- the file ---- */
@@ -232,7 +233,7 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->loaded_bytes = 0;
     redis->has_flushed = false;
     redis->replica->copy.is_complete = false;
-    atomic_store(&redis->node->is_incomplete, true);
+    node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
     log_notice("MASTER <-> REPLICA sync: Loading DB in memory");
     return true;
 }
@@ -274,7 +275,7 @@ static bool loaded(struct redis_primary *redis) {
     file_close(redis);
     redis->replica->copy.is_complete = true;
     redis->replica->copy.was_changed = true;
-    atomic_store(&redis->node->is_incomplete, false);
+    node_set_flag(redis->node, NODE_IS_INCOMPLETE, false);
     redis->replica->full_syncs++;
     log_notice("MASTER <-> REPLICA sync: Finished with success");
     return redis_follower_loaded(redis->follower, redis->replicator->now_ms);
@@ -421,7 +422,7 @@ bool redis_primary_begin(struct redis_primary *redis) {
     struct replica *replica = redis->replica;
     redis_primary_end(redis);
     redis->generation = replica->generation;
-    if (!redis->node->follows_redis && !visit(redis, enter, NULL)) {
+    if (!node_state(redis->node)->follows_redis && !visit(redis, enter, NULL)) {
         return false;
     }
     redis->follower =
@@ -447,7 +448,8 @@ void redis_primary_end(struct redis_primary *redis) {
 bool redis_primary_may_read(const struct redis_primary *redis) {
     const struct node *node = redis->node;
     return redis_follower_stage(redis->follower) != REDIS_FOLLOWER_LOAD &&
-           (node->log == NULL || !oplog_is_full(node->log)) && !node_log_is_at_max(node);
+           (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log)) &&
+           !node_log_is_at_max(node);
 }
 
 bool redis_primary_receive(struct redis_primary *redis, struct span bytes) {
@@ -464,7 +466,7 @@ bool redis_primary_step(struct redis_primary *redis, bool *has_more) {
     struct replica *replica = redis->replica;
     const struct node *node = redis->node;
     *has_more = redis_follower_stage(redis->follower) == REDIS_FOLLOWER_LOAD &&
-                (node->log == NULL || !oplog_is_full(node->log));
+                (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log));
     if (*has_more && !load_step(redis)) {
         return false;
     }

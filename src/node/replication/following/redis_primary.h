@@ -3,7 +3,7 @@
  * them for the data.
  *
  * The node changes its data by commands, as a primary does: the log is its own, and other nodes may
- * copy this one. For its clients it is a replica: node.follows_redis.
+ * copy this one. For its clients it is a replica: node_state.follows_redis.
  *
  * The primary's RDB file goes to a file without a name; once it is whole, what the node held goes,
  * and it is loaded. Until then clients see what was there before, from then on LOADING. Commands

@@ -31,6 +31,7 @@ static void identity_clear(struct replica_identity *words) {
 }
 
 void replica_configure(struct replica *replica) {
+    ASSERT(node_is_stopped(&replica->server->node));
     const struct server_options *options = &replica->server->options->server;
     const struct tls_options *tls = &replica->server->options->tls;
     int64_t own_port = tls->replication && tls->port != 0
@@ -83,17 +84,18 @@ static void configure_workers(struct node *node) {
 }
 
 static bool lacks_base(const struct replica *replica) {
-    return replica_copy_lacks_base(&replica->copy, replica->server->node.log_gates);
+    return replica_copy_lacks_base(&replica->copy, node_state(&replica->server->node)->log_gates);
 }
 
 /* Of a node that is promoted. Under a stop, with the mutex. */
 static void guard_writes(struct replica *replica, bool is_promoted) {
+    ASSERT(node_is_stopped(&replica->server->node));
     struct server *server = replica->server;
     bool lacks = is_promoted && lacks_base(replica);
     bool holds = lacks && !replica->copy.has_failed;
-    atomic_store(&server->node.lacks_base, lacks && !holds);
+    node_set_flag(&server->node, NODE_LACKS_BASE, lacks && !holds);
     if (lacks && !holds) {
-        atomic_store(&server->node.refuses_writes, true);
+        node_set_flag(&server->node, NODE_REFUSES_WRITES, true);
     }
     if (holds && !replica->holds_writes) {
         struct saving *saving = atomic_load(&server->saving);
@@ -112,26 +114,27 @@ static void guard_writes(struct replica *replica, bool is_promoted) {
 static void begin(struct replica *replica) {
     struct server *server = replica->server;
     struct node *node = &server->node;
+    const struct node_state *state = node_state(node);
     guard_writes(replica, false);
-    for (uint32_t i = 0; node->log != NULL && i < node->worker_count; i++) {
+    for (uint32_t i = 0; state->log != NULL && i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
-    if (node->applying == NULL) {
-        node->applying = applying_new(node, applied_further, server);
-        applying_on_kept(node->applying, replica_heal_kept);
+    if (state->applying == NULL) {
+        node_state_writable(node)->applying = applying_new(node, applied_further, server);
+        applying_on_kept(state->applying, replica_heal_kept);
     }
-    node->is_replica = true;
-    node->demotions++;
+    node_state_writable(node)->is_replica = true;
+    node_state_writable(node)->demotions++;
     quorum_set_primary(&node->quorum, false);
-    node->follows_redis = false;
+    node_state_writable(node)->follows_redis = false;
     replication_set_role(server->replication, REPLICATION_REPLICA);
-    applying_forget_images(node->applying);
-    applying_begin(node->applying, node->log == NULL ? 0 : oplog_end_position(node->log));
+    applying_forget_images(state->applying);
+    applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
     if (replica->slots == NULL) {
         replica->slots = memory_alloc(sizeof(*replica->slots));
     }
     memset(replica->slots, 0, sizeof(*replica->slots));
-    replica_copy_begin(&replica->copy, node->log != NULL);
+    replica_copy_begin(&replica->copy, state->log != NULL);
     configure_workers(node);
 }
 
@@ -152,7 +155,7 @@ static void set_source(struct replica *replica, const char *host, struct replica
     replica->down_since_ms = clock_monotonic_us() / 1000;
     replica->attempts = (struct replica_attempts){.total = 0};
     memset(&replica->figures, 0, sizeof(replica->figures));
-    atomic_store(&replica->server->node.is_cut_off, true);
+    node_set_flag(&replica->server->node, NODE_IS_CUT_OFF, true);
     replica_give_signs(replica);
     blocking_end_all(&replica->server->node); /* As in Redis, with each new primary. */
 }
@@ -168,17 +171,17 @@ static void note_former(struct replica *replica) {
     int64_t silence_ms = clock_monotonic_us() / 1000 - replica->figures.heard_ms;
     memset(&replica->former, 0, sizeof(replica->former));
     if (replica->state != REPLICA_CONNECTED || silence_ms > FORMER_SILENCE_MS ||
-        node->cluster == NULL || node->log == NULL) {
+        node->cluster == NULL || node_state(node)->log == NULL) {
         return;
     }
     replica->former.epoch = map_primary_epoch(node->cluster->map, replica->primary.bytes);
     replica->former.end.history = replication_history(server->replication);
-    replica->former.end.position = oplog_end_position(node->log);
+    replica->former.end.position = oplog_end_position(node_state(node)->log);
     memcpy(replica->former.id, replica->primary.bytes, sizeof(replica->former.id));
 }
 
 static bool is_primary(const struct replica *replica) {
-    return replica->state == REPLICA_OFF || replica->server->node.follows_redis;
+    return replica->state == REPLICA_OFF || node_state(&replica->server->node)->follows_redis;
 }
 
 void replica_follow(struct replica *replica, const char *host, uint16_t port) {
@@ -188,6 +191,7 @@ void replica_follow(struct replica *replica, const char *host, uint16_t port) {
 
 void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
                          const struct raft_id *id) {
+    ASSERT(node_is_stopped(&replica->server->node));
     pthread_mutex_lock(&replica->mutex);
     note_former(replica);
     if (is_primary(replica)) {
@@ -235,7 +239,8 @@ enum replica_hand_over replica_hand_over_answer(struct replica *replica) {
 static struct replica_copy_progress progress_of(const struct replica *replica, uint64_t applied) {
     return (struct replica_copy_progress){
         .lacks_slots = !slot_set_is_empty(&replica->slots->missing),
-        .has_passed = applying_has_passed(replica->server->node.applying, replica->copy.complete),
+        .has_passed = applying_has_passed(node_state(&replica->server->node)->applying,
+                                          replica->copy.complete),
         .applied = applied,
     };
 }
@@ -254,14 +259,15 @@ static bool is_whole(const struct replica *replica, uint64_t applied) {
 static void part_from_primary(struct replica *replica) {
     struct server *server = replica->server;
     struct node *node = &server->node;
+    const struct node_state *state = node_state(node);
     uint32_t missing = slot_set_count(&replica->slots->missing);
     log_warning("Promoted in the middle of a sync: %u slots hold what they held before it, %u what "
                 "came from the primary.",
                 missing, SLOTS - missing);
-    struct history_origin origin = oplog_part(node->log);
+    struct history_origin origin = oplog_part(state->log);
     replication_lineage_begin(server->replication, &origin.history, origin.begin);
-    applying_forget_images(node->applying);
-    replica_copy_part(&replica->copy, node->log_gates);
+    applying_forget_images(state->applying);
+    replica_copy_part(&replica->copy, state->log_gates);
 }
 
 /* The primary that was may come back with what it wrote alone, and others with their logs; what was
@@ -281,7 +287,7 @@ static void expect_others(struct server *server, const struct history_origin *fo
 
 static void fork_history(struct replica *replica) {
     struct server *server = replica->server;
-    struct history_origin origin = oplog_fork(server->node.log);
+    struct history_origin origin = oplog_fork(node_state(&server->node)->log);
     replica_copy_fork(&replica->copy);
     replication_lineage_turn(server->replication, &origin.history, origin.begin);
     if (replica->has_others) {
@@ -290,7 +296,7 @@ static void fork_history(struct replica *replica) {
 }
 
 static enum replica_copy_promotion next_of_promotion(const struct replica *replica) {
-    struct applying *applying = replica->server->node.applying;
+    struct applying *applying = node_state(&replica->server->node)->applying;
     struct replica_copy_progress progress = progress_of(replica, applying_reap(applying));
     return replica_copy_promotion(&replica->copy, &progress, applying_is_idle(applying));
 }
@@ -299,29 +305,30 @@ static enum replica_copy_promotion next_of_promotion(const struct replica *repli
 static void promote(struct replica *replica) {
     struct server *server = replica->server;
     struct node *node = &server->node;
+    const struct node_state *state = node_state(node);
     enum replica_copy_promotion next;
     while ((next = next_of_promotion(replica)) == REPLICA_COPY_APPLIES) {
-        applying_flush(node->applying);
+        applying_flush(state->applying);
         applying_drain(node);
     }
     replica->promotes = next == REPLICA_COPY_WAITS;
     if (replica->promotes) {
         return;
     }
-    if (node->log != NULL && next == REPLICA_COPY_PARTS) {
+    if (state->log != NULL && next == REPLICA_COPY_PARTS) {
         part_from_primary(replica);
-    } else if (node->log != NULL) {
+    } else if (state->log != NULL) {
         fork_history(replica);
     }
-    node->is_replica = false;
+    node_state_writable(node)->is_replica = false;
     quorum_set_primary(&node->quorum, true);
-    node->follows_redis = false;
+    node_state_writable(node)->follows_redis = false;
     replica->redis_stand.id[0] = '\0';
     replica->reason[0] = '\0';
     replication_set_role(server->replication, REPLICATION_PRIMARY);
     slot_set_clear(&replica->slots->missing);
-    atomic_store(&node->is_incomplete, false);
-    atomic_store(&node->is_cut_off, false);
+    node_set_flag(node, NODE_IS_INCOMPLETE, false);
+    node_set_flag(node, NODE_IS_CUT_OFF, false);
     replica->state = REPLICA_OFF;
     replica->hand_over = HAND_OVER_NONE;
     replica->generation++;
@@ -351,7 +358,7 @@ bool replica_is_on(struct replica *replica) {
 }
 
 bool replica_is_whole(struct replica *replica) {
-    struct applying *applying = replica->server->node.applying;
+    struct applying *applying = node_state(&replica->server->node)->applying;
     pthread_mutex_lock(&replica->mutex);
     bool answer = applying == NULL || is_whole(replica, applying_reap(applying));
     pthread_mutex_unlock(&replica->mutex);
@@ -361,11 +368,11 @@ bool replica_is_whole(struct replica *replica) {
 static bool stands_still(const struct replica *replica) {
     return replica->state != REPLICA_OFF && replica->host[0] == '\0' &&
            replica->link_generation == replica->generation && !replica->copy.is_changing &&
-           applying_is_idle(replica->server->node.applying);
+           applying_is_idle(node_state(&replica->server->node)->applying);
 }
 
 void replica_give_signs(struct replica *replica) {
-    struct applying *applying = replica->server->node.applying;
+    struct applying *applying = node_state(&replica->server->node)->applying;
     uint64_t applied = applying == NULL ? 0 : applying_reap(applying);
     unsigned signs = is_whole(replica, applied) ? (unsigned)REPLICA_WHOLE : 0;
     signs |= stands_still(replica) ? (unsigned)REPLICA_STILL : 0;
@@ -385,12 +392,13 @@ bool replica_is_itself(struct replica *replica, struct span nonce) {
 
 int64_t replica_offset(struct replica *replica) {
     const struct node *node = &replica->server->node;
-    if ((node->log == NULL && !node->follows_redis) || !replica_is_whole(replica)) {
+    const struct node_state *state = node_state(node);
+    if ((state->log == NULL && !state->follows_redis) || !replica_is_whole(replica)) {
         return -1;
     }
     pthread_mutex_lock(&replica->mutex);
-    int64_t offset = node->follows_redis ? (int64_t)replica->redis_stand.offset
-                                         : (int64_t)oplog_end_position(node->log);
+    int64_t offset = state->follows_redis ? (int64_t)replica->redis_stand.offset
+                                          : (int64_t)oplog_end_position(state->log);
     pthread_mutex_unlock(&replica->mutex);
     return offset;
 }
@@ -432,7 +440,7 @@ static void settle_writes(void *context) {
 static void visit_writes(struct replica *replica) {
     struct node *node = &replica->server->node;
     if (!lacks_base(replica)) {
-        atomic_store(&node->lacks_base, false);
+        node_set_flag(node, NODE_LACKS_BASE, false);
     }
     if (replica->holds_writes && !replica->has_writes_visit &&
         (!lacks_base(replica) || replica->copy.has_failed)) {
@@ -447,8 +455,8 @@ void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
     if (!is_whole(replica, applied)) {
         return;
     }
-    if (atomic_load(&node->is_incomplete)) {
-        atomic_store(&node->is_incomplete, false);
+    if (node_has_flag(node, NODE_IS_INCOMPLETE)) {
+        node_set_flag(node, NODE_IS_INCOMPLETE, false);
         log_notice("MASTER <-> REPLICA sync: Finished with success");
         applied_further(replica->server);
     }
@@ -460,13 +468,14 @@ void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
 void replica_progress(struct replica *replica, uint64_t applied,
                       struct follower_progress *progress) {
     const struct node *node = &replica->server->node;
+    const struct node_state *state = node_state(node);
     struct replica_copy_progress applying = progress_of(replica, applied);
-    struct replica_copy_log log = {.is_kept = node->log_gates};
-    if (node->log != NULL) {
-        log.written = oplog_written_position(node->log);
-        log.synced = oplog_synced_position(node->log);
+    struct replica_copy_log log = {.is_kept = state->log_gates};
+    if (state->log != NULL) {
+        log.written = oplog_written_position(state->log);
+        log.synced = oplog_synced_position(state->log);
     }
-    *progress = replica_copy_report(&replica->copy, &applying, node->log == NULL ? NULL : &log);
+    *progress = replica_copy_report(&replica->copy, &applying, state->log == NULL ? NULL : &log);
 }
 
 /* ---- the log has been changed ---- */
@@ -502,7 +511,7 @@ void replica_log_changed(struct replica *replica) {
     slot_set_add_all(&replica->slots->missing, &replica->change.touched);
     replica_copy_changed(&replica->copy, replica->change.is_done, replica->change.needs_base);
     if (replica->change.is_done) {
-        applying_begin(server->node.applying, replica->change.plan->position);
+        applying_begin(node_state(&server->node)->applying, replica->change.plan->position);
     }
     bool promotes = replica->promotes;
     replica_give_signs(replica);

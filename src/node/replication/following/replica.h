@@ -13,7 +13,7 @@
  *
  * Thread: any, unless a function says otherwise; all is behind the mutex. It is held by the
  * replicator during each step of the link, in which nothing waits; so who holds all workers still
- * may take it. While the node is a replica, node.log changes under a stop and with the mutex.
+ * may take it. While the node is a replica, node_state.log changes under a stop and with the mutex.
  */
 #ifndef TARN_REPLICATOR_REPLICA_H
 #define TARN_REPLICATOR_REPLICA_H

@@ -19,6 +19,7 @@ static const struct option *find_option(const char *name) {
 }
 
 bool replica_set_option(struct server *server, const struct span words[2]) {
+    ASSERT(node_is_stopped(&server->node));
     const struct option *row = find_option("replicaof");
     struct buffer error = BUFFER_EMPTY;
     bool is_set = option_parse(row, option_place(row, &server->options->server), words, 2, &error);
@@ -111,7 +112,7 @@ static void reply_as_replica(struct reply *reply, struct replica *replica) {
 
 static void reply_as_primary(struct reply *reply, struct server *server) {
     struct replication_link *links = memory_alloc(REPLICATION_LINKS_MAX * sizeof(*links));
-    const struct oplog *log = server->node.log;
+    const struct oplog *log = node_state(&server->node)->log;
     uint32_t count = replication_links_read(server->replication, links);
     uint32_t online = 0;
     for (uint32_t i = 0; i < count; i++) {

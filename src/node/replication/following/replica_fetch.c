@@ -12,7 +12,7 @@
 void replica_fetch_begin(struct replica_fetch *fetch, const struct message_fetch *asked) {
     fetch->is_on = true;
     fetch->number = asked->number;
-    fetch->mark = applying_mark(fetch->replicator->server->node.applying);
+    fetch->mark = applying_mark(node_state(&fetch->replicator->server->node)->applying);
     buffer_clear(&fetch->rows);
     buffer_append_span(&fetch->rows, asked->rows);
 }
@@ -113,7 +113,8 @@ static void answer(struct replica_fetch *fetch) {
 
 void replica_fetch_step(struct replica_fetch *fetch) {
     const struct node *node = &fetch->replicator->server->node;
-    if (fetch->is_on && node->is_replica && applying_has_passed(node->applying, fetch->mark)) {
+    if (fetch->is_on && node_state(node)->is_replica &&
+        applying_has_passed(node_state(node)->applying, fetch->mark)) {
         fetch->is_on = false;
         answer(fetch);
         buffer_free(&fetch->rows);

@@ -81,7 +81,7 @@ void replica_heal_kept(void *context, struct applying_kept *kept) {
 
 bool replica_heal_begin(struct replica *replica, const struct slot_set *slots, bool is_outvoted) {
     if (!is_outvoted) {
-        applying_keep(replica->server->node.applying, slots);
+        applying_keep(node_state(&replica->server->node)->applying, slots);
     }
     return heal_step_begin(&replica->heal, slots);
 }
@@ -108,7 +108,7 @@ void replica_heal_whole(struct replica *replica, const struct message_slot *slot
 
 void replica_heal_step(struct replica *replica, uint64_t position) {
     struct heal_step *heal = &replica->heal;
-    struct applying *applying = replica->server->node.applying;
+    struct applying *applying = node_state(&replica->server->node)->applying;
     if (!heal_step_is_due(heal, position)) {
         return;
     }
@@ -120,7 +120,8 @@ void replica_heal_step(struct replica *replica, uint64_t position) {
 
 void replica_heal_settle(struct replica *replica) {
     struct heal_step *heal = &replica->heal;
-    if (heal->has_news && applying_has_passed(replica->server->node.applying, heal->mark)) {
+    if (heal->has_news &&
+        applying_has_passed(node_state(&replica->server->node)->applying, heal->mark)) {
         replica_links_heal(replica->server->replicator->replica_links, NULL, &heal->news, false);
         slot_set_clear(&heal->news);
         heal->has_news = false;

@@ -15,7 +15,7 @@ static void client_begin(struct primary_link *link) {
     struct client_link *client = &link->replica->client;
     struct node *node = &link->replicator->server->node;
     *client = (struct client_link){
-        .id = atomic_fetch_add(&node->next_client_id, 1) + 1,
+        .id = atomic_fetch_add(&node->counters.next_client_id, 1) + 1,
         .is_primary = true,
         .fd = link->stream.transport.fd,
         .user = "(superuser)",
@@ -46,12 +46,13 @@ void replica_stream_begin(struct primary_link *link, const struct handshake_answ
 
 static struct following_room room_of(const struct primary_link *link) {
     const struct node *node = &link->replicator->server->node;
+    const struct node_state *state = node_state(node);
     return (struct following_room){
         .stage = follower_stage(link->follower),
-        .has_room = applying_has_room(node->applying),
-        .log_is_full = node->log != NULL && oplog_is_full(node->log),
+        .has_room = applying_has_room(state->applying),
+        .log_is_full = state->log != NULL && oplog_is_full(state->log),
         .is_at_max = node_log_is_at_max(node),
-        .is_incomplete = atomic_load(&node->is_incomplete),
+        .is_incomplete = node_has_flag(node, NODE_IS_INCOMPLETE),
     };
 }
 
@@ -87,7 +88,7 @@ static bool receive_some(struct primary_link *link) {
         }
         read += (size_t)got;
     }
-    applying_flush(link->replicator->server->node.applying);
+    applying_flush(node_state(&link->replicator->server->node)->applying);
     return true;
 }
 
@@ -109,7 +110,7 @@ static bool tell_change(struct primary_link *link) {
 /* What did not fit the data is asked for anew, on another link. */
 static bool check_applied(struct primary_link *link) {
     struct buffer report = BUFFER_EMPTY;
-    bool has_failed = applying_take_failure(link->replicator->server->node.applying,
+    bool has_failed = applying_take_failure(node_state(&link->replicator->server->node)->applying,
                                             &link->replica->slots->missing, &report);
     if (has_failed) {
         primary_link_fail(link, "%.*s", (int)report.length, report.bytes);
@@ -126,7 +127,7 @@ static void mark_connected(struct primary_link *link) {
     }
     replica->attempts.up_since_ms = link->replicator->now_ms;
     replica->state = REPLICA_CONNECTED;
-    atomic_store(&link->replicator->server->node.is_cut_off, false);
+    node_set_flag(&link->replicator->server->node, NODE_IS_CUT_OFF, false);
 }
 
 static void note_stage(struct primary_link *link) {

@@ -17,7 +17,7 @@ static struct node *node_of(void *context) {
 static void target_log(void *context, struct follower_log *log) {
     struct replica *replica = context;
     uint64_t changes = 0;
-    const struct oplog *oplog = node_of(context)->log;
+    const struct oplog *oplog = node_state(node_of(context))->log;
     if (oplog != NULL) {
         replication_lineage_read(replica->server->replication, &log->lineage, &changes);
         log->end = oplog_end_position(oplog);
@@ -66,9 +66,9 @@ static void target_await(void *context, const struct slot_set *slots) {
     if (saving != NULL) {
         saving_give_up(saving);
     }
-    atomic_store(&node_of(context)->is_incomplete, true);
+    node_set_flag(node_of(context), NODE_IS_INCOMPLETE, true);
     replica_links_close_all(replica->server->replicator->replica_links, "this node is copied anew");
-    applying_await(node_of(context)->applying, slots);
+    applying_await(node_state(node_of(context))->applying, slots);
 }
 
 static bool target_heal(void *context, const struct slot_set *slots, bool is_outvoted) {
@@ -90,11 +90,11 @@ static bool target_image(void *context, struct span chunk, struct buffer *report
         slot_set_add(&slots, replica_heal_give_up(replica, &kept));
         slot_set_add_all(&replica->slots->missing, &slots);
         target_await(replica, &slots);
-        applying_image(node_of(context)->applying, buffer_span(&kept));
+        applying_image(node_state(node_of(context))->applying, buffer_span(&kept));
         buffer_free(&kept);
     }
     if (!replica_heal_awaits(replica)) {
-        applying_image(node_of(context)->applying, chunk);
+        applying_image(node_state(node_of(context))->applying, chunk);
     }
     return true;
 }
@@ -106,7 +106,7 @@ static bool target_slot(void *context, const struct message_slot *slot, struct b
         replica_heal_whole(replica, slot);
         return true;
     }
-    applying_slot(node_of(context)->applying, slot->slot, slot->position);
+    applying_slot(node_state(node_of(context))->applying, slot->slot, slot->position);
     return true;
 }
 
@@ -114,11 +114,11 @@ static bool target_complete(void *context, struct buffer *report) {
     (void)report;
     struct replica *replica = context;
     if (replica_heal_is_on(replica)) {
-        const struct oplog *log = node_of(context)->log;
+        const struct oplog *log = node_state(node_of(context))->log;
         replica_heal_step(replica, log == NULL ? 0 : oplog_end_position(log));
         return true;
     }
-    replica_copy_complete(&replica->copy, applying_mark(node_of(context)->applying),
+    replica_copy_complete(&replica->copy, applying_mark(node_state(node_of(context))->applying),
                           replica->slots);
     return true;
 }
@@ -127,7 +127,7 @@ static bool target_turn(void *context, const struct message_turn *turn, struct b
     struct replica *replica = context;
     struct history_origin origin = {
         .history = turn->history, .parent = turn->parent, .begin = turn->position};
-    struct oplog *log = node_of(context)->log;
+    struct oplog *log = node_state(node_of(context))->log;
     if (log == NULL || oplog_turn(log, &origin) != OPLOG_RECEIVED) {
         buffer_append_string(report, "the primary sent a history that does not follow this log's");
         return false;
@@ -138,21 +138,22 @@ static bool target_turn(void *context, const struct message_turn *turn, struct b
 
 static bool target_frame(void *context, const struct message_frame *frame, struct buffer *report) {
     struct node *node = node_of(context);
-    if (node->log == NULL || oplog_end_position(node->log) != frame->position) {
+    const struct node_state *state = node_state(node);
+    if (state->log == NULL || oplog_end_position(state->log) != frame->position) {
         buffer_format(report, "the frame at position %llu does not go on where the log ends",
                       (unsigned long long)frame->position);
         return false;
     }
-    if (!applying_frame(node->applying, frame, report)) {
+    if (!applying_frame(state->applying, frame, report)) {
         return false;
     }
     struct oplog_batch batch = OPLOG_BATCH_EMPTY;
     buffer_append_span(&batch.bytes, frame->part);
     struct oplog_received_frame received = {.position = frame->position, .time_ms = frame->time_ms};
-    enum oplog_received answer = oplog_append_frame(node->log, &received, &batch);
+    enum oplog_received answer = oplog_append_frame(state->log, &received, &batch);
     ASSERT(answer == OPLOG_RECEIVED);
     oplog_batch_free(&batch);
-    replica_heal_step(context, oplog_end_position(node->log));
+    replica_heal_step(context, oplog_end_position(state->log));
     return true;
 }
 

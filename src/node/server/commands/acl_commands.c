@@ -14,8 +14,8 @@
 #define GENPASS_BITS_MAX 4096
 #define LOG_ENTRIES_DEFAULT 10
 
-static struct users *users_of(const struct session *session) {
-    return &session_node(session)->users;
+static const struct users *users_of(const struct session *session) {
+    return &node_state(session_node(session))->users;
 }
 
 /* The slow log must show neither passwords nor names. */
@@ -59,14 +59,15 @@ static void setuser_command(struct session *session) {
         return;
     }
     struct rule_setting setting = config_rule_setting(session_server(session)->config);
-    struct user *user = users_find(users_of(session), name);
+    struct users *users = &node_state_writable(session_node(session))->users;
+    struct user *user = users_find(users, name);
     bool is_new = user == NULL;
     user = is_new ? user_new(name, setting.has_all_channels) : user;
     struct rule_error error;
     pthread_mutex_lock(&session_server(session)->users_mutex);
     bool is_done = user_apply(user, &setting, session->args + 3, session->args_count - 3, &error);
     if (is_done && is_new) {
-        users_put(users_of(session), user);
+        users_put(users, user);
     }
     pthread_mutex_unlock(&session_server(session)->users_mutex);
     if (!is_done) {
@@ -84,7 +85,7 @@ static void setuser_command(struct session *session) {
 
 static void deluser_command(struct session *session) {
     redact_arguments(session);
-    struct users *users = users_of(session);
+    struct users *users = &node_state_writable(session_node(session))->users;
     for (uint32_t i = 2; i < session->args_count; i++) {
         if (users_find(users, session->args[i]) == users->default_user) {
             reply_error(session->reply, "ERR The 'default' user cannot be removed");

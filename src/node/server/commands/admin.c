@@ -134,7 +134,7 @@ static void shutdown_command(struct session *session) {
         }
         return;
     }
-    const char *busy_error = session_node(session)->busy_error;
+    const char *busy_error = node_state(session_node(session))->busy_error;
     if (busy_error != NULL) {
         if ((flags & SHUTDOWN_FLAG_NOSAVE) != 0) {
             shutdown_at_once(server);

@@ -50,6 +50,7 @@ static void set_command(struct session *session) {
     }
     redact_secrets(session);
     struct buffer error = BUFFER_EMPTY;
+    ASSERT(node_is_stopped(session_node(session)));
     if (config_set(session_server(session)->config, session->args + 2,
                    (session->args_count - 2) / 2, is_local(session), &error)) {
         server_users_follow_set(session_server(session));
@@ -77,7 +78,7 @@ static void rewrite_command(struct session *session) {
 
 static void reset_worker(struct worker *worker) {
     executor_reset_statistics(&worker->executor);
-    worker->store->statistics = (struct store_statistics){0};
+    worker_store(worker)->statistics = (struct store_statistics){0};
     worker->work_max = (struct tick_work){0};
     worker->tick_cpu_ns = (struct histogram){0};
     worker->ticks = 0;
@@ -96,18 +97,18 @@ static void resetstat_command(struct session *session) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         reset_worker(node->workers[i]);
     }
-    atomic_store(&node->connections_received, 0);
-    atomic_store(&node->connections_rejected, 0);
-    atomic_store(&node->evicted_clients, 0);
+    atomic_store(&node->counters.connections_received, 0);
+    atomic_store(&node->counters.connections_rejected, 0);
+    atomic_store(&node->counters.evicted_clients, 0);
     atomic_store(&node->scripts->store.evicted, 0);
     denial_log_reset_totals(&node->denials);
     hot_keys_forget(node->hot_keys);
-    atomic_store(&node->clients_over_output, 0);
-    atomic_store(&node->clients_over_query, 0);
-    atomic_store(&node->quorum_timeouts, 0);
-    atomic_store(&node->quorum_messages_lost, 0);
-    atomic_store(&node->link_read_bytes, 0);
-    atomic_store(&node->link_written_bytes, 0);
+    atomic_store(&node->counters.clients_over_output, 0);
+    atomic_store(&node->counters.clients_over_query, 0);
+    atomic_store(&node->counters.quorum_timeouts, 0);
+    atomic_store(&node->counters.quorum_messages_lost, 0);
+    atomic_store(&node->counters.link_read_bytes, 0);
+    atomic_store(&node->counters.link_written_bytes, 0);
     for (uint32_t slot = 0; node->slot_loads != NULL && slot < SLOTS; slot++) {
         slot_load_forget(node, (uint16_t)slot);
     }

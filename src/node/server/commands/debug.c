@@ -416,7 +416,7 @@ static void set_active_expire_command(struct session *session) {
     if (!number_parse(session->args[2], &is_on)) {
         is_on = 0;
     }
-    atomic_store(&session_node(session)->active_expire_is_off, is_on == 0);
+    atomic_store(&node_state_writable(session_node(session))->active_expire_is_off, is_on == 0);
     reply_ok(session->reply);
 }
 

@@ -83,11 +83,11 @@ void debug_reload(struct session *session) {
                     "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.");
         return;
     }
-    if (atomic_load(&server->node.is_loading)) {
+    if (node_has_flag(&server->node, NODE_IS_LOADING)) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return;
     }
-    if (options.no_save && server->node.is_replica) {
+    if (options.no_save && node_state(&server->node)->is_replica) {
         reply_error(session->reply, "ERR DEBUG RELOAD NOSAVE on a replica would change its log, "
                                     "which is its primary's");
         return;
@@ -102,11 +102,11 @@ void debug_reload(struct session *session) {
 void debug_load_log(struct session *session) {
     struct server *server = session_server(session);
     struct saving *saving = atomic_load(&server->saving);
-    if (saving == NULL || atomic_load(&server->node.is_loading)) {
+    if (saving == NULL || node_has_flag(&server->node, NODE_IS_LOADING)) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return;
     }
-    if (server->node.log == NULL || !server->node.log_gates) {
+    if (node_state(&server->node)->log == NULL || !node_state(&server->node)->log_gates) {
         reply_error(session->reply, "ERR The log is off: appendonly is no");
         return;
     }

@@ -142,7 +142,7 @@ static void doctor_command(struct session *session) {
     struct memory_figures figures;
     memory_figures_read(session_server(session), &figures);
     const struct memory_totals *allocator = &figures.allocator;
-    uint64_t clients = atomic_load(&session_node(session)->clients);
+    uint64_t clients = atomic_load(&session_node(session)->counters.clients);
     struct buffer text = BUFFER_EMPTY;
     if (memory_figures_ratio(figures.peak, figures.used) > DOCTOR_PEAK_RATIO) {
         buffer_append_string(&text, " * Peak: much more memory was in use once than now. The "

@@ -7,7 +7,7 @@
 
 void info_hot_keys(struct buffer *info, struct server *server) {
     struct node *node = &server->node;
-    if (node->hot_tracking != NULL) {
+    if (node_state(node)->hot_tracking != NULL) {
         hot_tracking_expire(node);
         info_bool(info, "hotkeys-tracking-active", hot_tracking_is_active(node));
         info_signed(info, "hotkeys-cmd-cpu-time", hot_tracking_own_us(node) / 1000);

@@ -28,6 +28,7 @@ void info_append_listeners(struct buffer *text, const struct server *server) {
 
 void info_command_statistics(const struct node *node, size_t number, struct command_statistics *sum,
                              struct histogram *durations) {
+    ASSERT(node_is_stopped(node));
     *sum = (struct command_statistics){.durations_ns = durations};
     *durations = (struct histogram){0};
     for (uint32_t i = 0; i < node->worker_count; i++) {

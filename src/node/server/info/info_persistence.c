@@ -14,7 +14,7 @@ static void append_log(struct buffer *info, const struct server *server,
     const struct oplog_figures *log = &status->log;
     char history[HISTORY_TEXT_BYTES] = "";
     if (status->has_log) {
-        struct history_origin origin = oplog_origin(server->node.log);
+        struct history_origin origin = oplog_origin(node_state(&server->node)->log);
         history_format(history, &origin.history);
     }
     info_unsigned(info, "aof_current_size", status->growth_base_bytes + status->grown_bytes);
@@ -70,7 +70,7 @@ static void append_loading(struct buffer *info, const struct server *server) {
 }
 
 void info_persistence(struct buffer *info, struct server *server, const struct tally *tally) {
-    const bool is_loading = atomic_load(&server->node.is_loading);
+    const bool is_loading = node_has_flag(&server->node, NODE_IS_LOADING);
     const bool has_log = server->options->server.appendonly;
     /* The figures before the first save, as redis-server shows them. */
     struct saving_status status = {
@@ -115,7 +115,7 @@ void info_persistence(struct buffer *info, struct server *server, const struct t
     info_unsigned(info, "aof_rewrites", rewrites->count);
     info_unsigned(info, "aof_rewrites_consecutive_failures", rewrites->failures_in_a_row);
     info_text(info, "aof_last_write_status",
-              status_text(status.has_log && oplog_error(server->node.log) != 0));
+              status_text(status.has_log && oplog_error(node_state(&server->node)->log) != 0));
     info_text(info, "aof_last_cow_size", "0");
     info_text(info, "module_fork_in_progress", "0");
     info_text(info, "module_fork_last_cow_size", "0");

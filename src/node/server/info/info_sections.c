@@ -78,16 +78,17 @@ void info_clients(struct buffer *info, struct server *server, const struct tally
     struct cluster_figures cluster;
     cluster_figures_read(server->seat, &cluster);
     info_unsigned(info, "connected_clients",
-                  atomic_load(&node->clients) + link_clients_counted(server));
+                  atomic_load(&node->counters.clients) + link_clients_counted(server));
     info_unsigned(info, "cluster_connections", cluster.links);
     info_signed(info, "maxclients", server->options->worker.maxclients);
     info_unsigned(info, "client_recent_max_input_buffer", tally->input_max);
     info_unsigned(info, "client_recent_max_output_buffer", tally->output_max);
-    info_unsigned(info, "blocked_clients", atomic_load(&node->blocked_clients));
+    info_unsigned(info, "blocked_clients", atomic_load(&node->counters.blocked_clients));
     info_unsigned(info, "tracking_clients", tally->tracking.clients);
     info_unsigned(info, "pubsub_clients", sums.subscribers);
     info_unsigned(info, "watching_clients", sums.watching_clients);
-    info_unsigned(info, "clients_in_timeout_table", atomic_load(&node->blocked_with_timeout));
+    info_unsigned(info, "clients_in_timeout_table",
+                  atomic_load(&node->counters.blocked_with_timeout));
     info_unsigned(info, "total_watched_keys", sums.watched_keys);
     info_unsigned(info, "total_blocking_keys", sums.waited_keys);
     info_unsigned(info, "total_blocking_keys_on_nokey", sums.waited_keys_removal);
@@ -199,11 +200,12 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     const struct figures_samples *samples = &tally->samples;
     const struct tally_sums sums = tally->sums;
     const struct replication_syncs syncs = replication_syncs(server->replication);
-    const uint64_t links_read = atomic_load(&node->link_read_bytes);
-    const uint64_t links_written = atomic_load(&node->link_written_bytes);
+    const uint64_t links_read = atomic_load(&node->counters.link_read_bytes);
+    const uint64_t links_written = atomic_load(&node->counters.link_written_bytes);
     const uint64_t over_memory_ms = over_memory(samples);
     const uint64_t ticks_per_second = figures_rate(&samples->ticks);
-    info_unsigned(info, "total_connections_received", atomic_load(&node->connections_received));
+    info_unsigned(info, "total_connections_received",
+                  atomic_load(&node->counters.connections_received));
     info_unsigned(info, "total_commands_processed", sums.commands);
     info_unsigned(info, "instantaneous_ops_per_sec", figures_rate(&samples->commands));
     info_unsigned(info, "total_net_input_bytes", sums.read_bytes + links_read);
@@ -217,7 +219,7 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
                (double)figures_rate(&samples->link_read_bytes) / KIB);
     info_ratio(info, "instantaneous_output_repl_kbps",
                (double)figures_rate(&samples->link_written_bytes) / KIB);
-    info_unsigned(info, "rejected_connections", atomic_load(&node->connections_rejected));
+    info_unsigned(info, "rejected_connections", atomic_load(&node->counters.connections_rejected));
     info_unsigned(info, "sync_full", syncs.full);
     info_unsigned(info, "sync_partial_ok", syncs.partial);
     info_unsigned(info, "sync_partial_err", syncs.refused);
@@ -227,7 +229,7 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_unsigned(info, "expired_time_cap_reached_count", sums.expired_time_cap_reached);
     info_unsigned(info, "expire_cycle_cpu_milliseconds", sums.expire_us / US_PER_MS);
     info_unsigned(info, "evicted_keys", sums.evicted_keys);
-    info_unsigned(info, "evicted_clients", atomic_load(&node->evicted_clients));
+    info_unsigned(info, "evicted_clients", atomic_load(&node->counters.evicted_clients));
     info_unsigned(info, "evicted_scripts", tally->evicted_scripts);
     info_unsigned(info, "total_eviction_exceeded_time",
                   samples->over_us / US_PER_MS + over_memory_ms);
@@ -261,9 +263,9 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
     info_text(info, "io_threaded_total_prefetch_batches", "0");
     info_text(info, "io_threaded_total_prefetch_entries", "0");
     info_unsigned(info, "client_query_buffer_limit_disconnections",
-                  atomic_load(&node->clients_over_query));
+                  atomic_load(&node->counters.clients_over_query));
     info_unsigned(info, "client_output_buffer_limit_disconnections",
-                  atomic_load(&node->clients_over_output));
+                  atomic_load(&node->counters.clients_over_output));
     info_text(info, "reply_buffer_shrinks", "0");
     info_text(info, "reply_buffer_expands", "0");
     info_unsigned(info, "eventloop_cycles", sums.ticks);
@@ -282,8 +284,8 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
                   atomic_load(&node->denials.totals[DENIED_CERTIFICATE]));
     info_unsigned(info, "acl_access_denied_db",
                   atomic_load(&node->denials.totals[DENIED_DATABASE]));
-    info_unsigned(info, "quorum_timeouts", atomic_load(&node->quorum_timeouts));
-    info_unsigned(info, "quorum_messages_lost", atomic_load(&node->quorum_messages_lost));
+    info_unsigned(info, "quorum_timeouts", atomic_load(&node->counters.quorum_timeouts));
+    info_unsigned(info, "quorum_messages_lost", atomic_load(&node->counters.quorum_messages_lost));
     info_unsigned(info, "tarn_stops", stop_count(&server->node.stop));
 }
 

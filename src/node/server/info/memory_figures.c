@@ -29,8 +29,8 @@ static void read_replication(struct server *server, struct memory_figures *figur
     for (uint32_t i = 0; i < count; i++) {
         figures->links += links[i].held_bytes;
     }
-    if (server->node.log_memory != NULL) {
-        figures->backlog = memory_disk_bytes(server->node.log_memory);
+    if (node_state(&server->node)->log_memory != NULL) {
+        figures->backlog = memory_disk_bytes(node_state(&server->node)->log_memory);
     }
     figures->replication = figures->links + figures->backlog;
 }

@@ -137,9 +137,9 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
     for (size_t i = 0; i < executor->statistics_count; i++) {
         sums->command_duration_us += tally_command_duration_us(&executor->statistics[i]);
     }
-    add_store(tally, worker->store);
+    add_store(tally, worker_store(worker));
     if (worker->index == 0) {
-        tally->lru_clock = worker->store->lru_clock;
+        tally->lru_clock = worker_store(worker)->lru_clock;
         tally->samples = *worker->node->server->samples;
     }
 }
@@ -155,7 +155,7 @@ static void add_connection(struct tally *tally, const struct connection *connect
 /* Adds a row for the database, if the worker's store has keys of it. Returns the number of keys
  * that it has sampled. */
 static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_t number) {
-    const struct store *store = worker->store;
+    const struct store *store = worker_store(worker);
     struct tally_database row = {.number = number, .keys = store_keys(store, number)};
     if (row.keys == 0) {
         return 0;
@@ -207,12 +207,13 @@ static void take_worker(struct tally *tally, struct worker *worker, unsigned par
         add_database(tally, worker, i);
     }
     for (uint32_t i = 0; (parts & TALLY_MEMORY) != 0 && i < databases; i++) {
-        tally->sums.keys += store_keys(worker->store, i);
-        tally->sums.table_bytes += memory_figures_tables(worker->store, i);
+        tally->sums.keys += store_keys(worker_store(worker), i);
+        tally->sums.table_bytes += memory_figures_tables(worker_store(worker), i);
     }
 }
 
 void tally_take(struct tally *tally, struct server *server, unsigned parts) {
+    ASSERT(node_is_stopped(&server->node));
     struct node *node = &server->node;
     if ((parts & TALLY_MEMORY) != 0) {
         measure_memory(server);
@@ -260,7 +261,7 @@ static bool step_connections(struct tally *tally, struct worker *worker,
 /* True: some tables are left. */
 static bool step_databases(struct tally *tally, struct worker *worker,
                            struct tally_cursor *cursor) {
-    const struct store *store = worker->store;
+    const struct store *store = worker_store(worker);
     for (uint32_t work = 0; cursor->database < worker->node->keyspace->database_count; work++) {
         if (work >= TALLY_STEP_TABLES_MAX) {
             return true;
@@ -284,7 +285,7 @@ static bool step_databases(struct tally *tally, struct worker *worker,
 /* True: some slots are left. */
 static bool step_groups(struct tally *tally, struct worker *worker, struct tally_cursor *cursor) {
     const struct node *node = worker->node;
-    struct store *store = worker->store;
+    struct store *store = worker_store(worker);
     for (uint32_t i = 0; node->cluster != NULL && cursor->grouped_slots < store->slot_count; i++) {
         if (i == TALLY_STEP_SLOTS_MAX) {
             return true;

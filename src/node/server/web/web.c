@@ -305,6 +305,7 @@ static bool configure(struct web *web, const struct options *options) {
 }
 
 bool web_configure(struct web *web) {
+    ASSERT(node_is_stopped(&web->server->node));
     pthread_mutex_lock(&web->control_mutex);
     const bool is_done = configure(web, web->server->options);
     pthread_mutex_unlock(&web->control_mutex);

@@ -12,7 +12,7 @@ static void set_user(struct connection *connection, const struct user *user) {
 }
 
 void login_reset(struct connection *connection) {
-    const struct users *users = &connection->home->node->users;
+    const struct users *users = &node_state(connection->home->node)->users;
     set_user(connection, users->default_user);
     connection->flags &= ~(unsigned)CONNECTION_AUTHENTICATED;
     connection->flags |= users_need_login(users) ? 0 : CONNECTION_AUTHENTICATED;
@@ -24,7 +24,7 @@ void login_as(struct connection *connection, const struct user *user) {
 }
 
 bool login_by_name(struct connection *connection, struct span name) {
-    const struct user *user = users_find(&connection->home->node->users, name);
+    const struct user *user = users_find(&node_state(connection->home->node)->users, name);
     if (user == NULL || !user->is_enabled) {
         return false;
     }
@@ -33,7 +33,8 @@ bool login_by_name(struct connection *connection, struct span name) {
 }
 
 bool login_with_password(struct session *session, struct span name, struct span password) {
-    const struct user *user = users_authenticate(&session_node(session)->users, name, password);
+    const struct user *user =
+        users_authenticate(&node_state(session_node(session))->users, name, password);
     if (user == NULL) {
         denial_log_add(session->worker, session->connection,
                        &(struct denial_note){
@@ -80,7 +81,7 @@ static void review_links(const struct node *node) {
     struct client_link *links = memory_alloc(CLIENT_LINKS_MAX * sizeof(*links));
     uint32_t count = node->links.read == NULL ? 0 : node->links.read(node->links.context, links);
     for (uint32_t i = 0; i < count; i++) {
-        if (!links[i].is_primary && !has_user_of_link(&node->users, &links[i])) {
+        if (!links[i].is_primary && !has_user_of_link(&node_state(node)->users, &links[i])) {
             node->links.kill(node->links.context, links[i].id);
         }
     }
@@ -93,11 +94,12 @@ static void review_list(const struct node *node, struct list *connections,
     for (struct list *link = connections->next; link != connections;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         link = link->next;
-        review_connection(&node->users, connection, connection == running);
+        review_connection(&node_state(node)->users, connection, connection == running);
     }
 }
 
 void login_review_all(struct node *node, struct connection *running) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         review_list(node, &node->workers[i]->closing, running);
         review_list(node, &node->workers[i]->connections, running);

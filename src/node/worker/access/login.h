@@ -1,7 +1,8 @@
 /* Login: which user a connection is, and what happens to connections when users change.
  *
  * Invariants
- *  1. connection->user is a user of node->users, or one of the two constants of core/access/user.h.
+ *  1. connection->user is a user of node_state.users, or one of the two constants of
+ *     core/access/user.h.
  *  2. CONNECTION_RESTRICTED is set unless that user may do everything. So other connections pay
  *     nothing for the rules.
  *
@@ -25,13 +26,13 @@ bool login_with_password(struct session *session, struct span name, struct span 
 /* Whether the connection must log in before it may run commands. */
 static inline bool login_is_missing(const struct connection *connection) {
     return (connection->flags & CONNECTION_AUTHENTICATED) == 0 &&
-           users_need_login(&connection->home->node->users);
+           users_need_login(&node_state(connection->home->node)->users);
 }
 
-/* Call this under a stop of all workers after node->users has changed, and before removed users are
- * freed. It closes the connections and replica links of removed users, and connections that are
- * subscribed to a channel that they may no longer use. RUNNING is the connection whose command made
- * the change, or NULL: it gets its reply first. */
+/* Call this under a stop of all workers after node_state.users has changed, and before removed
+ * users are freed. It closes the connections and replica links of removed users, and connections
+ * that are subscribed to a channel that they may no longer use. RUNNING is the connection whose
+ * command made the change, or NULL: it gets its reply first. */
 void login_review_all(struct node *node, struct connection *running);
 
 #endif

@@ -37,8 +37,8 @@ void busy_begin(struct worker *worker, const char *error, bool has_written) {
      * before the script began stays with what comes behind it. */
     if (!has_written && !worker->group_is_open) {
         gate_append(worker);
-    } else if (worker->node->log != NULL) {
-        oplog_seal(worker->node->log, OPLOG_NOW); /* It has nothing of the script. */
+    } else if (node_state(worker->node)->log != NULL) {
+        oplog_seal(node_state(worker->node)->log, OPLOG_NOW); /* It has nothing of the script. */
     }
     recall_from_stop(worker);
     if (oplog_batch_bytes(&worker->batch) != 0) {
@@ -51,7 +51,7 @@ void busy_begin(struct worker *worker, const char *error, bool has_written) {
     if (running != NULL && running->home == worker) {
         put_aside(worker, running);
     }
-    worker->node->busy_error = error;
+    node_state_writable(worker->node)->busy_error = error;
 }
 
 /* The requests that are answered here use fields of the worker that belong to the script's run.
@@ -77,7 +77,7 @@ void busy_step(struct worker *worker) {
 }
 
 void busy_end(struct worker *worker) {
-    worker->node->busy_error = NULL;
+    node_state_writable(worker->node)->busy_error = NULL;
     for (struct list *link; (link = list_pop_front(&worker->put_aside)) != NULL;) {
         list_push_back(&worker->writable, link);
     }

@@ -90,7 +90,7 @@ void client_eviction_step(struct worker *worker) {
         }
         client_info_log(LOG_NOTICE, "Evicting client: ", largest->connection, "");
         connection_close(largest->connection);
-        atomic_fetch_add(&node->evicted_clients, 1);
+        atomic_fetch_add(&node->counters.evicted_clients, 1);
         sum -= largest->bytes;
     }
     publish(worker, sum, 0); /* What else there is, the next period measures. */

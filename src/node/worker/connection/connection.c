@@ -24,7 +24,7 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
     if (!is_unix && network_peer_is_local(fd)) {
         connection->flags |= CONNECTION_LOCAL;
     }
-    connection->id = atomic_fetch_add(&home->node->next_client_id, 1) + 1;
+    connection->id = atomic_fetch_add(&home->node->counters.next_client_id, 1) + 1;
     char address[NETWORK_ADDRESS_BYTES];
     network_peer_address(fd, address);
     connection->peer = memory_copy_string(address);
@@ -89,7 +89,7 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
-    atomic_fetch_sub(&home->node->clients, 1);
+    atomic_fetch_sub(&home->node->counters.clients, 1);
 }
 
 void connection_detach(struct connection *connection, struct detachment *detachment) {
@@ -101,14 +101,14 @@ void connection_detach(struct connection *connection, struct detachment *detachm
 void connection_suspend(struct connection *connection) {
     struct worker *home = connection->home;
     connection->is_suspended = true;
-    atomic_fetch_add(&home->node->blocked_clients, 1);
+    atomic_fetch_add(&home->node->counters.blocked_clients, 1);
     list_push_back(&home->suspended, &connection->run_link);
 }
 
 void connection_end_suspension(struct connection *connection) {
     if (connection->is_suspended) {
         connection->is_suspended = false;
-        atomic_fetch_sub(&connection->home->node->blocked_clients, 1);
+        atomic_fetch_sub(&connection->home->node->counters.blocked_clients, 1);
         list_remove(&connection->run_link);
     }
 }

@@ -116,7 +116,7 @@ static void close_without_memory(struct connection *connection, size_t bytes) {
 }
 
 static void close_over_query_limit(struct connection *connection) {
-    atomic_fetch_add(&connection->home->node->clients_over_query, 1);
+    atomic_fetch_add(&connection->home->node->counters.clients_over_query, 1);
     client_info_log(LOG_WARNING,
                     "Closing client that reached max query buffer length: ", connection, "");
     connection_close(connection);

@@ -390,6 +390,6 @@ void connection_close_over_output(struct connection *connection) {
     } else {
         client_info_log(LOG_WARNING, "Client ", connection, reason);
     }
-    atomic_fetch_add(&connection->home->node->clients_over_output, 1);
+    atomic_fetch_add(&connection->home->node->counters.clients_over_output, 1);
     connection_close(connection);
 }

@@ -24,17 +24,17 @@ static void adopt(struct worker *worker, struct post *post) {
 static void refuse(struct node *node, struct transport *transport, const char *text) {
     transport_write(transport, text, strlen(text));
     transport_close(transport);
-    atomic_fetch_add(&node->connections_rejected, 1);
+    atomic_fetch_add(&node->counters.connections_rejected, 1);
 }
 
 static bool is_protected(const struct node *node, int fd, bool is_unix) {
-    return node->protected_mode && !users_need_login(&node->users) && !is_unix &&
-           !network_peer_is_local(fd);
+    return node_state(node)->protected_mode && !users_need_login(&node_state(node)->users) &&
+           !is_unix && !network_peer_is_local(fd);
 }
 
 /* The error for a new client that may not come in, or NULL. */
 static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
-    if (atomic_load(&node->clients) >= (uint64_t)node->options->maxclients) {
+    if (atomic_load(&node->counters.clients) >= (uint64_t)node->options->maxclients) {
         return "-ERR max number of clients reached\r\n";
     }
     if (is_protected(node, fd, is_unix)) {
@@ -50,8 +50,8 @@ static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
 /* Counts a new client, and answers its home: the workers take turns. */
 static struct worker *admit(struct listeners *listeners) {
     struct node *node = listeners->worker->node;
-    atomic_fetch_add(&node->clients, 1);
-    atomic_fetch_add(&node->connections_received, 1);
+    atomic_fetch_add(&node->counters.clients, 1);
+    atomic_fetch_add(&node->counters.connections_received, 1);
     struct worker *target = node->workers[listeners->next_worker];
     listeners->next_worker = (listeners->next_worker + 1) % node->worker_count;
     return target;
@@ -79,7 +79,7 @@ static void welcome(struct listeners *listeners, int fd, bool is_unix) {
     }
     struct worker *target = admit(listeners);
     /* While a script runs long, its thread is that of all workers. */
-    if (target == listeners->worker || node->busy_error != NULL) {
+    if (target == listeners->worker || node_state(node)->busy_error != NULL) {
         worker_adopt(target, &transport, is_unix);
         return;
     }
@@ -97,7 +97,7 @@ static void handshake_has_ended(void *context, struct transport *transport) {
         return;
     }
     if (adoption->refusal == NULL) {
-        atomic_fetch_sub(&node->clients, 1);
+        atomic_fetch_sub(&node->counters.clients, 1);
     } else if (transport != NULL) {
         refuse(node, transport, adoption->refusal);
     }
@@ -110,7 +110,7 @@ static void welcome_tls(struct listeners *listeners, int fd) {
     const char *refusal = refusal_of(node, fd, false);
     if (refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
         network_close(fd);
-        atomic_fetch_add(&node->connections_rejected, 1);
+        atomic_fetch_add(&node->counters.connections_rejected, 1);
         return;
     }
     struct adoption *adoption = memory_alloc(sizeof(*adoption));

@@ -47,6 +47,7 @@ static void push_failing_over(struct connection *connection, int64_t number) {
 }
 
 void maintenance_failover_begins(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
@@ -110,6 +111,7 @@ static bool is_to_move(const struct connection *connection,
 
 void maintenance_failover_ends(const struct node *node,
                                const struct maintenance_successor *successor) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);

@@ -276,8 +276,8 @@ static void mark_watermark(const struct node *node, const struct quorum_gate *ga
         mark->leased_slot = gate->leased_slot;
         mark->watermark = WATERMARK_TOLD;
         mark->term = atomic_load(&read_leases_of(node)->term);
-        if (mark->is_open && node->log != NULL) {
-            mark->position = oplog_end_position(node->log);
+        if (mark->is_open && node_state(node)->log != NULL) {
+            mark->position = oplog_end_position(node_state(node)->log);
         }
     }
 }
@@ -301,7 +301,7 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
         .shows_data = shows_data,
         .has_written = (flags & CONNECTION_HAS_WRITTEN) != 0,
     };
-    if (mark.members > 1 && worker->node->log == NULL) {
+    if (mark.members > 1 && node_state(worker->node)->log == NULL) {
         mark.position = UINT64_MAX; /* Nothing was recorded, and nobody can hold it. */
     }
     if (shows_data && read_leases_are_used(worker->node)) {
@@ -381,8 +381,8 @@ static struct held_output *output_take(struct connection *connection) {
 }
 
 static bool log_holds(const struct node *node, const struct held_reply *reply) {
-    const struct oplog *log = node->log;
-    return !node->log_gates || oplog_safe_position(log) >= reply->position ||
+    const struct oplog *log = node_state(node)->log;
+    return !node_state(node)->log_gates || oplog_safe_position(log) >= reply->position ||
            (reply->members <= 1 && !reply->has_written && oplog_error(log) != 0);
 }
 
@@ -396,13 +396,14 @@ static bool is_confirmed(const struct node *node, const struct held_reply *reply
 /* So many members hold it. */
 static bool is_held(struct worker *worker, const struct held_reply *reply) {
     const struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
     if (reply->position == 0) {
         return true;
     }
-    if (node->log == NULL) {
+    if (state->log == NULL) {
         return reply->members <= 1;
     }
-    bool is_synced = node->log_gates && oplog_syncs_always(node->log);
+    bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (reply->members > 1 &&
         (reply->position == UINT64_MAX ||
          quorum_position(&node->quorum, reply->members - 1, is_synced) < reply->position)) {
@@ -530,7 +531,7 @@ static void drop_messages(struct connection *connection, const struct reply *pus
     for (struct reply_mark next; begin.at < end.at; begin = next) {
         next = reply_skip(pushes, begin);
         if (is_message(pushes, begin.at)) {
-            atomic_fetch_add(&connection->home->node->quorum_messages_lost, 1);
+            atomic_fetch_add(&connection->home->node->counters.quorum_messages_lost, 1);
         } else {
             reply_append_part(&connection->reply, pushes, begin, next);
         }
@@ -561,7 +562,8 @@ static void give_up(struct connection *connection, const struct held_output *out
         return;
     }
     if (reply->is_earlier) {
-        const int error = oplog_error(node->log); /* 0: the log has recovered just now */
+        const int error =
+            oplog_error(node_state(node)->log); /* 0: the log has recovered just now */
         deny_earlier_output(connection, output, reply->end, error == 0 ? EIO : error);
         return;
     }
@@ -573,7 +575,7 @@ static void give_up(struct connection *connection, const struct held_output *out
         cluster_reply_moved(connection, (uint16_t)reply->leased_slot);
         return;
     }
-    atomic_fetch_add(&node->quorum_timeouts, 1);
+    atomic_fetch_add(&node->counters.quorum_timeouts, 1);
     if (lacks_no_member) {
         reply_error(&connection->reply, reply->has_written ? NOT_APPLIED : NOT_FRESH);
         return;
@@ -591,7 +593,8 @@ static void give_up(struct connection *connection, const struct held_output *out
 static bool waits_for_log(struct worker *worker, const struct held_reply *reply) {
     const struct node *node = worker->node;
     return reply->members <= 1 && (reply->has_written || reply->shows_data) &&
-           is_confirmed(node, reply) && !is_held(worker, reply) && oplog_error(node->log) == 0;
+           is_confirmed(node, reply) && !is_held(worker, reply) &&
+           oplog_error(node_state(node)->log) == 0;
 }
 
 /* Whether a reply that may not pass is to be given up. A node that is no primary any more has no
@@ -621,7 +624,7 @@ static int64_t look_us(const struct held_reply *reply) {
  * progress wakes the worker, which then sees when the wait for the quorum begins. */
 static void look_at_log(struct worker *worker, struct quorum_gate *gate) {
     const struct held_reply *reply = first_held(gate);
-    bool lacks_log = worker->node->log != NULL && reply->position != UINT64_MAX &&
+    bool lacks_log = node_state(worker->node)->log != NULL && reply->position != UINT64_MAX &&
                      !log_holds(worker->node, reply);
     if (lacks_log) {
         atomic_store(&worker->awaits_log, true);
@@ -777,6 +780,7 @@ static void void_gate(struct quorum_gate *gate) {
 }
 
 void quorum_gate_void(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     LIST_FOR_EACH(link, &worker->connections) {
         struct quorum_gate *gate = LIST_ENTRY(link, struct connection, link)->quorum;
         if (gate != NULL) {

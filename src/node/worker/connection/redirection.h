@@ -14,9 +14,10 @@
 
 /* Notes the primary; an empty host: there is none. Under a stop of all workers. */
 static inline void redirection_set(struct node *node, const char *host, uint16_t port) {
-    node->redirection[0] = '\0';
+    char *redirection = node_state_writable(node)->redirection;
+    redirection[0] = '\0';
     if (host[0] != '\0') {
-        snprintf(node->redirection, sizeof(node->redirection), "REDIRECT %s:%u", host, port);
+        snprintf(redirection, NODE_REDIRECTION_BYTES, "REDIRECT %s:%u", host, port);
     }
 }
 
@@ -27,8 +28,8 @@ static inline const char *redirection_find(const struct node *node,
     unsigned redirected =
         COMMAND_WRITE | ((connection->flags & CONNECTION_READONLY) != 0 ? 0 : COMMAND_READONLY);
     return connection->follows_redirects && (flags & redirected) != 0 && node->cluster == NULL &&
-                   node->redirection[0] != '\0'
-               ? node->redirection
+                   node_state(node)->redirection[0] != '\0'
+               ? node_state(node)->redirection
                : NULL;
 }
 

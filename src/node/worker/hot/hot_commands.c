@@ -194,7 +194,7 @@ static void field_number(struct fields *fields, const char *name, int64_t number
 
 /* Ranges of slots: the first and the last of each, or the only one. */
 static void field_slots(struct fields *fields, const struct node *node) {
-    const struct hot_plan *plan = &node->hot_tracking->plan;
+    const struct hot_plan *plan = &node_state(node)->hot_tracking->plan;
     struct slot_set slots = plan->slots;
     for (uint16_t slot = 0; !plan->has_slots && slot < SLOTS; slot++) {
         if (is_ours(node, slot)) {
@@ -227,7 +227,7 @@ static void field_sums(struct fields *fields, const struct node *node, enum hot_
         {"net-bytes-sampled-commands-selected-slots", "net-bytes-all-commands-selected-slots",
          "net-bytes-all-commands-all-slots"},
     };
-    const struct hot_plan *plan = &node->hot_tracking->plan;
+    const struct hot_plan *plan = &node_state(node)->hot_tracking->plan;
     const struct hot_sums sums = hot_tracking_sums(node, metric);
     if (plan->has_slots && plan->ratio > 1) {
         field_number(fields, names[metric].sampled, (int64_t)sums.sampled);
@@ -243,7 +243,8 @@ static void field_sums(struct fields *fields, const struct node *node, enum hot_
 static void field_keys(struct fields *fields, const struct node *node, enum hot_metric metric) {
     struct top_key keys[HOT_TRACKING_COUNT_MAX];
     struct top_keys *top = hot_tracking_keys(node, metric);
-    const size_t count = top_keys_list(top, keys, (size_t)node->hot_tracking->plan.count);
+    const size_t count =
+        top_keys_list(top, keys, (size_t)node_state(node)->hot_tracking->plan.count);
     field_begin(fields, metric == HOT_CPU_US ? "by-cpu-time-us" : "by-net-bytes");
     reply_array(fields->reply, 2 * count);
     for (size_t i = 0; i < count; i++) {
@@ -254,7 +255,7 @@ static void field_keys(struct fields *fields, const struct node *node, enum hot_
 }
 
 static void field_totals(struct fields *fields, const struct node *node) {
-    const struct hot_tracking *tracking = node->hot_tracking;
+    const struct hot_tracking *tracking = node_state(node)->hot_tracking;
     const struct hot_times times = hot_tracking_times(tracking);
     field_number(fields, "collection-start-time-unix-ms", tracking->began_wall_ms);
     field_number(fields, "collection-duration-ms", times.steady_ms);
@@ -271,11 +272,11 @@ static void field_totals(struct fields *fields, const struct node *node) {
 /* An array with one map: a proxy would answer one for each node. */
 static void get_command(struct session *session) {
     struct node *node = session_node(session);
-    if (node->hot_tracking == NULL) {
+    if (node_state(node)->hot_tracking == NULL) {
         reply_null(session->reply);
         return;
     }
-    const struct hot_plan *plan = &node->hot_tracking->plan;
+    const struct hot_plan *plan = &node_state(node)->hot_tracking->plan;
     struct fields fields = {.reply = session->reply};
     reply_array(session->reply, 1);
     const struct reply_mark mark = reply_mark_here(session->reply);

@@ -42,7 +42,7 @@ void hot_tracking_begin(struct node *node, const struct hot_plan *plan) {
     tracking->began = times_now();
     tracking->counts =
         memory_alloc_aligned(CACHE_LINE_BYTES, node->worker_count * sizeof(*tracking->counts));
-    node->hot_tracking = tracking;
+    node_state_writable(node)->hot_tracking = tracking;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         tracking->counts[i] = (struct hot_counts){.keys = {NULL}};
         for (size_t metric = 0; metric < HOT_METRICS; metric++) {
@@ -57,12 +57,12 @@ void hot_tracking_begin(struct node *node, const struct hot_plan *plan) {
 }
 
 void hot_tracking_end(struct node *node) {
-    node->hot_tracking->ended = times_now();
-    atomic_store(&node->hot_tracking->is_active, false);
+    node_state(node)->hot_tracking->ended = times_now();
+    atomic_store(&node_state(node)->hot_tracking->is_active, false);
 }
 
 void hot_tracking_expire(struct node *node) {
-    const struct hot_tracking *tracking = node->hot_tracking;
+    const struct hot_tracking *tracking = node_state(node)->hot_tracking;
     if (hot_tracking_is_active(node) && tracking->plan.duration_ms != 0 &&
         clock_monotonic_us() / 1000 - tracking->began.steady_ms >= tracking->plan.duration_ms) {
         hot_tracking_end(node);
@@ -79,7 +79,7 @@ void hot_tracking_cron(struct worker *worker) {
 }
 
 void hot_tracking_free(struct node *node) {
-    struct hot_tracking *tracking = node->hot_tracking;
+    struct hot_tracking *tracking = node_state(node)->hot_tracking;
     if (tracking == NULL) {
         return;
     }
@@ -90,7 +90,7 @@ void hot_tracking_free(struct node *node) {
     }
     memory_free(tracking->counts);
     memory_free(tracking);
-    node->hot_tracking = NULL;
+    node_state_writable(node)->hot_tracking = NULL;
 }
 
 /* ---- counting ---- */
@@ -126,8 +126,8 @@ void hot_tracking_note(struct worker *worker, const struct hot_run *run, const s
     if (count == 0 || (run->connection->flags & CONNECTION_IN_SCRIPT) != 0) {
         return;
     }
-    const struct hot_plan *plan = &worker->node->hot_tracking->plan;
-    struct hot_counts *counts = &worker->node->hot_tracking->counts[worker->index];
+    const struct hot_plan *plan = &node_state(worker->node)->hot_tracking->plan;
+    struct hot_counts *counts = &node_state(worker->node)->hot_tracking->counts[worker->index];
     const int64_t began_us = clock_monotonic_us();
     const uint64_t costs[HOT_METRICS] = {
         [HOT_CPU_US] = (uint64_t)run->duration_us,
@@ -162,7 +162,7 @@ struct hot_times hot_tracking_times(const struct hot_tracking *tracking) {
 struct hot_sums hot_tracking_sums(const struct node *node, enum hot_metric metric) {
     struct hot_sums total = {0};
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        const struct hot_sums *sums = &node->hot_tracking->counts[i].sums[metric];
+        const struct hot_sums *sums = &node_state(node)->hot_tracking->counts[i].sums[metric];
         total.all += sums->all;
         total.selected += sums->selected;
         total.sampled += sums->sampled;
@@ -173,7 +173,7 @@ struct hot_sums hot_tracking_sums(const struct node *node, enum hot_metric metri
 int64_t hot_tracking_own_us(const struct node *node) {
     int64_t total_us = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        total_us += node->hot_tracking->counts[i].own_us;
+        total_us += node_state(node)->hot_tracking->counts[i].own_us;
     }
     return total_us;
 }
@@ -182,7 +182,7 @@ struct top_keys *hot_tracking_keys(const struct node *node, enum hot_metric metr
     struct top_keys *all =
         top_keys_new(HOT_TRACKING_ROWS * node->worker_count, HOT_TRACKING_NAME_BYTES_MAX);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        top_keys_merge(all, node->hot_tracking->counts[i].keys[metric]);
+        top_keys_merge(all, node_state(node)->hot_tracking->counts[i].keys[metric]);
     }
     return all;
 }

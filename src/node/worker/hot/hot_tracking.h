@@ -2,8 +2,8 @@
  * its time and its bytes count for its keys in equal parts. The commands of a script count as the
  * script, for the keys that it declares.
  *
- * Each worker counts in tables of its own, without a lock. node.hot_tracking is set, read as a
- * whole and freed under a stop. Worker 0 ends a run whose duration is over.
+ * Each worker counts in tables of its own, without a lock. node_state.hot_tracking is set, read as
+ * a whole and freed under a stop. Worker 0 ends a run whose duration is over.
  */
 #ifndef TARN_WORKER_HOT_TRACKING_H
 #define TARN_WORKER_HOT_TRACKING_H
@@ -51,8 +51,8 @@ struct hot_tracking {
 };
 
 static inline bool hot_tracking_is_active(const struct node *node) {
-    return node->hot_tracking != NULL &&
-           atomic_load_explicit(&node->hot_tracking->is_active, memory_order_relaxed);
+    return node_state(node)->hot_tracking != NULL &&
+           atomic_load_explicit(&node_state(node)->hot_tracking->is_active, memory_order_relaxed);
 }
 
 /* ---- under a stop ---- */

@@ -63,6 +63,7 @@ static void end_term(struct read_leases *leases) {
 /* ---- under a stop ---- */
 
 void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
+    ASSERT(node_is_stopped(cluster->read_leases->node));
     struct read_leases *leases = cluster->read_leases;
     struct node *node = leases->node;
     const uint16_t primary = map_primary_of(cluster->map, cluster->myself);
@@ -87,6 +88,7 @@ void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
 }
 
 void read_leases_follow_quorum(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     struct read_leases *leases = read_leases_of(node);
     if (leases != NULL) {
         lock(leases);
@@ -96,13 +98,14 @@ void read_leases_follow_quorum(const struct node *node) {
 }
 
 void read_leases_follow_log(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     struct read_leases *leases = read_leases_of(node);
     if (leases == NULL) {
         return;
     }
     const uint64_t now_ms = lock(leases);
-    leases->log = node->log;
-    leases->log_gates = node->log_gates;
+    leases->log = node_state(node)->log;
+    leases->log_gates = node_state(node)->log_gates;
     leases->quorum = quorum_gate_members(node);
     lease_grantor_void(&leases->grantor, now_ms);
     show_limits(leases, now_ms);

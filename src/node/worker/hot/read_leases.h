@@ -34,8 +34,8 @@ struct read_leases {
     struct lease_grantor grantor;
     struct lease_holder holder;
     unsigned char primary_id[MAP_ID_BYTES]; /* of this node's shard, as the workers' map has it */
-    const struct oplog *log;                /* node.log */
-    bool log_gates;                         /* node.log_gates */
+    const struct oplog *log;                /* node_state.log */
+    bool log_gates;                         /* node_state.log_gates */
     uint32_t quorum;                        /* the shard's write-quorum */
 };
 
@@ -52,7 +52,7 @@ static inline struct read_leases *read_leases_of(const struct node *node) {
 void read_leases_follow_map(const struct cluster *cluster, bool is_on);
 /* Takes over the quorum. */
 void read_leases_follow_quorum(const struct node *node);
-/* Takes over node.log, whose positions may be of another log than before. */
+/* Takes over node_state.log, whose positions may be of another log than before. */
 void read_leases_follow_log(const struct node *node);
 
 /* ---- the primary ---- */

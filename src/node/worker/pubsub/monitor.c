@@ -55,7 +55,7 @@ void monitor_feed(struct worker *worker, const struct connection *connection,
                                                                : command->args[i]);
     }
     monitor_deliver(worker, buffer_span(&line));
-    notices_add(worker, atomic_load(&worker->node->monitor_workers), NOTICE_MONITOR_LINE,
+    notices_add(worker, atomic_load(&worker->node->counters.monitor_workers), NOTICE_MONITOR_LINE,
                 span_of(NULL, 0), buffer_span(&line));
     buffer_free(&line);
 }
@@ -87,8 +87,8 @@ static void monitor_join(struct connection *connection) {
     struct node *node = home->node;
     connection->flags |= CONNECTION_MONITOR;
     list_push_back(&home->monitors, &connection->monitor_link);
-    atomic_fetch_or(&node->monitor_workers, UINT64_C(1) << home->index);
-    if (atomic_fetch_add(&node->monitors, 1) == 0) {
+    atomic_fetch_or(&node->counters.monitor_workers, UINT64_C(1) << home->index);
+    if (atomic_fetch_add(&node->counters.monitors, 1) == 0) {
         for (uint32_t i = 0; i < node->worker_count; i++) {
             worker_configure_notes(node->workers[i]);
         }
@@ -102,9 +102,9 @@ void monitor_leave(struct connection *connection) {
     struct worker *home = connection->home;
     connection->flags &= ~(unsigned)CONNECTION_MONITOR;
     list_remove(&connection->monitor_link);
-    atomic_fetch_sub(&home->node->monitors, 1);
+    atomic_fetch_sub(&home->node->counters.monitors, 1);
     if (list_is_empty(&home->monitors)) {
-        atomic_fetch_and(&home->node->monitor_workers, ~(UINT64_C(1) << home->index));
+        atomic_fetch_and(&home->node->counters.monitor_workers, ~(UINT64_C(1) << home->index));
     }
 }
 

@@ -167,6 +167,7 @@ void notices_receive(struct worker *worker) {
 }
 
 void notices_exchange(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         notices_send(node->workers[i]);
     }

@@ -116,7 +116,7 @@ static struct topic *topic_find(const struct pubsub *pubsub, enum pubsub_kind ki
 }
 
 static atomic_uint_least64_t *subscriber_workers(struct pubsub *pubsub) {
-    return &pubsub->worker->node->subscriber_workers;
+    return &pubsub->worker->node->counters.subscriber_workers;
 }
 
 /* NULL: there is no memory for a name of this length. */
@@ -384,18 +384,18 @@ size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span 
 
 /* A message is worth no room that writes are refused for. */
 static bool log_has_room(const struct node *node) {
-    return !node_log_is_at_max(node) && oplog_error(node->log) == 0;
+    return !node_log_is_at_max(node) && oplog_error(node_state(node)->log) == 0;
 }
 
 void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct span channel,
                           struct span text) {
     const struct node *node = worker->node;
     bool has_replicas =
-        quorum_connected(&node->quorum) != 0 || atomic_load(&node->silent_replicas) != 0;
-    if (node->log == NULL || !has_replicas || !log_has_room(node)) {
+        quorum_connected(&node->quorum) != 0 || atomic_load(&node->counters.silent_replicas) != 0;
+    if (node_state(node)->log == NULL || !has_replicas || !log_has_room(node)) {
         return;
     }
-    ASSERT(!node->is_replica);
+    ASSERT(!node_state(node)->is_replica);
     struct effect_record record = {
         .effect = {.kind = EFFECT_MESSAGE,
                    .field = channel,
@@ -412,7 +412,7 @@ void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct s
 }
 
 void pubsub_publish(struct worker *worker, struct span channel, struct span text) {
-    uint64_t bits = atomic_load(&worker->node->subscriber_workers);
+    uint64_t bits = atomic_load(&worker->node->counters.subscriber_workers);
     if ((bits >> worker->index & 1) != 0) {
         pubsub_deliver(worker, PUBSUB_CHANNEL, channel, text);
     }
@@ -420,7 +420,8 @@ void pubsub_publish(struct worker *worker, struct span channel, struct span text
 }
 
 uint32_t pubsub_next_worker(const struct node *node, uint32_t from) {
-    uint64_t bits = from < KEYSPACE_STORES_MAX ? atomic_load(&node->subscriber_workers) >> from : 0;
+    uint64_t bits =
+        from < KEYSPACE_STORES_MAX ? atomic_load(&node->counters.subscriber_workers) >> from : 0;
     return bits == 0 ? node->worker_count : from + (uint32_t)__builtin_ctzll(bits);
 }
 
@@ -507,7 +508,8 @@ size_t pubsub_topics(const struct node *node, enum pubsub_kind kind) {
 static void event_happened(void *context, const struct call *call, enum event event,
                            struct span key) {
     struct worker *worker = context;
-    if (atomic_load_explicit(&worker->node->subscriber_workers, memory_order_relaxed) == 0) {
+    if (atomic_load_explicit(&worker->node->counters.subscriber_workers, memory_order_relaxed) ==
+        0) {
         return;
     }
     unsigned classes = worker->executor.environment.observer.event_classes;
@@ -536,6 +538,7 @@ static void field_changed(void *context, const struct effect *effect, struct spa
 }
 
 void pubsub_notify_configure(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
     unsigned classes = (unsigned)worker->node->options->notify_keyspace_events;
     struct call_observer *observer = &worker->executor.environment.observer;
     observer->context = worker;

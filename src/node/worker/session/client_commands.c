@@ -11,6 +11,7 @@
 /* The log names the client, since it may be gone when somebody asks why others have waited. */
 static void pause_command(struct session *session) {
     struct node *node = session_node(session);
+    const struct node_state *state = node_state(node);
     int64_t now_ms = clock_monotonic_us() / 1000;
     int64_t duration_ms = 0;
     int mode = PAUSE_ALL;
@@ -45,15 +46,15 @@ static void pause_command(struct session *session) {
                (unsigned long long)connection->id, connection->peer,
                connection->name == NULL ? "" : connection->name);
     /* A pause that is on may become longer and stricter, not the opposite. */
-    if (atomic_load(&node->pause_mode) != PAUSE_NONE &&
-        atomic_load(&node->pause_until_ms) > now_ms) {
-        int old_mode = atomic_load(&node->pause_mode);
-        int64_t old_until_ms = atomic_load(&node->pause_until_ms);
+    if (atomic_load(&state->pause_mode) != PAUSE_NONE &&
+        atomic_load(&state->pause_until_ms) > now_ms) {
+        int old_mode = atomic_load(&state->pause_mode);
+        int64_t old_until_ms = atomic_load(&state->pause_until_ms);
         mode = old_mode > mode ? old_mode : mode;
         until_ms = old_until_ms > until_ms ? old_until_ms : until_ms;
     }
-    atomic_store(&node->pause_mode, mode);
-    atomic_store(&node->pause_until_ms, until_ms);
+    atomic_store(&node_state_writable(node)->pause_mode, mode);
+    atomic_store(&node_state_writable(node)->pause_until_ms, until_ms);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         node->workers[i]->is_paused = true;
     }
@@ -62,8 +63,8 @@ static void pause_command(struct session *session) {
 
 static void unpause_command(struct session *session) {
     struct node *node = session_node(session);
-    atomic_store(&node->pause_mode, PAUSE_NONE);
-    atomic_store(&node->pause_until_ms, 0);
+    atomic_store(&node_state_writable(node)->pause_mode, PAUSE_NONE);
+    atomic_store(&node_state_writable(node)->pause_until_ms, 0);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         worker_end_pause(node->workers[i]);
     }

@@ -99,7 +99,7 @@ static bool parse_type(struct session *session, struct client_condition *conditi
 }
 
 static bool parse_user(struct session *session, struct span name) {
-    if (users_find(&session_node(session)->users, name) == NULL) {
+    if (users_find(&node_state(session_node(session))->users, name) == NULL) {
         reply_error_format(session->reply, "ERR No such user '%.*s'", (int)name.length, name.bytes);
         return false;
     }

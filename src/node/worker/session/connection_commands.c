@@ -76,7 +76,7 @@ static void auth_command(struct session *session) {
     }
     struct span name = session->args[1];
     if (session->args_count == 2) {
-        if (session_node(session)->users.default_user->has_no_password) {
+        if (node_state(session_node(session))->users.default_user->has_no_password) {
             reply_error(session->reply,
                         "ERR AUTH <password> called without any password configured for the "
                         "default user. Are you sure your configuration is correct?");

@@ -100,7 +100,8 @@ static void key_free(struct span key) {
 
 static void unwatch_run(struct worker *worker, struct post *post) {
     struct unwatch *unwatch = (struct unwatch *)post;
-    watch_drop(&worker->store->watches, &worker->store->heap, unwatch->database, unwatch->key);
+    watch_drop(&worker_store(worker)->watches, &worker_store(worker)->heap, unwatch->database,
+               unwatch->key);
     key_free(unwatch->key);
     memory_free(unwatch);
 }
@@ -112,7 +113,7 @@ static void unwatch_all(struct worker *worker, struct transaction *transaction) 
         struct watched_key *watched = &transaction->watched[i];
         struct worker *owner = node->workers[node->keyspace->owners[watched->slot]];
         if (worker_has_slot(worker, watched->slot)) {
-            watch_drop(&owner->store->watches, &owner->store->heap, watched->database,
+            watch_drop(&worker_store(owner)->watches, &worker_store(owner)->heap, watched->database,
                        watched->key);
             continue;
         }

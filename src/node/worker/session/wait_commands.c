@@ -10,11 +10,11 @@
 /* ---- what is held ---- */
 
 static bool has_local_log(const struct node *node) {
-    return node->log != NULL && node->log_gates;
+    return node_state(node)->log != NULL && node_state(node)->log_gates;
 }
 
 static int64_t local_count(const struct node *node, uint64_t position) {
-    return has_local_log(node) && oplog_synced_position(node->log) >= position;
+    return has_local_log(node) && oplog_synced_position(node_state(node)->log) >= position;
 }
 
 static int64_t replicas_count(const struct node *node, uint64_t position, bool is_synced) {

@@ -103,13 +103,13 @@ static void effect_applied(void *context, const struct effect_record *record) {
                        record->effect.field, record->effect.value);
         return;
     }
-    tracking_applied(lane->taker, lane->worker->store, record);
+    tracking_applied(lane->taker, worker_store(lane->worker), record);
     if (record->slot == EFFECT_NODE_SLOT) {
-        node->all_changed = lane->end;
+        node_state_writable(node)->all_changed = lane->end;
         worker->executor.changes += worker->index == 0;
         return;
     }
-    node->slots[record->slot].changed = lane->end;
+    node_slot_writable(node, record->slot)->changed = lane->end;
     lane->taker->executor.changes++;
     struct call_environment *environment = &lane->taker->executor.environment;
     if (UNLIKELY(environment->observer.event_classes != 0)) {
@@ -123,12 +123,13 @@ static void run_joint(void *context);
 /* Copies what the link's thread must know of listeners, since that thread does not stand still. */
 static void copy_listeners(struct applying *applying, const struct worker *worker) {
     atomic_store(&applying->has_events, worker->executor.environment.observer.event_classes != 0);
-    atomic_store(&applying->trackers, worker->node->trackers);
+    atomic_store(&applying->trackers, node_state(worker->node)->trackers);
 }
 
 void applying_note_listeners(const struct worker *worker) {
-    if (worker->node->applying != NULL) {
-        copy_listeners(worker->node->applying, worker);
+    ASSERT(node_is_stopped(worker->node));
+    if (node_state(worker->node)->applying != NULL) {
+        copy_listeners(node_state(worker->node)->applying, worker);
     }
 }
 
@@ -147,7 +148,7 @@ struct applying *applying_new(struct node *node, void (*progress)(void *context)
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct lane *lane = &applying->lanes[i];
         lane->worker = node->workers[i];
-        lane->applier = applier_new(lane->worker->store);
+        lane->applier = applier_new(worker_store(lane->worker));
         applier_observe(lane->applier, effect_applied, lane);
     }
     return applying;
@@ -353,7 +354,8 @@ static bool pushes_need_order(const struct applying *applying) {
     const struct trackers *trackers = atomic_load(&applying->trackers);
     return node->worker_count > 1 &&
            ((trackers != NULL && atomic_load(&trackers->open_count) != 0) ||
-            (atomic_load(&applying->has_events) && atomic_load(&node->subscriber_workers) != 0));
+            (atomic_load(&applying->has_events) &&
+             atomic_load(&node->counters.subscriber_workers) != 0));
 }
 
 bool applying_frame(struct applying *applying, const struct message_frame *frame,
@@ -416,11 +418,11 @@ static void suspect_frame(const struct lane *lane, struct span content, struct s
     struct effect_record record;
     while (effect_read(&content, &record) == EFFECT_READ_DONE) {
         for (uint16_t slot = 0; record.slot == EFFECT_NODE_SLOT && slot < SLOTS; slot++) {
-            if (store_owns(lane->worker->store, slot)) {
+            if (store_owns(worker_store(lane->worker), slot)) {
                 slot_set_add(slots, slot);
             }
         }
-        if (record.slot < SLOTS && store_owns(lane->worker->store, record.slot)) {
+        if (record.slot < SLOTS && store_owns(worker_store(lane->worker), record.slot)) {
             slot_set_add(slots, record.slot);
         }
     }
@@ -435,7 +437,7 @@ static void suspect_chunk(const struct lane *lane, struct span chunk, struct slo
     while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
         slot_set_add(slots, record.slot);
     }
-    const struct store *store = lane->worker->store;
+    const struct store *store = worker_store(lane->worker);
     for (uint32_t i = 0; status != IMAGE_END && i < store->slot_count; i++) {
         slot_set_add(slots, (uint16_t)(store->slot_first + i));
     }
@@ -522,11 +524,11 @@ static void take_image(struct applying *applying, struct lane *lane, const struc
 static void keep_slot(const struct applying *applying, struct lane *lane,
                       const struct message_slot *row) {
     if (LIKELY(!lane->keeps) || !slot_set_has(&lane->kept, row->slot) ||
-        !store_owns(lane->worker->store, row->slot)) {
+        !store_owns(worker_store(lane->worker), row->slot)) {
         return;
     }
     struct applying_kept kept = {.slot = row->slot, .position = row->position};
-    kept.keys = slot_difference(lane->worker->store, row->slot, &kept.effects);
+    kept.keys = slot_difference(worker_store(lane->worker), row->slot, &kept.effects);
     slot_set_remove(&lane->kept, row->slot);
     lane->keeps = !slot_set_is_empty(&lane->kept);
     if (kept.keys > 0 && applying->kept != NULL) {
@@ -541,8 +543,8 @@ static void take_slot(const struct applying *applying, struct lane *lane,
     keep_slot(applying, lane, row);
     applier_slot(lane->applier, row->slot, row->position);
     /* Who copies this node's changed slots is to have this one. */
-    if (store_owns(lane->worker->store, row->slot)) {
-        lane->worker->node->slots[row->slot].changed = row->position;
+    if (store_owns(worker_store(lane->worker), row->slot)) {
+        node_slot_writable(lane->worker->node, row->slot)->changed = row->position;
         tracking_slot_replaced(lane->taker, row->slot);
     }
 }
@@ -576,7 +578,7 @@ static void take_replace(struct applying *applying, struct lane *lane, const str
 /* The lane is done with its first part, which may be freed from here on. The part's invalidations
  * leave first, because the primary may confirm its writes as soon as they count as applied. */
 static void pass(struct applying *applying, struct lane *lane, struct part *part) {
-    if (lane->taker->has_leaving && applying->node->trackers != NULL) {
+    if (lane->taker->has_leaving && node_state(applying->node)->trackers != NULL) {
         notices_send(lane->taker);
     }
     atomic_fetch_add_explicit(&lane->taken, 1, memory_order_release);
@@ -626,13 +628,13 @@ static struct part *lane_next(const struct lane *lane) {
         return NULL;
     }
     struct part *part = lane->parts[taken % LANE_PARTS];
-    const atomic_uint_least64_t *released = &lane->worker->node->applying->released;
+    const atomic_uint_least64_t *released = &node_state(lane->worker->node)->applying->released;
     return part->number <= atomic_load_explicit(released, memory_order_acquire) ? part : NULL;
 }
 
 /* Whether the worker, whose store is usable, has a part to apply. */
 static bool has_work(const struct worker *worker) {
-    const struct applying *applying = worker->node->applying;
+    const struct applying *applying = node_state(worker->node)->applying;
     if (LIKELY(applying == NULL)) {
         return false;
     }
@@ -650,7 +652,7 @@ static struct part *lane_next_up_to(const struct lane *lane, uint64_t number) {
 }
 
 void applying_catch_up(struct worker *worker, uint64_t stores) {
-    struct applying *applying = worker->node->applying;
+    struct applying *applying = node_state(worker->node)->applying;
     ASSERT((stores & ~worker->locks.usable) == 0);
     if (applying == NULL) {
         return;
@@ -681,13 +683,13 @@ static bool stores_are_at(const struct applying *applying, uint64_t stores, uint
 }
 
 bool applying_is_in_view(const struct worker *worker, uint64_t stores) {
-    const struct applying *applying = worker->node->applying;
-    return LIKELY(!worker->node->is_replica) || applying == NULL ||
+    const struct applying *applying = node_state(worker->node)->applying;
+    return LIKELY(!node_state(worker->node)->is_replica) || applying == NULL ||
            stores_are_at(applying, stores, applying->lanes[worker->index].view);
 }
 
 bool applying_is_caught_up(const struct node *node, uint64_t stores) {
-    const struct applying *applying = node->applying;
+    const struct applying *applying = node_state(node)->applying;
     return applying == NULL || stores_are_at(applying, stores, atomic_load(&applying->frontier));
 }
 
@@ -775,7 +777,7 @@ static void step_joint(struct applying *applying, struct worker *worker) {
 }
 
 void applying_step(struct worker *worker) {
-    struct applying *applying = worker->node->applying;
+    struct applying *applying = node_state(worker->node)->applying;
     if (LIKELY(applying == NULL)) {
         return;
     }
@@ -795,7 +797,8 @@ void applying_step(struct worker *worker) {
 }
 
 uint64_t applying_drain(struct node *node) {
-    struct applying *applying = node->applying;
+    ASSERT(node_is_stopped(node));
+    struct applying *applying = node_state(node)->applying;
     pthread_mutex_lock(&applying->handing_over);
     drain(applying, NULL, SIZE_MAX);
     uint64_t position = applying->handed_over;
@@ -807,5 +810,5 @@ uint64_t applying_drain(struct node *node) {
 }
 
 uint64_t applying_position(const struct worker *worker) {
-    return worker->node->applying->lanes[worker->index].position;
+    return node_state(worker->node)->applying->lanes[worker->index].position;
 }

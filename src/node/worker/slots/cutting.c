@@ -8,19 +8,19 @@
 
 /* Counts memory of images. maxmemory does not limit it: node_counted_memory() leaves it out. */
 static void count_memory(struct node *node, size_t bytes) {
-    atomic_fetch_add_explicit(&node->cutting_bytes, bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
 }
 
 static void uncount_memory(struct node *node, size_t bytes) {
-    atomic_fetch_sub_explicit(&node->cutting_bytes, bytes, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&node->counters.cutting_bytes, bytes, memory_order_relaxed);
 }
 
 /* ---- the worker's side ---- */
 
 static uint64_t position_of(void *context) {
     const struct worker *worker = context;
-    return worker->node->is_replica ? applying_position(worker)
-                                    : oplog_end_position(worker->node->log);
+    return node_state(worker->node)->is_replica ? applying_position(worker)
+                                                : oplog_end_position(node_state(worker->node)->log);
 }
 
 /* With the mutex: until it is let go, nobody frees what was told of. */
@@ -35,7 +35,7 @@ static void tell(struct cutting *cutting) {
 
 static void chunk_is_full(void *context, struct image_chunk *chunk) {
     const struct worker *worker = context;
-    struct cutting *cutting = worker->cutting;
+    struct cutting *cutting = worker_store_state(worker)->cutting;
     size_t bytes = image_chunk_bytes(chunk);
     pthread_mutex_lock(&cutting->mutex);
     atomic_fetch_add(&cutting->queued, bytes);
@@ -58,9 +58,9 @@ static void wake_calls(const struct node *node) {
 /* Notes the slot's image. Writes that waited for this slot can go on. */
 static void slot_is_done(void *context, uint16_t slot, uint64_t position, uint64_t keys) {
     struct worker *worker = context;
-    struct cutting *cutting = worker->cutting;
-    if (UNLIKELY(worker->cut_holds_writes)) {
-        worker->cut_holds_writes = false;
+    struct cutting *cutting = worker_store_state(worker)->cutting;
+    if (UNLIKELY(worker_store_state(worker)->cut_holds_writes)) {
+        worker_store_state(worker)->cut_holds_writes = false;
         wake_calls(worker->node);
     }
     cutting->slots[slot] =
@@ -77,22 +77,24 @@ static void part_is_done(struct cutting *cutting) {
 
 /* Says what the worker's cut keeps. */
 static void say_kept(struct worker *worker, size_t bytes) {
-    atomic_fetch_add(&worker->cutting->kept, bytes - worker->cut_kept);
-    worker->cut_kept = bytes;
+    struct store_state *state = worker_store_state(worker);
+    atomic_fetch_add(&state->cutting->kept, bytes - state->cut_kept);
+    state->cut_kept = bytes;
 }
 
 static void drop_cut(struct worker *worker) {
+    struct store_state *state = worker_store_state(worker);
     say_kept(worker, 0);
-    cut_free(worker->cut);
+    cut_free(state->cut);
     uncount_memory(worker->node, IMAGE_CHUNK_ROOM_BYTES);
-    worker->cut = NULL;
-    worker->cutting = NULL;
+    state->cut = NULL;
+    state->cutting = NULL;
 }
 
 static void end_part(struct worker *worker) {
-    struct cutting *cutting = worker->cutting;
+    struct cutting *cutting = worker_store_state(worker)->cutting;
     const struct node *node = worker->node;
-    atomic_fetch_add(&cutting->early_buckets, cut_early_buckets(worker->cut));
+    atomic_fetch_add(&cutting->early_buckets, cut_early_buckets(worker_store_state(worker)->cut));
     drop_cut(worker);
     part_is_done(cutting);
     wake_calls(node);
@@ -112,20 +114,21 @@ static size_t step_bytes(struct worker *worker) {
 }
 
 void cutting_step(struct worker *worker) {
-    if (LIKELY(worker->cut == NULL)) {
+    struct store_state *state = worker_store_state(worker);
+    if (LIKELY(state->cut == NULL)) {
         return;
     }
-    const struct cut *open = worker->store->open_cut;
-    if (open != NULL && open != worker->cut) {
+    const struct cut *open = worker_store(worker)->open_cut;
+    if (open != NULL && open != state->cut) {
         return; /* A store has one open cut, and a move's digest is half done. */
     }
-    struct cutting *cutting = worker->cutting;
+    struct cutting *cutting = state->cutting;
     if (atomic_load_explicit(&cutting->is_given_up, memory_order_relaxed)) {
         end_part(worker);
         return;
     }
     uint16_t inside;
-    size_t queued_max = cut_is_inside(worker->cut, &inside) && !cutting->plan.spares_writers
+    size_t queued_max = cut_is_inside(state->cut, &inside) && !cutting->plan.spares_writers
                             ? CUTTING_HOLD_BYTES
                             : CUTTING_QUEUE_BYTES_MAX;
     worker->cut_waits = false;
@@ -141,16 +144,16 @@ void cutting_step(struct worker *worker) {
     /* An image holds what has been applied: all of that must stand before its position. */
     gate_append(worker);
     struct cut_work work = {0};
-    cut_set_step(worker->cut, step_bytes(worker));
-    cut_set_end(worker->cut,
-                worker->wants_cut_gap || atomic_load(&cutting->queued) >= CUTTING_QUEUE_BYTES_MAX);
-    bool is_done = cut_step(worker->cut, &work);
+    cut_set_step(state->cut, step_bytes(worker));
+    cut_set_end(state->cut,
+                state->wants_cut_gap || atomic_load(&cutting->queued) >= CUTTING_QUEUE_BYTES_MAX);
+    bool is_done = cut_step(state->cut, &work);
     worker->work.buckets += work.buckets;
     worker->work.cut_bytes += work.bytes;
     if (is_done) {
         end_part(worker);
-    } else if (worker->cut_kept != 0) {
-        say_kept(worker, cut_held_bytes(worker->cut));
+    } else if (state->cut_kept != 0) {
+        say_kept(worker, cut_held_bytes(state->cut));
     }
 }
 
@@ -169,7 +172,7 @@ struct concern {
 static void look_at_key(struct concern *concern, uint16_t slot, uint64_t hash) {
     if (slot == concern->slot) {
         concern->is_there = true;
-        concern->bytes += cut_change_bytes(concern->worker->cut, slot, hash);
+        concern->bytes += cut_change_bytes(worker_store_state(concern->worker)->cut, slot, hash);
     }
 }
 
@@ -185,7 +188,7 @@ static void look_at_command(struct concern *concern, const struct command *comma
     }
     for (int i = 0; i < count; i++) {
         struct span key = args[indexes[i]];
-        look_at_key(concern, slot_of_key(key), store_hash(concern->worker->store, key));
+        look_at_key(concern, slot_of_key(key), store_hash(worker_store(concern->worker), key));
     }
 }
 
@@ -218,31 +221,33 @@ static bool has_no_room(const struct cutting *cutting, size_t bytes) {
  * is looked for again. */
 static bool must_wait(struct worker *worker, const struct connection *connection,
                       const struct request *request, atomic_bool *waker) {
+    struct store_state *state = worker_store_state(worker);
     struct concern concern = {.worker = worker};
-    if (worker->cut == NULL || !cut_is_inside(worker->cut, &concern.slot)) {
+    if (state->cut == NULL || !cut_is_inside(state->cut, &concern.slot)) {
         return false;
     }
     look_at_request(&concern, connection, request);
     if (!concern.is_there) {
         return false;
     }
-    say_kept(worker, cut_held_bytes(worker->cut));
-    if (!has_no_room(worker->cutting, concern.bytes)) {
+    say_kept(worker, cut_held_bytes(state->cut));
+    if (!has_no_room(state->cutting, concern.bytes)) {
         return false;
     }
-    worker->cut_holds_writes = true;
+    state->cut_holds_writes = true;
     atomic_store(waker, true);
-    return has_no_room(worker->cutting, concern.bytes);
+    return has_no_room(state->cutting, concern.bytes);
 }
 
 bool cutting_holds_key(struct worker *worker, uint16_t slot, struct span key) {
+    struct store_state *state = worker_store_state(worker);
     uint16_t cut_slot;
-    if (worker->cut == NULL || !cut_is_inside(worker->cut, &cut_slot) || cut_slot != slot) {
+    if (state->cut == NULL || !cut_is_inside(state->cut, &cut_slot) || cut_slot != slot) {
         return false;
     }
-    say_kept(worker, cut_held_bytes(worker->cut));
-    return has_no_room(worker->cutting,
-                       cut_change_bytes(worker->cut, slot, store_hash(worker->store, key)));
+    say_kept(worker, cut_held_bytes(state->cut));
+    return has_no_room(state->cutting,
+                       cut_change_bytes(state->cut, slot, store_hash(worker_store(worker), key)));
 }
 
 static void count_held(struct cutting *cutting, struct request *request) {
@@ -257,7 +262,7 @@ bool cutting_holds(struct worker *worker, const struct connection *connection,
     for (uint64_t left = stores; left != 0; left &= left - 1) {
         struct worker *owner = worker->node->workers[locks_first(left)];
         if (must_wait(owner, connection, request, &worker->awaits_chunk)) {
-            count_held(owner->cutting, request);
+            count_held(worker_store_state(owner)->cutting, request);
             return true;
         }
     }
@@ -324,19 +329,20 @@ static struct cutting *cutting_new(const struct cutting_plan *plan) {
 
 /* On the worker's thread, or while it stands still. */
 static void begin_part(struct cutting *cutting, struct worker *worker) {
-    ASSERT(worker->cut == NULL && cutting->node->log != NULL);
+    struct store_state *state = worker_store_state(worker);
+    ASSERT(state->cut == NULL && node_state(cutting->node)->log != NULL);
     worker->cut_waits = false;
-    worker->cut_kept = 0;
-    worker->cutting = cutting;
+    state->cut_kept = 0;
+    state->cutting = cutting;
     count_memory(worker->node, IMAGE_CHUNK_ROOM_BYTES); /* The chunk that is being filled. */
-    worker->cut = cut_new(&(struct cut_plan){
-        .store = worker->store,
+    state->cut = cut_new(&(struct cut_plan){
+        .store = worker_store(worker),
         .target = {.context = worker,
                    .position = position_of,
                    .chunk = chunk_is_full,
                    .slot_done = slot_is_done},
-        .slot_first = worker->store->slot_first,
-        .slot_count = worker->store->slot_count,
+        .slot_first = worker_store(worker)->slot_first,
+        .slot_count = worker_store(worker)->slot_count,
         .slots = cutting->plan.slots,
         .bytes_max = cutting->plan.bytes_max,
         .step_bytes = CUT_STEP_BYTES,
@@ -345,10 +351,10 @@ static void begin_part(struct cutting *cutting, struct worker *worker) {
 }
 
 struct cutting *cutting_begin(struct node *node, bool has_access) {
-    ASSERT(node->cutting == NULL);
+    ASSERT(node_state(node)->cutting == NULL);
     struct cutting *cutting =
         cutting_new(&(struct cutting_plan){.node = node, .has_access = has_access});
-    node->cutting = cutting;
+    node_state_writable(node)->cutting = cutting;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         begin_part(cutting, node->workers[i]);
         loop_wake(node->workers[i]->loop);
@@ -435,14 +441,14 @@ void cutting_give_up(struct cutting *cutting) {
 
 void cutting_end(struct cutting *cutting) {
     struct node *node = cutting->node;
-    ASSERT(node->cutting == cutting);
+    ASSERT(node_state(node)->cutting == cutting);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (node->workers[i]->cutting == cutting) {
+        if (worker_store_state(node->workers[i])->cutting == cutting) {
             drop_cut(node->workers[i]);
         }
     }
     wake_calls(node);
-    node->cutting = NULL;
+    node_state_writable(node)->cutting = NULL;
     cutting_free(cutting);
 }
 

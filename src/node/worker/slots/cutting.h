@@ -81,9 +81,9 @@ void cutting_turn_take(struct cutting_turn *turn); /* waits */
 bool cutting_turn_try(struct cutting_turn *turn);
 void cutting_turn_give(struct cutting_turn *turn);
 
-/* Begins an image of the whole node: under a stop of all workers, with node->log on. */
+/* Begins an image of the whole node: under a stop of all workers, with node_state.log on. */
 struct cutting *cutting_begin(struct node *node, bool has_access);
-/* Begins an image with each worker's next tick, by a thread that is no worker; node->log is on
+/* Begins an image with each worker's next tick, by a thread that is no worker; node_state.log is on
  * until all workers are done. */
 struct cutting *cutting_start(const struct cutting_plan *plan);
 /* The next chunk, for cutting_chunk_free(); NULL: all workers are done, or it was given up.
@@ -106,7 +106,7 @@ void cutting_free(struct cutting *cutting);
 /* A worker's part. */
 void cutting_step(struct worker *worker);
 static inline bool cutting_has_work(const struct worker *worker) {
-    return worker->cut != NULL && !worker->cut_waits;
+    return worker_store_state(worker)->cut != NULL && !worker->cut_waits;
 }
 /* True if the connection's next request, which writes, must wait for room in the cut of one of
  * these stores, which are usable. Then the worker is woken when there may be room. */

@@ -48,7 +48,7 @@ void digesting_free(struct digesting *digesting) {
 }
 
 static struct part *part_of(const struct worker *worker) {
-    struct digesting *digesting = worker->node->digesting;
+    struct digesting *digesting = node_state(worker->node)->digesting;
     return digesting == NULL ? NULL : &digesting->parts[worker->index];
 }
 
@@ -95,7 +95,7 @@ static void request_write(struct worker *worker, const struct digest_request *re
 /* ---- digests ---- */
 
 static void tell(struct worker *worker, struct part *part) {
-    struct digesting *digesting = worker->node->digesting;
+    struct digesting *digesting = node_state(worker->node)->digesting;
     if (part->digest == NULL) {
         part->message.flags |= MESSAGE_DIGEST_SKIPPED;
     } else {
@@ -126,7 +126,7 @@ void digesting_begin(struct worker *worker, const struct digest_request *request
         return;
     }
     if (part->digest != NULL) {
-        struct digesting *digesting = worker->node->digesting;
+        struct digesting *digesting = node_state(worker->node)->digesting;
         struct message_digest skipped = message_of(request);
         skipped.flags |= MESSAGE_DIGEST_SKIPPED;
         digesting->done(digesting->context, &skipped);
@@ -134,7 +134,7 @@ void digesting_begin(struct worker *worker, const struct digest_request *request
     }
     part->message = message_of(request);
     part->digest = slot_digest_new(&(struct slot_digest_plan){
-        .store = worker->store,
+        .store = worker_store(worker),
         .seed = request->seed,
         .step_bytes = DIGESTING_STEP_BYTES,
         .slot = request->slot,
@@ -162,7 +162,7 @@ bool digesting_step(struct worker *worker) {
         }
     } else if (atomic_load_explicit(&part->is_asked, memory_order_relaxed)) {
         struct digest_request request = request_take(part);
-        if (worker->node->log != NULL && !worker->node->is_replica) {
+        if (node_state(worker->node)->log != NULL && !node_state(worker->node)->is_replica) {
             request_write(worker, &request);
             digesting_begin(worker, &request);
         }
@@ -177,8 +177,9 @@ bool digesting_has_work(const struct worker *worker) {
 }
 
 void digesting_give_up(struct node *node) {
-    for (uint32_t i = 0; node->digesting != NULL && i < node->worker_count; i++) {
-        struct part *part = &node->digesting->parts[i];
+    ASSERT(node_is_stopped(node));
+    for (uint32_t i = 0; node_state(node)->digesting != NULL && i < node->worker_count; i++) {
+        struct part *part = &node_state(node)->digesting->parts[i];
         if (part->digest != NULL) {
             slot_digest_free(part->digest);
             part->digest = NULL;

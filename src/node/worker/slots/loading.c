@@ -21,9 +21,10 @@ struct loader {
 };
 
 void loading_announce(struct node *node) {
-    if (!atomic_load(&node->is_loading)) {
-        node->loading_refuses_from_us = clock_monotonic_us() + LOADING_PATIENCE_MS * 1000;
-        atomic_store(&node->is_loading, true);
+    if (!node_has_flag(node, NODE_IS_LOADING)) {
+        node_state_writable(node)->loading_refuses_from_us =
+            clock_monotonic_us() + LOADING_PATIENCE_MS * 1000;
+        node_set_flag(node, NODE_IS_LOADING, true);
     }
 }
 
@@ -41,18 +42,18 @@ struct loading *loading_begin(const struct loading_plan *plan) {
     loading->started_us = clock_monotonic_us();
     pthread_mutex_init(&loading->mutex, NULL);
     clock_condition_init(&loading->changed);
-    node->loading = loading;
+    node_state_writable(node)->loading = loading;
     loading_announce(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct loader *loader = memory_alloc_zeroed(sizeof(*loader));
         loader->loading = loading;
         loader->load = (struct snapshot_load){.reader = plan->snapshot,
-                                              .store = node->workers[i]->store,
+                                              .store = worker_store(node->workers[i]),
                                               .replaces = plan->replaces,
                                               .applied = i == 0 ? effect_loaded : NULL,
                                               .applied_context = node,
                                               .content = BUFFER_EMPTY};
-        node->workers[i]->loader = loader;
+        worker_store_state(node->workers[i])->loader = loader;
     }
     return loading;
 }
@@ -69,7 +70,7 @@ bool loading_wait(struct loading *loading, int64_t timeout_ms) {
 }
 
 void loading_end(struct loading *loading) {
-    loading->plan.node->loading = NULL;
+    node_state_writable(loading->plan.node)->loading = NULL;
     buffer_free(&loading->report);
     pthread_mutex_destroy(&loading->mutex);
     pthread_cond_destroy(&loading->changed);
@@ -79,18 +80,18 @@ void loading_end(struct loading *loading) {
 /* ---- a worker's part ---- */
 
 void loading_forget(struct worker *worker) {
-    struct loader *loader = worker->loader;
+    struct loader *loader = worker_store_state(worker)->loader;
     if (loader != NULL) {
         oplog_reader_close(loader->reader);
         buffer_free(&loader->load.content);
         buffer_free(&loader->report);
         memory_free(loader);
-        worker->loader = NULL;
+        worker_store_state(worker)->loader = NULL;
     }
 }
 
 static void finish(struct worker *worker, bool has_failed) {
-    struct loader *loader = worker->loader;
+    struct loader *loader = worker_store_state(worker)->loader;
     struct loading *loading = loader->loading;
     pthread_mutex_lock(&loading->mutex);
     if (has_failed && !atomic_exchange(&loading->has_failed, true)) {
@@ -106,7 +107,7 @@ static void finish(struct worker *worker, bool has_failed) {
 /* ---- steps ---- */
 
 static bool concerns(const struct worker *worker, const struct snapshot_chunk *chunk) {
-    const struct store *store = worker->store;
+    const struct store *store = worker_store(worker);
     if (chunk->kind == SNAPSHOT_TAIL) {
         return true;
     }
@@ -116,14 +117,14 @@ static bool concerns(const struct worker *worker, const struct snapshot_chunk *c
 
 static void note_progress(const struct worker *worker, uint64_t bytes) {
     if (worker->index == 0) {
-        atomic_fetch_add_explicit(&worker->loader->loading->bytes_done, bytes,
+        atomic_fetch_add_explicit(&worker_store_state(worker)->loader->loading->bytes_done, bytes,
                                   memory_order_relaxed);
     }
 }
 
 /* One chunk. */
 static bool chunk_step(struct worker *worker) {
-    struct loader *loader = worker->loader;
+    struct loader *loader = worker_store_state(worker)->loader;
     const struct snapshot_reader *snapshot = loader->loading->plan.snapshot;
     while (snapshot != NULL && loader->chunk_next < snapshot->chunks_count) {
         const struct snapshot_chunk *chunk = &snapshot->chunks[loader->chunk_next];
@@ -150,7 +151,7 @@ static bool log_open(struct loader *loader) {
 
 /* Some frames of the log; *is_done: there are no more. */
 static bool log_step(struct worker *worker, bool *is_done) {
-    struct loader *loader = worker->loader;
+    struct loader *loader = worker_store_state(worker)->loader;
     const struct loading_plan *plan = &loader->loading->plan;
     if (plan->log == NULL || plan->log_from == plan->log_to) {
         *is_done = true;
@@ -177,7 +178,7 @@ static bool log_step(struct worker *worker, bool *is_done) {
 }
 
 void loading_step(struct worker *worker) {
-    struct loader *loader = worker->loader;
+    struct loader *loader = worker_store_state(worker)->loader;
     if (LIKELY(loader == NULL)) {
         return;
     }

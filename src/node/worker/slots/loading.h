@@ -52,9 +52,6 @@ void loading_end(struct loading *loading);
 
 /* A worker's step. */
 void loading_step(struct worker *worker);
-static inline bool loading_has_work(const struct worker *worker) {
-    return worker->loader != NULL;
-}
 void loading_forget(struct worker *worker);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/slot_memory.h"
+#include "node/worker/admission.h"
 #include "node/worker/slots/key_holds.h"
 
 struct long_restore {
@@ -39,14 +40,14 @@ void long_restore_pause(struct worker *worker, struct long_restore *restore) {
         restore->hold.owner = restore;
         /* Nobody else holds the key, or the first run would have waited. */
         key_holds_add(worker->node, &restore->hold);
-        worker->may_refuse = true;
+        admission_refresh(worker);
     }
     loop_wake(worker->loop);
 }
 
 static void drop_run(struct worker *worker, struct post *post) {
     struct long_restore *restore = LIST_ENTRY(post, struct long_restore, post);
-    struct store *store = worker->store;
+    struct store *store = worker_store(worker);
     store_charge(store, restore->slot);
     restoring_end(&restore->restoring, store);
     memory_free(restore);

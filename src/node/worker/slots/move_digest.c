@@ -13,14 +13,14 @@ static size_t weight_of(struct store *store, uint16_t slot) {
 
 bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16_t slot,
                        uint64_t seed) {
-    struct store *store = worker->store;
+    struct store *store = worker_store(worker);
     const size_t weight = weight_of(store, slot);
     if (weight <= MOVE_DIGEST_AT_ONCE_BYTES) {
         *digest = (struct move_digest){.sum = digest_slot(store, slot, seed), .bytes = weight};
         return true;
     }
-    worker->wants_cut_gap = store->open_cut != NULL;
-    if (worker->wants_cut_gap) {
+    worker_store_state(worker)->wants_cut_gap = store->open_cut != NULL;
+    if (worker_store_state(worker)->wants_cut_gap) {
         return false;
     }
     *digest = (struct move_digest){
@@ -47,5 +47,5 @@ bool move_digest_step(struct move_digest *digest) {
 void move_digest_end(struct move_digest *digest, struct worker *worker) {
     slot_digest_free(digest->pieces);
     digest->pieces = NULL;
-    worker->wants_cut_gap = false;
+    worker_store_state(worker)->wants_cut_gap = false;
 }

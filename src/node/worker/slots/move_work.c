@@ -139,7 +139,7 @@ static void delete_one(struct lane *lane, const struct table *table) {
 }
 
 static enum outcome empty_slots(struct lane *lane) {
-    const struct store *store = lane->task.worker->store;
+    const struct store *store = worker_store(lane->task.worker);
     for (; has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
         lane->slot = slot_set_next(&lane->work->slots, lane->slot);
         if (lane->slot >= store->slot_first + store->slot_count) {
@@ -171,7 +171,7 @@ static enum outcome load_image(struct lane *lane) {
         if (!may_change(lane, record.slot)) {
             return PART_RESTS;
         }
-        if (!store_owns(worker->store, record.slot)) {
+        if (!store_owns(worker_store(worker), record.slot)) {
             lane->spent_bytes += LOOK_BYTES;
             continue;
         }
@@ -198,7 +198,8 @@ static enum outcome replay_effects(struct lane *lane) {
         if (!may_change(lane, record.slot)) {
             return PART_RESTS;
         }
-        if (!store_owns(worker->store, record.slot) || !effect_changes_data(record.effect.kind)) {
+        if (!store_owns(worker_store(worker), record.slot) ||
+            !effect_changes_data(record.effect.kind)) {
             lane->spent_bytes += LOOK_BYTES;
             continue;
         }
@@ -245,7 +246,7 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
 /* Notes where the log is. All changes of the store so far stand before that position. */
 static bool begin_digest(struct lane *lane, uint16_t slot, uint64_t seed) {
     struct worker *worker = lane->task.worker;
-    const struct oplog *log = worker->node->log;
+    const struct oplog *log = node_state(worker->node)->log;
     gate_append(worker);
     lane->work->positions[slot] = log == NULL ? 0 : oplog_end_position(log);
     return move_digest_begin(&lane->digest, worker, slot, seed);
@@ -266,11 +267,12 @@ static enum outcome take_digests(struct lane *lane, uint64_t seed) {
         if (slot >= SLOTS || !slot_set_has(&lane->work->slots, slot)) {
             return fail_as_damaged(lane->work);
         }
-        if (store_owns(worker->store, slot)) {
+        if (store_owns(worker_store(worker), slot)) {
             if (lane->digest.pieces != NULL) {
                 move_digest_step(&lane->digest);
             } else if (!begin_digest(lane, slot, seed)) {
-                return worker->cut != NULL && worker->cut_waits ? PART_RESTS : PART_GOES_ON;
+                return worker_store_state(worker)->cut != NULL && worker->cut_waits ? PART_RESTS
+                                                                                    : PART_GOES_ON;
             }
             lane->spent_bytes += lane->digest.bytes;
             if (lane->digest.pieces != NULL) {
@@ -289,7 +291,7 @@ static enum outcome take_part(struct lane *lane, const struct part *part) {
     if (!lane->is_inside) {
         lane->is_inside = true;
         lane->rest = part->content;
-        lane->slot = lane->task.worker->store->slot_first;
+        lane->slot = worker_store(lane->task.worker)->slot_first;
         image_reader_init(&lane->image, part->content);
     }
     if (part->kind == MOVE_PAYLOAD_DIGEST) {
@@ -334,11 +336,11 @@ static void check_store(struct lane *lane) {
     const struct worker *worker = lane->task.worker;
     if (!lane->has_begun) {
         lane->has_begun = true;
-        lane->flush_count = worker->store->flush_count;
+        lane->flush_count = worker_store(worker)->flush_count;
     }
     if (node_is_led(worker->node)) {
         fail(lane->work, false, "is no primary any more", "");
-    } else if (lane->flush_count != worker->store->flush_count) {
+    } else if (lane->flush_count != worker_store(worker)->flush_count) {
         fail(lane->work, false, "was flushed", "");
     }
 }
@@ -378,7 +380,7 @@ struct move_work *move_work_new(const struct move_work_plan *plan) {
     work->lanes = memory_alloc_zeroed(node->worker_count * sizeof(*work->lanes));
     pthread_mutex_init(&work->mutex, NULL);
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        const struct store *store = node->workers[i]->store;
+        const struct store *store = node->keyspace->stores[i]; /* Its slots are constant. */
         if (slot_set_next(plan->slots, store->slot_first) < store->slot_first + store->slot_count) {
             struct lane *lane = &work->lanes[work->lanes_count++];
             lane->work = work;

@@ -22,6 +22,7 @@ static void set_stale(struct cluster *cluster, const struct slot_set *stale) {
 }
 
 void moved_slots_follow(struct cluster *cluster, const struct node *node, struct slot_set *strays) {
+    ASSERT(node_is_stopped(node));
     const struct map *map = cluster->map;
     const uint16_t shard = map->nodes[cluster->myself].shard;
     struct slot_set owned = {.bits = {0}};
@@ -43,7 +44,7 @@ void moved_slots_follow(struct cluster *cluster, const struct node *node, struct
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
         if (!is_same) {
-            store_hide_slots(worker->store, &hidden);
+            store_hide_slots(worker_store(worker), &hidden);
         }
         worker->drop_due_ms = cluster->is_primary && !slot_set_is_empty(&stale) ? AT_ONCE_MS : 0;
     }
@@ -85,7 +86,7 @@ void moved_slots_step(struct worker *worker) {
     }
     uint64_t left = MOVED_SLOTS_STEP_KEYS;
     uint64_t next_ms = 0;
-    for (uint32_t slot = 0; (slot = store_next_hidden_slot(worker->store, 0, slot)) < SLOTS;
+    for (uint32_t slot = 0; (slot = store_next_hidden_slot(worker_store(worker), 0, slot)) < SLOTS;
          slot++) {
         uint64_t due_ms = (uint64_t)cluster->stale_seconds[slot] * MS_PER_SECOND;
         if (!slot_set_has(&cluster->stale, (uint16_t)slot)) {

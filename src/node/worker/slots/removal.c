@@ -132,26 +132,29 @@ static void expire_one(void *context, uint32_t database, uint16_t slot, const st
 
 /* One that a client wrote to this replica. INFO counts it in `expired_keys`, as on a primary. */
 static void expire_own(struct worker *worker, const struct place *place) {
-    worker->store->statistics.expired_keys++;
+    worker_store(worker)->statistics.expired_keys++;
     expire_one(worker, place->database, place->slot, table_cell_element(*place->cell));
 }
 
 static void expire_own_step(struct worker *worker) {
     replica_expiry_step(worker, expire_own);
-    if (worker->replica_names != NULL && expiry_is_due(worker->replica_names, worker->now_ms)) {
-        wake_in(worker, expiry_wait_ms(worker->replica_names, TICK_EXPIRE_BUCKETS_MAX));
+    if (worker_store_state(worker)->replica_names != NULL &&
+        expiry_is_due(worker_store_state(worker)->replica_names, worker->now_ms)) {
+        wake_in(worker,
+                expiry_wait_ms(worker_store_state(worker)->replica_names, TICK_EXPIRE_BUCKETS_MAX));
     }
 }
 
 void removal_expire_step(struct worker *worker) {
-    struct store *store = worker->store;
-    if (UNLIKELY(worker->replica_names != NULL) && node_is_led(worker->node) &&
-        !worker->is_paused && !atomic_load(&worker->node->active_expire_is_off)) {
+    struct store *store = worker_store(worker);
+    if (UNLIKELY(worker_store_state(worker)->replica_names != NULL) && node_is_led(worker->node) &&
+        !worker->is_paused && !atomic_load(&node_state(worker->node)->active_expire_is_off)) {
         expire_own_step(worker);
     }
     if (LIKELY(!expiry_is_due(store, worker->now_ms)) || worker->is_paused ||
         node_is_led(worker->node) ||
-        atomic_load_explicit(&worker->node->active_expire_is_off, memory_order_relaxed)) {
+        atomic_load_explicit(&node_state(worker->node)->active_expire_is_off,
+                             memory_order_relaxed)) {
         return;
     }
     int64_t began_us = worker->executor.clock_us();
@@ -213,7 +216,8 @@ static uint32_t evictions_max(const struct store_options *options) {
 /* How good the keys of this worker's store are to evict. Deleted data that is not freed yet is
  * better than any key: freeing it costs nobody anything, even with the policy noeviction. */
 static uint64_t best_of(const struct worker *worker) {
-    return list_is_empty(&worker->store->graveyard) ? eviction_best(worker->store) : UINT64_MAX;
+    return list_is_empty(&worker_store(worker)->graveyard) ? eviction_best(worker_store(worker))
+                                                           : UINT64_MAX;
 }
 
 /* The worker whose store has the best keys to evict, or NULL if no store has any. Among equals, one
@@ -298,7 +302,7 @@ static bool evict_some(struct worker *worker, struct store *store, uint32_t step
 /* The same for the owner's store, which is usable. Publishes how good its next victim is. */
 static bool evict(struct worker *worker, struct worker *owner, uint32_t steps_max, int64_t bytes) {
     int64_t began_us = worker->executor.clock_us();
-    bool is_done = evict_some(worker, owner->store, steps_max, bytes);
+    bool is_done = evict_some(worker, worker_store(owner), steps_max, bytes);
     end_cycle(worker, "eviction-cycle", began_us);
     worker_publish_heap(owner);
     atomic_store_explicit(&owner->eviction_best, is_done ? best_of(owner) : 0,
@@ -362,9 +366,9 @@ void removal_note_keys(struct worker *worker) {
         return;
     }
     uint64_t told = atomic_load_explicit(&worker->eviction_best, memory_order_relaxed);
-    bool buries = !list_is_empty(&worker->store->graveyard);
+    bool buries = !list_is_empty(&worker_store(worker)->graveyard);
     if (buries != (told == UINT64_MAX) ||
-        (buries || eviction_is_possible(worker->store)) != (told != 0)) {
+        (buries || eviction_is_possible(worker_store(worker))) != (told != 0)) {
         atomic_store_explicit(&worker->eviction_best, best_of(worker), memory_order_release);
     }
 }
@@ -394,7 +398,7 @@ void removal_evict_step(struct worker *worker) {
 void removal_publish(struct worker *worker) {
     uint64_t best = 1;
     if (worker->node->store_options->maxmemory != 0) {
-        eviction_look(worker->store);
+        eviction_look(worker_store(worker));
         best = best_of(worker);
     }
     atomic_store_explicit(&worker->eviction_best, best, memory_order_relaxed);

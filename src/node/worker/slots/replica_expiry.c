@@ -5,7 +5,7 @@
 #include "core/store/value.h"
 
 static struct store *names_new(const struct worker *worker) {
-    const struct store *store = worker->store;
+    const struct store *store = worker_store(worker);
     return store_new(&(struct store_plan){
         .options = store->options,
         .secret = store->secret,
@@ -25,11 +25,11 @@ static void note_key(struct node *node, const struct place *place) {
         return;
     }
     struct worker *owner = node->workers[node->keyspace->owners[place->slot]];
-    if (owner->replica_names == NULL) {
-        owner->replica_names = names_new(owner);
+    if (worker_store_state(owner)->replica_names == NULL) {
+        worker_store_state(owner)->replica_names = names_new(owner);
     }
     struct place name = *place;
-    name.store = owner->replica_names;
+    name.store = worker_store_state(owner)->replica_names;
     place_find(&name);
     value_string_put(name.store, name.database, name.slot, name.hash, name.key, name.cell,
                      &(struct string_put){.bytes = span_of("", 0), .expiry_ms = expiry_ms});
@@ -54,8 +54,10 @@ struct step {
 static void name_is_due(void *context, uint32_t database, uint16_t slot,
                         const struct entry *entry) {
     const struct step *step = context;
-    struct place place = {
-        .store = step->worker->store, .key = entry_key(entry), .database = database, .slot = slot};
+    struct place place = {.store = worker_store(step->worker),
+                          .key = entry_key(entry),
+                          .database = database,
+                          .slot = slot};
     place.hash = store_hash(place.store, place.key);
     place_find(&place);
     if (place.cell != NULL &&
@@ -63,14 +65,14 @@ static void name_is_due(void *context, uint32_t database, uint16_t slot,
         step->expire(step->worker, &place);
     }
     struct place name = place;
-    name.store = step->worker->replica_names;
+    name.store = worker_store_state(step->worker)->replica_names;
     place_find(&name);
     place_remove(&name);
 }
 
 void replica_expiry_step(struct worker *worker,
                          void (*expire)(struct worker *worker, const struct place *place)) {
-    struct store *names = worker->replica_names;
+    struct store *names = worker_store_state(worker)->replica_names;
     if (names != NULL && expiry_is_due(names, worker->now_ms)) {
         struct step step = {.worker = worker, .expire = expire};
         store_tick(names, worker->now_ms);
@@ -80,8 +82,9 @@ void replica_expiry_step(struct worker *worker,
 }
 
 void replica_expiry_forget(struct worker *worker) {
-    if (worker->replica_names != NULL) {
-        store_free(worker->replica_names);
-        worker->replica_names = NULL;
+    struct store_state *state = worker_store_state(worker);
+    if (state->replica_names != NULL) {
+        store_free(state->replica_names);
+        state->replica_names = NULL;
     }
 }

@@ -66,13 +66,13 @@ struct slot_script slot_load_begin_script(const struct worker *worker,
 
 struct slot_load slot_load_read(const struct node *node, uint16_t slot) {
     struct slot_load load = node->slot_loads[slot];
-    load.read_bytes += node->slots[slot].read_bytes;
-    load.written_bytes += node->slots[slot].written_bytes;
+    load.read_bytes += node_slot(node, slot)->read_bytes;
+    load.written_bytes += node_slot(node, slot)->written_bytes;
     return load;
 }
 
 void slot_load_forget(struct node *node, uint16_t slot) {
     node->slot_loads[slot] = (struct slot_load){.cpu_us = 0};
-    node->slots[slot].read_bytes = 0;
-    node->slots[slot].written_bytes = 0;
+    node_slot_writable(node, slot)->read_bytes = 0;
+    node_slot_writable(node, slot)->written_bytes = 0;
 }

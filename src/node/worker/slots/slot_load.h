@@ -2,7 +2,7 @@
  * processor time. The worker that runs a command counts it for the slot of its keys, which is its
  * own then. Time and the number of operations come from the samples of the executor.
  *
- * Bytes are counted in node.slots, which each request looks at anyway. What would be too much for
+ * Bytes are counted in node_slot(), which each request looks at anyway. What would be too much for
  * the numbers there goes on to node.slot_loads.
  */
 #ifndef TARN_WORKER_SLOT_LOAD_H
@@ -34,7 +34,7 @@ struct slot_run {
 void slot_load_count_rarely(const struct worker *worker, const struct slot_run *run);
 
 static inline void slot_load_add(struct node *node, uint16_t slot, size_t read, size_t written) {
-    struct node_slot *place = &node->slots[slot];
+    struct node_slot *place = node_slot_writable(node, slot);
     uint64_t read_bytes = place->read_bytes + (uint64_t)read;
     uint64_t written_bytes = place->written_bytes + (uint64_t)written;
     if (UNLIKELY((read_bytes | written_bytes) > UINT32_MAX)) {

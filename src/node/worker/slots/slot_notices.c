@@ -181,6 +181,7 @@ static void read_gone(const struct cluster *cluster, const struct slot_set *owne
 
 /* The last slots are told at once: the process may be about to end. */
 void slot_notices_follow(struct cluster *cluster, const struct node *node) {
+    ASSERT(node_is_stopped(node));
     struct slot_notices *notices = &cluster->notices;
     struct slot_set owned;
     struct slot_set gone;
@@ -203,6 +204,7 @@ void slot_notices_follow(struct cluster *cluster, const struct node *node) {
  * with the next map, or after the gap if it was called off. */
 void slot_notices_hand_over(struct cluster *cluster, const struct node *node,
                             bool is_handing_over) {
+    ASSERT(node_is_stopped(node));
     struct slot_notices *notices = &cluster->notices;
     notices->is_handing_over = is_handing_over;
     if (is_handing_over) {

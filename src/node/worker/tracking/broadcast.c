@@ -30,7 +30,7 @@ void broadcast_enlist(struct tracker *tracker) {
     const struct worker *home = tracker_receiver(tracker)->home;
     const struct node *node = home->node;
     list_push_back(&tracking_home_of(home)->broadcasters, &tracker->broadcast_link);
-    atomic_fetch_or(&node->trackers->broadcast_workers, UINT64_C(1) << home->index);
+    atomic_fetch_or(&node_state(node)->trackers->broadcast_workers, UINT64_C(1) << home->index);
     for (uint32_t i = 0; i < node->keyspace->store_count; i++) {
         node->keyspace->stores[i]->tracked.is_broadcast = true;
     }
@@ -45,7 +45,7 @@ void broadcast_collect(const struct worker *worker, struct span key, struct span
 }
 
 void broadcast_send(struct worker *worker, struct span key, struct broadcast_origin origin) {
-    const uint64_t workers = atomic_load(&worker->node->trackers->broadcast_workers);
+    const uint64_t workers = atomic_load(&node_state(worker->node)->trackers->broadcast_workers);
     if ((workers >> worker->index & 1) != 0) {
         broadcast_collect(worker, key, span_of(&origin, sizeof(origin)));
     }
@@ -53,7 +53,7 @@ void broadcast_send(struct worker *worker, struct span key, struct broadcast_ori
 }
 
 void broadcast_send_all(const struct node *node, uint64_t workers) {
-    workers &= atomic_load(&node->trackers->broadcast_workers);
+    workers &= atomic_load(&node_state(node)->trackers->broadcast_workers);
     for (; workers != 0; workers &= workers - 1) {
         const struct worker *worker = node->workers[__builtin_ctzll(workers)];
         if (!atomic_exchange(&tracking_home_of(worker)->has_changed_all, true)) {
@@ -157,7 +157,7 @@ void broadcast_flush(struct worker *worker) {
         }
     }
     if (list_is_empty(&home->broadcasters)) {
-        atomic_fetch_and(&worker->node->trackers->broadcast_workers,
+        atomic_fetch_and(&node_state(worker->node)->trackers->broadcast_workers,
                          ~(UINT64_C(1) << worker->index));
     }
     buffer_free(&batch.memory);

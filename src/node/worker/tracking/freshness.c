@@ -16,14 +16,15 @@ static bool has_lost_shard(const struct node *node) {
         &cluster->map->nodes[map_primary_of(cluster->map, cluster->myself)];
     const bool is_down = !state->is_ok || state->is_held_up;
     return state->lacks_primary || primary->has_failed ||
-           (is_down && (state->lacks_leader || atomic_load(&node->is_cut_off)));
+           (is_down && (state->lacks_leader || node_has_flag(node, NODE_IS_CUT_OFF)));
 }
 
 /* The table in freshness.h. */
 static bool may_be_outdated(const struct worker *worker) {
     const struct node *node = worker->node;
     const struct cluster *cluster = node->cluster;
-    if (worker->lacks_lease || admission_is_cut_off(node) || atomic_load(&node->is_incomplete)) {
+    if (worker->lacks_lease || admission_is_cut_off(node) ||
+        node_has_flag(node, NODE_IS_INCOMPLETE)) {
         return true;
     }
     if (cluster == NULL || cluster->is_primary) {
@@ -36,14 +37,14 @@ static bool may_be_outdated(const struct worker *worker) {
 /* Invalidates all caches. Under a stop. */
 static void invalidation_run(void *context) {
     const struct node *node = context;
-    atomic_store(&node->trackers->may_be_cached, false);
-    atomic_store(&node->trackers->is_visiting, false);
+    atomic_store(&node_state(node)->trackers->may_be_cached, false);
+    atomic_store(&node_state(node)->trackers->is_visiting, false);
     tracking_role_lost(node);
 }
 
 bool freshness_check_trackers(struct worker *worker) {
     struct node *node = worker->node;
-    struct trackers *trackers = node->trackers;
+    struct trackers *trackers = node_state(node)->trackers;
     if (!may_be_outdated(worker)) {
         freshness_note_reads(node);
         return true;

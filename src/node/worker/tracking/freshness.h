@@ -21,7 +21,7 @@
 
 /* Notes that the node answers reads, so that clients may cache them. Any worker. */
 static inline void freshness_note_reads(const struct node *node) {
-    struct trackers *trackers = node->trackers;
+    struct trackers *trackers = node_state(node)->trackers;
     if (trackers != NULL && !atomic_load(&trackers->may_be_cached)) {
         atomic_store(&trackers->may_be_cached, true);
     }
@@ -33,7 +33,7 @@ bool freshness_check_trackers(struct worker *worker);
 /* Asks for the stop that invalidates all caches, if the node's data may be outdated. False: that
  * stop is due, and no request may run before it. */
 static inline bool freshness_check(struct worker *worker) {
-    return LIKELY(worker->node->trackers == NULL) || freshness_check_trackers(worker);
+    return LIKELY(node_state(worker->node)->trackers == NULL) || freshness_check_trackers(worker);
 }
 
 #endif

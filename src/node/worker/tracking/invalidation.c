@@ -63,7 +63,7 @@ static void push_all_visit(void *element, void *worker) {
 }
 
 void invalidation_push_to_all(struct worker *worker) {
-    trackers_each(worker->node->trackers, push_all_visit, worker);
+    trackers_each(node_state(worker->node)->trackers, push_all_visit, worker);
 }
 
 /* Whether the client still wants to hear of keys that it has read. A client that has changed to
@@ -78,7 +78,7 @@ uint64_t invalidation_deliver(const struct worker *worker, struct span key, stru
     for (size_t at = 0; at < readers.length; at += sizeof(uint64_t)) {
         uint64_t id = 0;
         memcpy(&id, readers.bytes + at, sizeof(id));
-        const struct tracker *tracker = trackers_find(worker->node->trackers, id);
+        const struct tracker *tracker = trackers_find(node_state(worker->node)->trackers, id);
         if (tracker != NULL && wants_read_keys(tracker)) {
             homes |= UINT64_C(1) << invalidation_push(worker, tracker, &key, 1)->index;
         }

@@ -55,7 +55,8 @@ static struct trackers *trackers_new(void) {
 }
 
 void trackers_sweep(struct node *node) {
-    struct trackers *trackers = node->trackers;
+    ASSERT(node_is_stopped(node));
+    struct trackers *trackers = node_state(node)->trackers;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         for (struct list *link; (link = list_pop_front(&trackers->homes[i].closed)) != NULL;) {
             struct tracker *tracker = LIST_ENTRY(link, struct tracker, closed_link);
@@ -70,7 +71,7 @@ void trackers_sweep(struct node *node) {
 }
 
 void trackers_free(struct node *node) {
-    struct trackers *trackers = node->trackers;
+    struct trackers *trackers = node_state(node)->trackers;
     if (trackers == NULL) {
         return;
     }
@@ -80,21 +81,22 @@ void trackers_free(struct node *node) {
     }
     heap_free_all(&trackers->heap);
     memory_free(trackers);
-    node->trackers = NULL;
+    node_state_writable(node)->trackers = NULL;
 }
 
 /* ---- one tracker ---- */
 
 struct tracker *tracker_of(struct connection *connection) {
+    ASSERT(node_is_stopped(connection->home->node));
     if (connection->tracker != NULL) {
         return connection->tracker;
     }
     struct node *node = connection->home->node;
-    if (node->trackers == NULL) {
-        node->trackers = trackers_new();
+    if (node_state(node)->trackers == NULL) {
+        node_state_writable(node)->trackers = trackers_new();
         applying_note_listeners(connection->home);
     }
-    struct trackers *trackers = node->trackers;
+    struct trackers *trackers = node_state(node)->trackers;
     struct tracker *tracker = memory_alloc_zeroed(sizeof(*tracker));
     tracker->id = connection->id;
     tracker->home = connection->home;
@@ -113,7 +115,7 @@ const struct tracker *tracker_receiver(const struct tracker *tracker) {
         return tracker;
     }
     const struct tracker *target =
-        trackers_find(tracker->home->node->trackers, tracker->redirect_id);
+        trackers_find(node_state(tracker->home->node)->trackers, tracker->redirect_id);
     return target != NULL && atomic_load(&target->connection) != NULL ? target : NULL;
 }
 
@@ -162,7 +164,7 @@ void tracker_close(struct connection *connection) {
         tracker_switch_off(connection);
         atomic_store(&tracker->connection, NULL);
         list_push_back(&tracking_home_of(tracker->home)->closed, &tracker->closed_link);
-        atomic_fetch_sub(&tracker->home->node->trackers->open_count, 1);
+        atomic_fetch_sub(&node_state(tracker->home->node)->trackers->open_count, 1);
     }
 }
 
@@ -185,8 +187,8 @@ static void count_tracker(void *element, void *context) {
 
 struct tracking_figures trackers_figures(const struct node *node) {
     struct census census = {.prefixes = BUFFER_EMPTY};
-    if (node->trackers != NULL) {
-        trackers_each(node->trackers, count_tracker, &census);
+    if (node_state(node)->trackers != NULL) {
+        trackers_each(node_state(node)->trackers, count_tracker, &census);
     }
     struct tracking_figures figures = {.clients = census.clients};
     struct span *prefixes = (void *)census.prefixes.bytes;

@@ -9,7 +9,7 @@
  *     connection. These fields are atomic.
  *  3. A tracker whose connection has closed stays in the table until the next CLIENT TRACKING.
  *
- * node->trackers is NULL until the first client tracks.
+ * node_state.trackers is NULL until the first client tracks.
  */
 #ifndef TARN_WORKER_TRACKERS_H
 #define TARN_WORKER_TRACKERS_H
@@ -62,7 +62,7 @@ struct trackers {
 };
 
 static inline struct tracking_home *tracking_home_of(const struct worker *worker) {
-    return &worker->node->trackers->homes[worker->index];
+    return &node_state(worker->node)->trackers->homes[worker->index];
 }
 
 /* NULL: no such connection has a tracker. It may have closed. */

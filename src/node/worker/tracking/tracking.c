@@ -73,7 +73,8 @@ static void call_has_read(void *context, const struct call *call, const struct p
     if (UNLIKELY(readers == 0)) {
         invalidation_send(worker, place->key, &call->reader, 1);
     } else if (UNLIKELY(readers > SPARE_READERS) &&
-               readers > SPARE_READERS + 2 * atomic_load(&worker->node->trackers->open_count)) {
+               readers > SPARE_READERS +
+                             2 * atomic_load(&node_state(worker->node)->trackers->open_count)) {
         invalidate(worker, store, tracked_keys_take(place), 0);
     } else if (UNLIKELY(has_too_many(worker->node, store))) {
         invalidate(worker, store, tracked_keys_take_any(store), 0);
@@ -95,6 +96,7 @@ static void call_has_changed(void *context, const struct call *call, const struc
 }
 
 void tracking_observe(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct call_observer *observer = &node->workers[i]->executor.environment.observer;
         observer->read = call_has_read;
@@ -146,7 +148,7 @@ void tracking_applied(struct worker *worker, struct store *store,
                       const struct effect_record *record) {
     const struct node *node = worker->node;
     const struct effect *effect = &record->effect;
-    if (LIKELY(node->trackers == NULL) || !effect_invalidates(effect)) {
+    if (LIKELY(node_state(node)->trackers == NULL) || !effect_invalidates(effect)) {
         return;
     }
     if (record->slot == EFFECT_NODE_SLOT) {
@@ -163,7 +165,7 @@ void tracking_applied(struct worker *worker, struct store *store,
 
 void tracking_slot_replaced(struct worker *worker, uint16_t slot) {
     const struct node *node = worker->node;
-    if (LIKELY(node->trackers == NULL)) {
+    if (LIKELY(node_state(node)->trackers == NULL)) {
         return;
     }
     struct store *store = keyspace_store(node->keyspace, slot);
@@ -175,14 +177,16 @@ void tracking_slot_replaced(struct worker *worker, uint16_t slot) {
 }
 
 void tracking_slots_lost(const struct node *node, const struct slot_set *slots) {
-    for (uint32_t i = 0; node->trackers != NULL && i < node->worker_count; i++) {
+    ASSERT(node_is_stopped(node));
+    for (uint32_t i = 0; node_state(node)->trackers != NULL && i < node->worker_count; i++) {
         tracked_keys_lose(node->keyspace->stores[i], slots);
         shed_keys(node->workers[i], node->keyspace->stores[i]);
     }
 }
 
 void tracking_role_lost(const struct node *node) {
-    if (node->trackers != NULL) {
+    ASSERT(node_is_stopped(node));
+    if (node_state(node)->trackers != NULL) {
         struct slot_set all;
         slot_set_fill(&all);
         tracking_slots_lost(node, &all);
@@ -191,7 +195,8 @@ void tracking_role_lost(const struct node *node) {
 }
 
 void tracking_flushed(const struct node *node) {
-    if (LIKELY(node->trackers == NULL)) {
+    ASSERT(node_is_stopped(node));
+    if (LIKELY(node_state(node)->trackers == NULL)) {
         return;
     }
     notices_exchange(node); /* Invalidations of earlier writes come first. */
@@ -206,7 +211,7 @@ void tracking_flushed(const struct node *node) {
 /* ---- the tick ---- */
 
 void tracking_deliver(struct worker *worker) {
-    if (UNLIKELY(worker->node->trackers != NULL)) {
+    if (UNLIKELY(node_state(worker->node)->trackers != NULL)) {
         notices_receive(worker);
         if (broadcast_is_due(worker)) {
             broadcast_flush(worker);
@@ -215,7 +220,7 @@ void tracking_deliver(struct worker *worker) {
 }
 
 void tracking_step(struct worker *worker, struct store *store) {
-    const struct trackers *trackers = worker->node->trackers;
+    const struct trackers *trackers = node_state(worker->node)->trackers;
     if (LIKELY(trackers == NULL)) {
         return;
     }

@@ -81,7 +81,7 @@ static void run_part(struct fixture *fixture, const struct past_part *part, stru
     struct difference *difference = difference_new(&(struct difference_plan){
         .part = part,
         .choice = &fixture->choice,
-        .store = worker->store,
+        .store = worker_store(worker),
         .moment_ms = fixture->moment_ms,
         .writes = writes,
         .step_work = fixture->step_work,
@@ -101,7 +101,7 @@ static void run_part(struct fixture *fixture, const struct past_part *part, stru
         }
     }
     difference_free(difference);
-    ck_assert(!watch_table_is_used(&worker->store->watches));
+    ck_assert(!watch_table_is_used(&worker_store(worker)->watches));
 }
 
 static void run(struct fixture *fixture, bool writes) {

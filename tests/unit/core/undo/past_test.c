@@ -130,7 +130,7 @@ static void remember_key(struct key_visit *visit, const struct entry *entry) {
 static void remember(struct fixture *fixture, bool is_by_position) {
     struct written_node *node = fixture->node;
     for (uint32_t i = 0; i < WRITTEN_WORKERS; i++) {
-        visit_store(node->dataset->node.workers[i]->store,
+        visit_store(worker_store(node->dataset->node.workers[i]),
                     &(struct key_visit){.key = remember_key, .fixture = fixture});
     }
     for (int i = 0; i < 50; i++) {
@@ -138,7 +138,7 @@ static void remember(struct fixture *fixture, bool is_by_position) {
         snprintf(absent.name, NAME_BYTES, "%ss%d", i % 2 == 0 ? "{tag}" : "", i / 2);
         buffer_append(&fixture->keys, &absent, sizeof(absent));
     }
-    fixture->libraries = node->dataset->node.workers[0]->store->libraries.count;
+    fixture->libraries = worker_store(node->dataset->node.workers[0])->libraries.count;
     fixture->wish = (struct moment_wish){
         .time_ms = node->now_ms,
         .position = is_by_position ? written_node_group_position(node) : MOMENT_BY_TIME};

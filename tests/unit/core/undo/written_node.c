@@ -160,7 +160,7 @@ void written_node_begin_snapshot(struct written_node *node) {
     node->writer = snapshot_writer_new(&plan, &error);
     ASSERT(node->writer != NULL);
     for (uint32_t i = 0; i < WRITTEN_WORKERS; i++) {
-        struct store *store = node->dataset->node.workers[i]->store;
+        struct store *store = worker_store(node->dataset->node.workers[i]);
         node->cuts[i] = cut_new(&(struct cut_plan){
             .store = store,
             .target =

@@ -42,8 +42,8 @@ static struct bench *bench_new(void) {
         .is_stepwise = true,
     };
     int error = 0;
-    node->log = oplog_open(&plan, &error);
-    ck_assert_ptr_nonnull(node->log);
+    node_state_writable(node)->log = oplog_open(&plan, &error);
+    ck_assert_ptr_nonnull(node_state(node)->log);
     replication_init(&bench->replication);
     bench->server.replication = &bench->replication;
     bench->server.replica = &bench->replica;
@@ -54,10 +54,10 @@ static struct bench *bench_new(void) {
 
 static void bench_free(struct bench *bench) {
     struct node *node = &bench->server.node;
-    struct oplog *log = node->log;
+    struct oplog *log = node_state(node)->log;
     replica_destroy(&bench->replica);
-    applying_free(node->applying);
-    node->log = NULL;
+    applying_free(node_state(node)->applying);
+    node_state_writable(node)->log = NULL;
     ck_assert_int_eq(oplog_close(log), 0);
     workers_end(node, &bench->options, &bench->store_options);
     replication_destroy(&bench->replication);
@@ -75,7 +75,7 @@ static void receive(struct bench *bench, const char *key, int64_t number) {
     };
     effect_write(&content, &record);
     struct message_frame frame = {
-        .position = oplog_end_position(bench->server.node.log),
+        .position = oplog_end_position(node_state(&bench->server.node)->log),
         .length = content.length,
         .part = buffer_span(&content),
     };
@@ -110,7 +110,7 @@ START_TEST(a_promoted_node_has_applied_all_of_its_log) {
     replica_promote(&bench->replica, false);
     ck_assert_int_eq(number_of(bench, "one"), 3);
     ck_assert_int_eq(number_of(bench, "two"), 2);
-    ck_assert(!bench->server.node.is_replica);
+    ck_assert(!node_state(&bench->server.node)->is_replica);
     bench_free(bench);
 }
 END_TEST
@@ -121,13 +121,13 @@ START_TEST(changes_that_wait_to_be_applied_count_for_a_replica_of_a_replica) {
     struct node *node = &bench->server.node;
     struct slot_set slots = {{0}};
     receive(bench, "one", 1);
-    uint64_t since = oplog_end_position(node->log);
+    uint64_t since = oplog_end_position(node_state(node)->log);
     receive(bench, "two", 2);
-    applying_flush(node->applying);
+    applying_flush(node_state(node)->applying);
     ck_assert(changed_slots_add(node, since, &slots));
     ck_assert_uint_eq(slot_set_count(&slots), 1);
     ck_assert(slot_set_has(&slots, slot_of_key(span_of_string("two"))));
-    node->all_changed = since + 1;
+    node_state_writable(node)->all_changed = since + 1;
     ck_assert(!changed_slots_add(node, since, &slots));
     bench_free(bench);
 }
@@ -138,9 +138,9 @@ START_TEST(a_copied_node_reports_nothing_written_before_its_snapshot) {
     struct bench *bench = bench_new();
     struct node *node = &bench->server.node;
     receive(bench, "one", 1);
-    while (oplog_step_write(node->log)) {
+    while (oplog_step_write(node_state(node)->log)) {
     }
-    node->log_gates = true;
+    node_state_writable(node)->log_gates = true;
     struct follower_progress progress;
     bench->replica.copy.needs_base = true;
     replica_progress(&bench->replica, 0, &progress);
@@ -148,7 +148,7 @@ START_TEST(a_copied_node_reports_nothing_written_before_its_snapshot) {
     ck_assert_uint_eq(progress.synced, 0);
     bench->replica.copy.needs_base = false;
     replica_progress(&bench->replica, 0, &progress);
-    ck_assert_uint_eq(progress.written, oplog_end_position(node->log));
+    ck_assert_uint_eq(progress.written, oplog_end_position(node_state(node)->log));
     bench_free(bench);
 }
 END_TEST

@@ -82,12 +82,12 @@ START_TEST(the_time_over_maxmemory_is_summed) {
     fixture.store_options->maxmemory = 100;
     static const uint64_t used[] = {50, 101, 200, 100, 150, 1, 300};
     for (size_t i = 0; i < UNIT_COUNT(used); i++) {
-        atomic_store(&fixture.node->memory_counted_bytes, used[i]);
+        atomic_store(&fixture.node->counters.memory_counted_bytes, used[i]);
         figures_sample(&samples, fixture.node, (int64_t)(i + 1) * PERIOD_US);
     }
     ck_assert_uint_eq(samples.over_us, 3 * PERIOD_US);
     ck_assert_int_eq(samples.over_since_us, UNIT_COUNT(used) * PERIOD_US);
-    atomic_store(&fixture.node->memory_counted_bytes, 100);
+    atomic_store(&fixture.node->counters.memory_counted_bytes, 100);
     figures_sample(&samples, fixture.node, (UNIT_COUNT(used) + 1) * PERIOD_US);
     ck_assert_uint_eq(samples.over_us, 4 * PERIOD_US);
     fixture.store_options->maxmemory = 0;

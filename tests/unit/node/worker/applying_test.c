@@ -28,9 +28,9 @@ static void no_progress(void *context) {
 static void bench_new(struct bench *bench, uint32_t count) {
     *bench = (struct bench){.workers = workers_new(count), .content = BUFFER_EMPTY, .end = 1000};
     struct node *node = &bench->workers->node;
-    node->is_replica = true;
-    node->applying = applying_new(node, no_progress, NULL);
-    bench->applying = node->applying;
+    node_state_writable(node)->is_replica = true;
+    node_state_writable(node)->applying = applying_new(node, no_progress, NULL);
+    bench->applying = node_state(node)->applying;
     applying_begin(bench->applying, bench->end);
 }
 

@@ -14,8 +14,8 @@ static void report(const struct logged *logged, uint32_t member, uint64_t writte
 
 static void expect_counts(const struct logged *logged, uint32_t count, uint32_t with_timeout) {
     const struct node *node = &logged->workers->node;
-    ck_assert_uint_eq(atomic_load(&node->blocked_clients), count);
-    ck_assert_uint_eq(atomic_load(&node->blocked_with_timeout), with_timeout);
+    ck_assert_uint_eq(atomic_load(&node->counters.blocked_clients), count);
+    ck_assert_uint_eq(atomic_load(&node->counters.blocked_with_timeout), with_timeout);
 }
 
 static void expect_blocked(const struct logged *logged, uint32_t count, uint32_t with_timeout) {
@@ -66,7 +66,7 @@ START_TEST(wait_answers_the_count_when_its_time_is_over) {
     peer_say(&peer, "WAIT 2 1\r\n");
     workers_tick(logged.workers, 0);
     expect_blocked(&logged, 1, 1);
-    while (atomic_load(&logged.workers->node.blocked_clients) > 0) {
+    while (atomic_load(&logged.workers->node.counters.blocked_clients) > 0) {
         worker_tick(workers_at(logged.workers, 0));
     }
     settle(&logged);

@@ -12,7 +12,7 @@ static struct peer peer_with_input(struct workers *workers, uint32_t home) {
 }
 
 static uint32_t connections_of(const struct workers *workers) {
-    return atomic_load(&workers->node.clients);
+    return atomic_load(&workers->node.counters.clients);
 }
 
 static bool is_closed(const struct peer *peer) {
@@ -35,9 +35,9 @@ START_TEST(one_period_evicts_a_bounded_number_of_connections) {
     }
     workers_settle(workers);
     step(workers, 0, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.evicted_clients), CLIENT_EVICTIONS_MAX);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.evicted_clients), CLIENT_EVICTIONS_MAX);
     step(workers, 0, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.evicted_clients), PEERS);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.evicted_clients), PEERS);
     ck_assert_uint_eq(connections_of(workers), 0);
     workers_free(workers);
     for (int i = 0; i < PEERS; i++) {

@@ -193,8 +193,9 @@ START_TEST(a_command_that_waits_for_a_key_is_served_under_a_lease) {
     peer_say(&peer, "TAKE {a} 0\r\n");
     workers_settle(workers);
     atomic_store(&cluster.lease_until_ms, 0);
-    struct place place = {
-        .store = workers_at(workers, 0)->store, .key = span_of_string("{a}"), .slot = SLOT_A};
+    struct place place = {.store = worker_store(workers_at(workers, 0)),
+                          .key = span_of_string("{a}"),
+                          .slot = SLOT_A};
     place.hash = store_hash(place.store, place.key);
     place_find(&place);
     effect_apply(&place, &(struct effect){.kind = EFFECT_VALUE_PUT,
@@ -244,10 +245,10 @@ START_TEST(blocked_commands_of_a_former_primary_are_sent_to_its_successor) {
     blocking_end_all(&workers->node);
     workers_settle(workers);
     peer_expect(&taker, "");
-    workers->node.is_replica = true;
+    node_state_writable(&workers->node)->is_replica = true;
     ck_assert(!admission_may_serve(workers_at(workers, 0), &taker.connection->blocked->command));
     ck_assert(admission_may_serve(workers_at(workers, 0), &reader.connection->blocked->command));
-    workers->node.is_replica = false;
+    node_state_writable(&workers->node)->is_replica = false;
     show_successor('a');
     peer_expect(&taker, MOVED_TO_C "+PONG\r\n");
     peer_expect(&follower, MOVED_TO_C);
@@ -288,7 +289,7 @@ static void raise_watermark(void) {
 static void begin_leased(uint32_t count) {
     logged_new(&logged, count, OPLOG_SYNC_EVERYSEC);
     workers = logged.workers;
-    workers->node.log_gates = false;
+    node_state_writable(&workers->node)->log_gates = false;
     begin_with(workers, 'c');
     quorum_set_primary(&workers->node.quorum, false);
     cluster.read_leases = read_leases_new(&workers->node, &cluster.clock);

@@ -117,9 +117,9 @@ START_TEST(the_input_never_takes_more_than_the_query_buffer_limit) {
     peer_say(&peer, "*2000000\r\n$4\r\nMGET\r\n");
     pump_items(workers, &peer, 200000);
     ck_assert_uint_eq(peer.connection->input_capacity, limit);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_query), 0);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_query), 0);
     pump_items(workers, &peer, 100000);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_query), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_query), 1);
     ck_assert(is_closed(&peer));
     workers_free(workers);
     close(peer.fd);
@@ -357,7 +357,7 @@ START_TEST(client_list_and_output_limits_count_all_that_is_to_be_sent) {
     workers->options.client_output_buffer_limit[CLIENT_CLASS_NORMAL].hard_bytes = 1024 * 1024;
     ck_assert(!peer.connection->closes);
     ask(workers, &peer, &wanted);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 1);
     buffer_free(&wanted);
     workers_free(workers);
     close(peer.fd);

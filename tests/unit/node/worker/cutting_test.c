@@ -95,7 +95,7 @@ START_TEST(no_step_is_taken_while_the_queue_is_full) {
     ck_assert(node.worker->cut_waits);
     /* The slot that was begun is brought to its end. */
     uint16_t inside;
-    ck_assert(!cut_is_inside(node.worker->cut, &inside));
+    ck_assert(!cut_is_inside(worker_store_state(node.worker)->cut, &inside));
     ck_assert_uint_ge(queued(&node), CUTTING_QUEUE_BYTES_MAX);
     ck_assert_uint_lt(queued(&node), CUTTING_QUEUE_BYTES_MAX + STEP_BYTES_MAX);
     uint64_t done = atomic_load(&node.cutting->keys_done);
@@ -169,7 +169,7 @@ START_TEST(writes_to_a_half_done_slot_wait_when_the_queue_is_over_full) {
     peer_expect(&writers[1], ":10241\r\n");
     peer_expect(&writers[2], "+OK\r\n");
     peer_expect(&writers[3], "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
-    ck_assert_uint_gt(cut_early_buckets(node.worker->cut), 0);
+    ck_assert_uint_gt(cut_early_buckets(worker_store_state(node.worker)->cut), 0);
     end(&node);
     close(peer.fd);
     for (size_t i = 0; i < UNIT_COUNT(writes); i++) {
@@ -226,7 +226,7 @@ START_TEST(a_write_waits_that_would_make_the_cut_keep_a_huge_string) {
     peer_say(&peer, "SETRANGE {x}huge 26000000 1\r\n");
     workers_settle(node.logged.workers);
     peer_expect(&peer, ":26000001\r\n");
-    for (uint16_t slot = 0; !cut_is_inside(node.worker->cut, &slot);) {
+    for (uint16_t slot = 0; !cut_is_inside(worker_store_state(node.worker)->cut, &slot);) {
         cutting_step(node.worker);
     }
     /* Reads and other keys do not wait. */
@@ -256,7 +256,7 @@ END_TEST
 START_TEST(writes_to_a_slot_wait_while_the_cut_keeps_its_dropped_table) {
     struct cut_node node;
     begin(&node, "{x}");
-    for (uint16_t slot = 0; !cut_is_inside(node.worker->cut, &slot);) {
+    for (uint16_t slot = 0; !cut_is_inside(worker_store_state(node.worker)->cut, &slot);) {
         cutting_step(node.worker);
     }
     struct peer peer = peer_new(node.logged.workers, 0);
@@ -288,7 +288,7 @@ START_TEST(a_slots_image_stands_behind_all_that_it_holds) {
     uint64_t before = oplog_end_position(node.logged.oplog);
     put(&node, "{x}new");
     ck_assert_uint_gt(oplog_batch_bytes(&node.worker->batch), 0);
-    for (uint16_t slot = 0; !cut_is_inside(node.worker->cut, &slot);) {
+    for (uint16_t slot = 0; !cut_is_inside(worker_store_state(node.worker)->cut, &slot);) {
         cutting_step(node.worker);
     }
     uint64_t after = oplog_end_position(node.logged.oplog);
@@ -324,7 +324,7 @@ START_TEST(a_tick_with_requests_takes_a_step_in_proportion_to_them) {
     }
     node.cutting = cutting_begin(&node.logged.workers->node, false);
     /* Empty slots come first. */
-    for (uint16_t slot = 0; !cut_is_inside(node.worker->cut, &slot);) {
+    for (uint16_t slot = 0; !cut_is_inside(worker_store_state(node.worker)->cut, &slot);) {
         step_after(&node, 1);
     }
     size_t bytes = step_after(&node, 1);
@@ -344,10 +344,10 @@ START_TEST(an_image_that_is_given_up_ends_with_the_next_tick) {
     struct cut_node node;
     begin(&node, "{x}");
     workers_tick(node.logged.workers, 0);
-    ck_assert_ptr_nonnull(node.worker->cut);
+    ck_assert_ptr_nonnull(worker_store_state(node.worker)->cut);
     cutting_give_up(node.cutting);
     worker_tick(node.worker);
-    ck_assert_ptr_null(node.worker->cut);
+    ck_assert_ptr_null(worker_store_state(node.worker)->cut);
     ck_assert_uint_eq(node.cutting->working, 0);
     end(&node);
 }
@@ -359,8 +359,8 @@ START_TEST(an_image_may_end_with_chunks_that_nobody_took) {
     settle(&node);
     ck_assert(!list_is_empty(&node.cutting->chunks));
     cutting_end(node.cutting);
-    ck_assert_ptr_null(node.worker->cut);
-    ck_assert_ptr_null(node.logged.workers->node.cutting);
+    ck_assert_ptr_null(worker_store_state(node.worker)->cut);
+    ck_assert_ptr_null(node_state(&node.logged.workers->node)->cutting);
     workers_settle(node.logged.workers);
     logged_free(&node.logged);
 }
@@ -429,9 +429,9 @@ START_TEST(an_image_that_ends_leaves_the_next_one_alone) {
     struct cutting *next =
         cutting_start(&(struct cutting_plan){.node = &node.logged.workers->node});
     workers_tick(node.logged.workers, 0);
-    ck_assert_ptr_nonnull(node.worker->cut);
+    ck_assert_ptr_nonnull(worker_store_state(node.worker)->cut);
     cutting_end(node.cutting);
-    ck_assert_ptr_nonnull(node.worker->cut);
+    ck_assert_ptr_nonnull(worker_store_state(node.worker)->cut);
     take_all(&node, next);
     ck_assert_uint_eq(slots_done(next), SLOTS);
     cutting_free(next);

@@ -33,14 +33,14 @@ static void open_fixture(struct fixture *fixture, uint32_t workers) {
     *fixture = (struct fixture){.rows = BUFFER_EMPTY};
     logged_new(&fixture->logged, workers, OPLOG_SYNC_NO);
     struct node *node = node_of(fixture);
-    node->digesting = digesting_new(node, done, fixture);
+    node_state_writable(node)->digesting = digesting_new(node, done, fixture);
     fixture->peer = peer_new(fixture->logged.workers, 0);
 }
 
 static void close_fixture(struct fixture *fixture) {
     struct node *node = node_of(fixture);
-    digesting_free(node->digesting);
-    node->digesting = NULL;
+    digesting_free(node_state(node)->digesting);
+    node_state_writable(node)->digesting = NULL;
     buffer_free(&fixture->rows);
     logged_free(&fixture->logged);
     close(fixture->peer.fd);
@@ -111,7 +111,7 @@ START_TEST(digest_is_of_what_stands_before_its_place_in_the_log) {
     say(&fixture, "SET a 1\r\n");
     uint16_t slot = slot_of_text("a");
     struct digest_request request = {.slot = slot, .seed = SEED, .has_keys = true};
-    ck_assert(digesting_ask(node_of(&fixture)->digesting, &request));
+    ck_assert(digesting_ask(node_state(node_of(&fixture))->digesting, &request));
     settle(&fixture);
     ck_assert_uint_eq(fixture.told, 1);
     ck_assert_uint_eq(fixture.last.flags, MESSAGE_DIGEST_KEYS);
@@ -163,9 +163,9 @@ START_TEST(what_is_given_up_is_skipped) {
     uint16_t slot = put_large(&fixture);
     struct worker *worker = workers_at(fixture.logged.workers, 0);
     digesting_begin(worker, &(struct digest_request){.slot = slot, .seed = SEED});
-    ck_assert_ptr_nonnull(worker->store->open_cut);
+    ck_assert_ptr_nonnull(worker_store(worker)->open_cut);
     digesting_give_up(node_of(&fixture));
-    ck_assert_ptr_null(worker->store->open_cut);
+    ck_assert_ptr_null(worker_store(worker)->open_cut);
     ck_assert_uint_eq(fixture.told, 1);
     ck_assert_uint_eq(fixture.last.flags, MESSAGE_DIGEST_SKIPPED);
     close_fixture(&fixture);
@@ -177,9 +177,9 @@ START_TEST(requests_beyond_their_maximum_are_refused) {
     open_fixture(&fixture, 1);
     struct digest_request request = {.slot = 5, .seed = SEED};
     for (int i = 0; i < DIGESTING_REQUESTS_MAX; i++) {
-        ck_assert(digesting_ask(node_of(&fixture)->digesting, &request));
+        ck_assert(digesting_ask(node_state(node_of(&fixture))->digesting, &request));
     }
-    ck_assert(!digesting_ask(node_of(&fixture)->digesting, &request));
+    ck_assert(!digesting_ask(node_state(node_of(&fixture))->digesting, &request));
     while (digesting_has_work(workers_at(fixture.logged.workers, 0))) {
         settle(&fixture);
     }

@@ -322,11 +322,11 @@ START_TEST(who_has_ended_only_its_own_side_hears_the_reply_that_waits) {
     shutdown(peer.fd, SHUT_WR);
     settle(&logged);
     peer_expect(&peer, "");
-    ck_assert_uint_eq(atomic_load(&logged.workers->node.clients), 1);
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.clients), 1);
     logged_write(&logged);
     settle(&logged);
     peer_expect(&peer, "+OK\r\n");
-    ck_assert_uint_eq(atomic_load(&logged.workers->node.clients), 0);
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.clients), 0);
     logged_free(&logged);
     close(peer.fd);
 }
@@ -436,11 +436,11 @@ START_TEST(a_node_tells_whether_its_disk_is_full_or_fails) {
     logged_write(&logged);
     ck_assert_int_eq(node_disk_error(node), 0);
 
-    atomic_store(&node->refuses_writes, true); /* a snapshot has failed */
+    node_set_flag(node, NODE_REFUSES_WRITES, true); /* a snapshot has failed */
     ck_assert_int_eq(node_disk_error(node), EIO);
-    atomic_store(&node->refuses_for_room, true);
+    node_set_flag(node, NODE_REFUSES_FOR_ROOM, true);
     ck_assert_int_eq(node_disk_error(node), ENOSPC);
-    atomic_store(&node->refuses_writes, false);
+    node_set_flag(node, NODE_REFUSES_WRITES, false);
     ck_assert_int_eq(node_disk_error(node), 0);
     atomic_store(&node->log_end_max, 1);
     ck_assert_int_eq(node_disk_error(node), ENOSPC);

@@ -42,7 +42,7 @@ static void connect_clients(struct entrance *entrance, int count) {
 }
 
 static uint32_t connected(const struct entrance *entrance) {
-    return atomic_load(&entrance->workers->node.clients);
+    return atomic_load(&entrance->workers->node.counters.clients);
 }
 
 START_TEST(a_tick_accepts_a_bounded_number_of_connections) {
@@ -54,7 +54,7 @@ START_TEST(a_tick_accepts_a_bounded_number_of_connections) {
     ck_assert_uint_eq(workers_at(entrance.workers, 0)->work_max.accepts, TICK_ACCEPTS_MAX);
     workers_tick(entrance.workers, 0);
     ck_assert_uint_eq(connected(&entrance), CLIENTS);
-    ck_assert_uint_eq(atomic_load(&entrance.workers->node.connections_received), CLIENTS);
+    ck_assert_uint_eq(atomic_load(&entrance.workers->node.counters.connections_received), CLIENTS);
     end(&entrance, CLIENTS);
 }
 END_TEST
@@ -103,7 +103,7 @@ START_TEST(who_comes_beyond_maxclients_is_told_and_closed) {
     connect_clients(&entrance, 3);
     workers_settle(entrance.workers);
     ck_assert_uint_eq(connected(&entrance), 2);
-    ck_assert_uint_eq(atomic_load(&entrance.workers->node.connections_rejected), 1);
+    ck_assert_uint_eq(atomic_load(&entrance.workers->node.counters.connections_rejected), 1);
     char got[64];
     ck_assert_int_eq(recv(entrance.clients[2], got, sizeof(got), 0), (ssize_t)sizeof(wanted) - 1);
     ck_assert_int_eq(memcmp(got, wanted, sizeof(wanted) - 1), 0);

@@ -232,7 +232,7 @@ END_TEST
 START_TEST(housekeeping_waits_for_a_busy_store) {
     struct workers *workers = three_workers();
     struct peer peer = peer_new(workers, 0);
-    const struct watch_table *watches = &workers_at(workers, 1)->store->watches;
+    const struct watch_table *watches = &worker_store(workers_at(workers, 1))->watches;
     peer_say(&peer, "WATCH c\r\n");
     tick_two(workers);
     make_busy(workers, STORE_1);
@@ -249,7 +249,7 @@ END_TEST
 START_TEST(the_time_of_a_store_does_not_go_back) {
     struct workers *workers = three_workers();
     struct worker *behind = workers_at(workers, 2);
-    const struct store *store = workers_at(workers, 1)->store;
+    const struct store *store = worker_store(workers_at(workers, 1));
     int64_t now_ms = store->now_ms;
     behind->now_ms = now_ms - 5000;
     make_busy(workers, STORE_1);
@@ -272,8 +272,8 @@ START_TEST(data_in_a_locked_store_counts_against_maxmemory_at_once) {
         peer_say(&peer, request);
     }
     workers_tick(workers, 0);
-    ck_assert_uint_gt(store_keys(workers_at(workers, 1)->store, 0), 0);
-    ck_assert_uint_le(workers_at(workers, 1)->store->heap.used_bytes, 8000);
+    ck_assert_uint_gt(store_keys(worker_store(workers_at(workers, 1)), 0), 0);
+    ck_assert_uint_le(worker_store(workers_at(workers, 1))->heap.used_bytes, 8000);
     workers_free(workers);
     close(peer.fd);
 }

@@ -22,8 +22,8 @@ struct logged {
 /* With the node's log, or without one any more. */
 static inline void logged_attach(struct logged *logged, struct oplog *oplog, bool gates) {
     struct node *node = &logged->workers->node;
-    node->log = oplog;
-    node->log_gates = gates;
+    node_state_writable(node)->log = oplog;
+    node_state_writable(node)->log_gates = gates;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         gate_configure(node->workers[i]);
     }

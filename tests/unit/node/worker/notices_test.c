@@ -46,16 +46,16 @@ START_TEST(who_misses_an_event_is_closed_and_counted) {
     struct peer chats = listener_new(workers, 1, PUBSUB_PATTERN, "chat*");
     struct peer other = listener_new(workers, 0, PUBSUB_CHANNEL, EVENTS);
     overflow(workers, NOTICE_MESSAGE, "__keyevent@0__:del");
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 0);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 0);
     workers_tick(workers, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 3);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients), 3);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 3);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 3);
     ck_assert(!is_closed(&chat) && !is_closed(&chats) && !is_closed(&other));
     /* The way is free again. */
     pubsub_publish(workers_at(workers, 0), span_of_string("chat"), span_of_string("x"));
     workers_settle(workers);
     peer_expect(&chat, "*3\r\n$7\r\nmessage\r\n$4\r\nchat\r\n$1\r\nx\r\n");
-    ck_assert_uint_eq(atomic_load(&workers->node.clients), 3);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 3);
     workers_free(workers);
     const struct peer *peers[] = {&channel, &pattern, &any, &chat, &chats, &other};
     for (size_t i = 0; i < UNIT_COUNT(peers); i++) {
@@ -69,11 +69,11 @@ START_TEST(a_monitor_that_misses_a_line_is_closed_others_are_not) {
     struct peer monitor = peer_new(workers, 1);
     struct peer events = listener_new(workers, 1, PUBSUB_CHANNEL, EVENTS);
     list_push_back(&workers_at(workers, 1)->monitors, &monitor.connection->monitor_link);
-    atomic_fetch_add(&workers->node.monitors, 1);
+    atomic_fetch_add(&workers->node.counters.monitors, 1);
     overflow(workers, NOTICE_MONITOR_LINE, "");
     workers_tick(workers, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 1);
     ck_assert(!is_closed(&events));
     workers_free(workers);
     close(monitor.fd);
@@ -90,7 +90,7 @@ START_TEST(one_notice_may_be_on_its_way_whatever_its_size) {
         (struct client_output_limit){0};
     pubsub_publish(workers_at(workers, 0), span_of_string(EVENTS), span_of(text, length));
     workers_settle(workers);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 0);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 0);
     ck_assert_uint_gt(chat.connection->written_bytes, 0);
     memory_free(text);
     workers_free(workers);
@@ -103,12 +103,12 @@ START_TEST(a_loss_that_no_notice_follows_is_settled_with_the_period) {
     struct peer events = listener_new(workers, 1, PUBSUB_CHANNEL, EVENTS);
     overflow(workers, NOTICE_MESSAGE, "nobody listens");
     workers_tick(workers, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 1);
     struct peer late = listener_new(workers, 1, PUBSUB_CHANNEL, EVENTS);
     collect(workers, NOTICE_MESSAGE, "nobody listens");
     workers_at(workers, 1)->cron_is_due = true;
     workers_tick(workers, 1);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 2);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 2);
     workers_free(workers);
     close(events.fd);
     close(late.fd);
@@ -129,7 +129,7 @@ START_TEST(pushes_for_a_connection_that_is_away_are_held_against_its_limit) {
     }
     ck_assert(events.connection->closes);
     ck_assert_uint_lt(reply_bytes(&events.connection->deferred), 5 * length);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 1);
     memory_free(text);
     workers_free(workers);
     close(events.fd);

@@ -229,7 +229,7 @@ START_TEST(replies_that_are_due_are_replaced_one_by_one) {
     pass_time(&logged);
     peer_expect(&peer, UNKNOWN "+PONG\r\n" NOT_HELD_TEXT
                                "\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n" NOT_HELD_TEXT "\r\n$-1\r\n");
-    ck_assert_uint_eq(atomic_load(&logged.workers->node.quorum_timeouts), 3);
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.quorum_timeouts), 3);
     /* It was done here all the same, and is shown when it is held. */
     follow(&logged);
     peer_say(&peer, "GET a\r\n");
@@ -247,7 +247,7 @@ START_TEST(a_worker_wakes_when_something_is_due) {
     struct peer peer = peer_in_haste(&logged);
     peer_say(&peer, "SET a 1\r\n");
     workers_tick(logged.workers, 0);
-    while (atomic_load(&logged.workers->node.quorum_timeouts) == 0) {
+    while (atomic_load(&logged.workers->node.counters.quorum_timeouts) == 0) {
         worker_tick(workers_at(logged.workers, 0));
     }
     peer_expect(&peer, UNKNOWN_TEXT ALONE);
@@ -264,7 +264,7 @@ START_TEST(a_worker_wakes_for_the_next_that_is_due) {
     peer_say(&later, "SET a 1\r\n");
     peer_say(&peer, "SET b 1\r\n");
     workers_tick(logged.workers, 0);
-    while (atomic_load(&logged.workers->node.quorum_timeouts) < 2) {
+    while (atomic_load(&logged.workers->node.counters.quorum_timeouts) < 2) {
         worker_tick(workers_at(logged.workers, 0));
     }
     peer_expect(&peer, UNKNOWN_TEXT ALONE);
@@ -388,7 +388,7 @@ START_TEST(messages_wait_as_well_and_are_left_out_when_they_are_due) {
     peer_expect(&speaker, "+OK\r\n:2\r\n");
     peer_expect(&listener, "");
     peer_expect(&patient, "");
-    ck_assert_uint_eq(atomic_load(&logged.workers->node.quorum_messages_lost), 1);
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.quorum_messages_lost), 1);
     confirm(&logged);
     peer_expect(&listener, "");
     peer_expect(&patient, "*3\r\n$7\r\nmessage\r\n$1\r\nx\r\n$5\r\nhello\r\n");
@@ -508,7 +508,7 @@ START_TEST(what_is_held_counts_for_the_output_limit) {
     for (int i = 0; i < 40 && workers_at(logged.workers, 0)->connections_count > 0; i++) {
         say_many(&logged, &peer, "INCR a\r\n", 512);
     }
-    ck_assert_uint_eq(atomic_load(&logged.workers->node.clients_over_output), 1);
+    ck_assert_uint_eq(atomic_load(&logged.workers->node.counters.clients_over_output), 1);
     logged_free(&logged);
     close(peer.fd);
 }

@@ -68,7 +68,7 @@ START_TEST(expired_keys_go_by_ticks_of_bounded_work_and_tell_of_it) {
     ck_assert_uint_eq(keys_of(workers), 2);
     ck_assert_uint_eq(events.expired, 5001);
     ck_assert_uint_eq(events.longest, 401);
-    ck_assert_uint_eq(worker->store->statistics.expired_keys, 5001);
+    ck_assert_uint_eq(worker_store(worker)->statistics.expired_keys, 5001);
     /* Each removal may merge buckets. */
     ck_assert_uint_le(worker->work_max.buckets,
                       (uint64_t)(TICK_EXPIRE_BUCKETS_MAX + EXPIRY_OVERSHOOT_UNITS) *
@@ -99,11 +99,11 @@ START_TEST(nothing_expires_while_active_expiry_is_off_or_clients_are_paused) {
     struct workers *workers = workers_new(1);
     struct worker *worker = workers_at(workers, 0);
     put(workers, "k%u", 1, 1);
-    atomic_store(&workers->node.active_expire_is_off, true);
+    atomic_store(&node_state_writable(&workers->node)->active_expire_is_off, true);
     workers_tick(workers, 0);
     ck_assert_uint_eq(keys_of(workers), 1);
-    atomic_store(&workers->node.active_expire_is_off, false);
-    atomic_store(&workers->node.pause_until_ms, INT64_MAX);
+    atomic_store(&node_state_writable(&workers->node)->active_expire_is_off, false);
+    atomic_store(&node_state_writable(&workers->node)->pause_until_ms, INT64_MAX);
     worker->is_paused = true;
     workers_tick(workers, 0);
     ck_assert_uint_eq(keys_of(workers), 1);
@@ -123,21 +123,21 @@ START_TEST(a_tick_buries_a_bounded_number_of_elements_and_counts_them) {
     for (unsigned i = 0; i < keys; i++) {
         put(workers, "k%u", i, ENTRY_NO_EXPIRY);
     }
-    store_flush(worker->store, 0);
+    store_flush(worker_store(worker), 0);
     unsigned ticks = 0;
-    while (!list_is_empty(&worker->store->graveyard)) {
-        uint64_t before = worker->store->buried_elements;
+    while (!list_is_empty(&worker_store(worker)->graveyard)) {
+        uint64_t before = worker_store(worker)->buried_elements;
         workers_tick(workers, 0);
-        ck_assert_uint_le(worker->store->buried_elements - before, TICK_BURIED_ELEMENTS_MAX);
+        ck_assert_uint_le(worker_store(worker)->buried_elements - before, TICK_BURIED_ELEMENTS_MAX);
         ticks++;
     }
     ck_assert_uint_eq(ticks, 6);
-    ck_assert_uint_eq(worker->store->buried_elements, keys);
+    ck_assert_uint_eq(worker_store(worker)->buried_elements, keys);
     ck_assert_uint_eq(worker->work_max.buried, TICK_BURIED_ELEMENTS_MAX);
     /* What is counted is what went, not what might have. */
     worker->work_max.buried = 0;
     put(workers, "k%u", 1, ENTRY_NO_EXPIRY);
-    store_flush(worker->store, 0);
+    store_flush(worker_store(worker), 0);
     workers_tick(workers, 0);
     ck_assert_uint_eq(worker->work_max.buried, 1);
     workers_free(workers);
@@ -169,14 +169,14 @@ START_TEST(keys_are_evicted_until_memory_is_below_the_limit_and_no_more) {
     struct worker *worker = workers_at(workers, 0);
     struct events events;
     watch_events(worker, &events);
-    size_t used = worker->store->heap.used_bytes;
+    size_t used = worker_store(worker)->heap.used_bytes;
     workers->store_options.maxmemory = (int64_t)used - 1000;
     ck_assert_int_eq(worker_make_room(worker), REMOVAL_ROOM);
     ck_assert_uint_le(node_counted_memory(&workers->node), used - 1000);
     ck_assert_uint_ge(node_counted_memory(&workers->node), used - 1500);
     ck_assert_uint_gt(events.evicted, 0);
     ck_assert_uint_eq(keys_of(workers), 1000 - events.evicted);
-    ck_assert_uint_eq(worker->store->statistics.evicted_keys, events.evicted);
+    ck_assert_uint_eq(worker_store(worker)->statistics.evicted_keys, events.evicted);
     workers_free(workers);
 }
 END_TEST
@@ -185,7 +185,7 @@ static struct workers *workers_short(int64_t tenacity) {
     struct workers *workers = workers_full(1, MAXMEMORY_ALLKEYS_RANDOM, 5000);
     workers->store_options.maxmemory_eviction_tenacity = tenacity;
     workers->store_options.maxmemory = 1;
-    atomic_store(&workers->node.memory_counted_bytes, 1000);
+    atomic_store(&workers->node.counters.memory_counted_bytes, 1000);
     return workers;
 }
 
@@ -269,9 +269,9 @@ END_TEST
 START_TEST(what_is_flushed_is_freed_before_anything_is_evicted) {
     struct workers *workers = workers_full(1, MAXMEMORY_ALLKEYS_LRU, 5000);
     struct worker *worker = workers_at(workers, 0);
-    store_flush(worker->store, 0);
+    store_flush(worker_store(worker), 0);
     put(workers, "k%u", 1, ENTRY_NO_EXPIRY);
-    workers->store_options.maxmemory = (int64_t)worker->store->heap.used_bytes / 2;
+    workers->store_options.maxmemory = (int64_t)worker_store(worker)->heap.used_bytes / 2;
     ck_assert_int_eq(worker_make_room(worker), REMOVAL_ROOM);
     ck_assert_uint_eq(keys_of(workers), 1);
     workers_free(workers);
@@ -282,23 +282,23 @@ START_TEST(what_is_flushed_is_freed_before_anything_is_refused) {
     struct workers *workers = workers_full(2, MAXMEMORY_NO_EVICTION, 5000);
     struct worker *worker = workers_at(workers, 0);
     struct worker *other = workers_at(workers, 1);
-    workers->store_options.maxmemory = (int64_t)worker->store->heap.used_bytes / 2;
+    workers->store_options.maxmemory = (int64_t)worker_store(worker)->heap.used_bytes / 2;
     workers_tick(workers, 0);
     workers_tick(workers, 1);
     ck_assert_int_eq(worker_make_room(worker), REMOVAL_NO_ROOM);
-    store_flush(worker->store, 0);
+    store_flush(worker_store(worker), 0);
     removal_note_keys(worker);
     ck_assert_int_ne(worker_make_room(worker), REMOVAL_NO_ROOM);
-    while (!list_is_empty(&worker->store->graveyard)) {
+    while (!list_is_empty(&worker_store(worker)->graveyard)) {
         workers_tick(workers, 0);
     }
     ck_assert_int_eq(worker_make_room(worker), REMOVAL_NO_ROOM);
     /* Another worker's is waited for. */
-    store_flush(other->store, 0);
+    store_flush(worker_store(other), 0);
     removal_note_keys(other);
     ck_assert_int_ne(worker_make_room(worker), REMOVAL_NO_ROOM);
     locks_release(worker);
-    while (!list_is_empty(&other->store->graveyard)) {
+    while (!list_is_empty(&worker_store(other)->graveyard)) {
         workers_tick(workers, 1);
     }
     ck_assert_int_eq(worker_make_room(worker), REMOVAL_ROOM);
@@ -307,7 +307,7 @@ START_TEST(what_is_flushed_is_freed_before_anything_is_refused) {
 END_TEST
 
 static void measure_none(struct node *node) {
-    atomic_store(&node->memory_counted_bytes, 0);
+    atomic_store(&node->counters.memory_counted_bytes, 0);
 }
 
 START_TEST(memory_is_measured_anew_before_anything_is_evicted_or_refused) {
@@ -317,18 +317,18 @@ START_TEST(memory_is_measured_anew_before_anything_is_evicted_or_refused) {
         struct worker *worker = workers_at(workers, 0);
         workers->node.measure_memory = measure_none;
         workers->store_options.maxmemory = 1000000;
-        atomic_store(&workers->node.memory_counted_bytes, 1000000);
+        atomic_store(&workers->node.counters.memory_counted_bytes, 1000000);
         ck_assert_int_eq(worker_make_room(worker), REMOVAL_ROOM);
         ck_assert_uint_eq(keys_of(workers), 100);
         /* A figure of just now is good until threads have given much back. */
-        atomic_store(&workers->node.memory_measured_us, INT64_MAX / 2);
-        atomic_store(&workers->node.memory_measured_thread, NODE_MEMORY_FREED_BYTES - 1);
-        atomic_store(&workers->node.memory_counted_bytes, 1000);
+        atomic_store(&workers->node.counters.memory_measured_us, INT64_MAX / 2);
+        atomic_store(&workers->node.counters.memory_measured_thread, NODE_MEMORY_FREED_BYTES - 1);
+        atomic_store(&workers->node.counters.memory_counted_bytes, 1000);
         node_refresh_memory(&workers->node);
-        ck_assert_uint_eq(atomic_load(&workers->node.memory_counted_bytes), 1000);
-        atomic_store(&workers->node.memory_measured_thread, NODE_MEMORY_FREED_BYTES);
+        ck_assert_uint_eq(atomic_load(&workers->node.counters.memory_counted_bytes), 1000);
+        atomic_store(&workers->node.counters.memory_measured_thread, NODE_MEMORY_FREED_BYTES);
         node_refresh_memory(&workers->node);
-        ck_assert_uint_eq(atomic_load(&workers->node.memory_counted_bytes), 0);
+        ck_assert_uint_eq(atomic_load(&workers->node.counters.memory_counted_bytes), 0);
         workers_free(workers);
     }
 }
@@ -380,23 +380,23 @@ START_TEST(a_worker_asks_those_of_busy_stores_for_room_and_refuses_when_they_hav
     for (unsigned i = 0; i < 100; i++) {
         put(workers, "k{8}%u", i, ENTRY_NO_EXPIRY); /* 8 is in slot 11,000 or so */
     }
-    ck_assert_uint_eq(store_keys(rich->store, 0), 100);
+    ck_assert_uint_eq(store_keys(worker_store(rich), 0), 100);
     workers_tick(workers, 1);
-    workers->store_options.maxmemory = (int64_t)rich->store->heap.used_bytes / 2;
+    workers->store_options.maxmemory = (int64_t)worker_store(rich)->heap.used_bytes / 2;
     worker_configure(rich);
     workers_reserve(workers, 1);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
     ck_assert(atomic_load(&rich->is_asked_for_room));
     worker_tick(rich); /* It was woken. */
     ck_assert(!atomic_load(&rich->is_asked_for_room));
-    ck_assert_uint_lt(store_keys(rich->store, 0), 100);
-    ck_assert_uint_gt(store_keys(rich->store, 0), 0);
+    ck_assert_uint_lt(store_keys(worker_store(rich), 0), 100);
+    ck_assert_uint_gt(store_keys(worker_store(rich), 0), 0);
     workers->store_options.maxmemory = 1;
     workers_reserve(workers, 1);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
     worker_tick(rich);
-    ck_assert_uint_eq(store_keys(rich->store, 0), 0);
-    atomic_store(&workers->node.memory_counted_bytes, 1000);
+    ck_assert_uint_eq(store_keys(worker_store(rich), 0), 0);
+    atomic_store(&workers->node.counters.memory_counted_bytes, 1000);
     workers_tick(workers, 1);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_NO_ROOM);
     /* Its first key can go at once. */
@@ -431,8 +431,8 @@ START_TEST(a_worker_evicts_from_the_store_with_the_best_keys_if_that_is_free) {
     struct workers *workers = poor_and_rich();
     ck_assert_int_eq(worker_make_room(workers_at(workers, 0)), REMOVAL_ROOM);
     ck_assert(!node_is_over_memory(&workers->node));
-    ck_assert_uint_eq(store_keys(workers_at(workers, 0)->store, 0), 10);
-    ck_assert_uint_lt(store_keys(workers_at(workers, 1)->store, 0), 990);
+    ck_assert_uint_eq(store_keys(worker_store(workers_at(workers, 0)), 0), 10);
+    ck_assert_uint_lt(store_keys(worker_store(workers_at(workers, 1)), 0), 990);
     workers_free(workers);
 }
 END_TEST
@@ -444,17 +444,17 @@ START_TEST(the_worker_of_a_busy_store_with_the_best_keys_makes_room_for_others) 
     workers_reserve(workers, 1);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
     worker_tick(rich); /* It was woken, and makes room for more than that. */
-    ck_assert_uint_lt(store_keys(rich->store, 0), 990);
+    ck_assert_uint_lt(store_keys(worker_store(rich), 0), 990);
     ck_assert(!node_is_over_memory_by(&workers->node, -100));
     /* Meanwhile others take only a little, and keep their keys. */
     workers_reserve(workers, 1);
-    atomic_store(&workers->node.memory_counted_bytes, 1000);
+    atomic_store(&workers->node.counters.memory_counted_bytes, 1000);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
-    atomic_store(&workers->node.memory_counted_bytes, 1000 + REMOVAL_GROWTH_BYTES);
+    atomic_store(&workers->node.counters.memory_counted_bytes, 1000 + REMOVAL_GROWTH_BYTES);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM);
-    atomic_store(&workers->node.memory_counted_bytes, 1001 + REMOVAL_GROWTH_BYTES);
+    atomic_store(&workers->node.counters.memory_counted_bytes, 1001 + REMOVAL_GROWTH_BYTES);
     ck_assert_int_eq(worker_make_room(poor), REMOVAL_ROOM_COMES);
-    ck_assert_uint_eq(store_keys(poor->store, 0), 10);
+    ck_assert_uint_eq(store_keys(worker_store(poor), 0), 10);
     workers_free(workers);
 }
 END_TEST

@@ -45,7 +45,7 @@ static void expect(const struct fixture *fixture, int peer, const char *wanted) 
 }
 
 static void expect_blocked(const struct fixture *fixture, uint32_t count) {
-    ck_assert_uint_eq(atomic_load(&fixture->workers->node.blocked_clients), count);
+    ck_assert_uint_eq(atomic_load(&fixture->workers->node.counters.blocked_clients), count);
 }
 
 #define WORD(key, word) "*2\r\n$1\r\n" key "\r\n$1\r\n" word "\r\n"
@@ -149,14 +149,14 @@ START_TEST(a_wait_ends_with_nothing_when_its_time_is_over) {
     ck_assert(recv(fixture.peers[1].fd, hello, sizeof(hello), 0) > 0);
     peer_say(&fixture.peers[1], "FOLLOW q 1\r\n");
     workers_tick(fixture.workers, 0);
-    ck_assert_uint_ge(atomic_load(&fixture.workers->node.blocked_with_timeout), 1);
-    while (atomic_load(&fixture.workers->node.blocked_clients) > 0) {
+    ck_assert_uint_ge(atomic_load(&fixture.workers->node.counters.blocked_with_timeout), 1);
+    while (atomic_load(&fixture.workers->node.counters.blocked_clients) > 0) {
         worker_tick(workers_at(fixture.workers, 0));
     }
     workers_settle(fixture.workers);
     expect(&fixture, 0, "*-1\r\n+PONG\r\n");
     expect(&fixture, 1, "_\r\n");
-    ck_assert_uint_eq(atomic_load(&fixture.workers->node.blocked_with_timeout), 0);
+    ck_assert_uint_eq(atomic_load(&fixture.workers->node.counters.blocked_with_timeout), 0);
     say(&fixture, 2, "APPEND q 1,\r\nGET q\r\n"); /* Nobody is there any more. */
     expect(&fixture, 2, ":2\r\n$2\r\n1,\r\n");
     close_fixture(&fixture);
@@ -243,7 +243,7 @@ END_TEST
 
 START_TEST(a_slot_that_arrives_serves_those_who_wait_for_its_keys) {
     struct fixture fixture = open_fixture();
-    struct store *store = workers_at(fixture.workers, 0)->store;
+    struct store *store = worker_store(workers_at(fixture.workers, 0));
     struct place place = {.store = store,
                           .key = span_of_string("q"),
                           .database = store_incoming(store, 0),
@@ -287,7 +287,7 @@ START_TEST(who_minds_it_hears_that_the_key_has_gone) {
         say(&fixture, 1, "SET q x\r\n");
         say(&fixture, 0, "FOLLOW q 0\r\n");
         say(&fixture, 1, ways[i]);
-        while (atomic_load(&fixture.workers->node.blocked_clients) > 1) {
+        while (atomic_load(&fixture.workers->node.counters.blocked_clients) > 1) {
             workers_tick(fixture.workers, 0);
             if (i == UNIT_COUNT(ways) - 1) {
                 say(&fixture, 2, "GET q\r\n");

@@ -147,7 +147,7 @@ static void hear_all(struct model *model) {
         char more;
         ck_assert_int_eq(recv(client->peer.fd, &more, 1, 0), -1);
     }
-    while (atomic_load(&model->workers->node.blocked_clients) != model->blocked) {
+    while (atomic_load(&model->workers->node.counters.blocked_clients) != model->blocked) {
         struct timespec pause = {.tv_nsec = 10000};
         nanosleep(&pause, NULL);
     }
@@ -380,7 +380,7 @@ START_TEST(who_leaves_while_its_command_runs_is_forgotten) {
         ck_assert(waiter_take(waiter));
         close(taker.fd);
         workers_settle(workers);
-        ck_assert_uint_eq(atomic_load(&workers->node.blocked_clients), 0);
+        ck_assert_uint_eq(atomic_load(&workers->node.counters.blocked_clients), 0);
         if (answers) {
             ck_assert(!waiter_end(workers_at(workers, 1), waiter));
         } else {
@@ -388,7 +388,7 @@ START_TEST(who_leaves_while_its_command_runs_is_forgotten) {
         }
         workers_settle(workers);
         for (uint32_t i = 0; i < 2; i++) {
-            ck_assert(!watch_table_is_used(&workers_at(workers, i)->store->watches));
+            ck_assert(!watch_table_is_used(&worker_store(workers_at(workers, i))->watches));
         }
         taker = peer_new(workers, 0);
     }
@@ -411,7 +411,7 @@ START_TEST(a_command_that_wants_it_runs_again_without_a_change) {
         snprintf(text, sizeof(text), "AGAIN %c 3\r\n", name);
         peer_say(&peer, text);
         workers_settle(workers);
-        while (atomic_load(&workers->node.blocked_clients) > 0) {
+        while (atomic_load(&workers->node.counters.blocked_clients) > 0) {
             worker_tick(workers_at(workers, 0));
             workers_settle(workers);
         }

@@ -37,7 +37,7 @@ START_TEST(nobody_is_idle_or_slow_because_the_wall_clock_is_set_forward) {
     cron(workers);
     cron(workers);
     ck_assert(!peer.connection->closes);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients_over_output), 0);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients_over_output), 0);
     close(peer.fd);
     workers_free(workers);
 }

@@ -300,14 +300,14 @@ START_TEST(a_command_costs_nothing_more_when_the_last_monitor_has_gone) {
     peer_say(&monitor, "MONITOR\r\n");
     workers_settle(workers);
     ck_assert_int_eq(worker->note_from_us, 0);
-    ck_assert_uint_eq(atomic_load(&workers->node.monitor_workers), 1);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.monitor_workers), 1);
     close(monitor.fd);
     peer_say(&client, "PING\r\n");
     workers_settle(workers);
     peer_say(&client, "PING\r\n");
     workers_settle(workers);
     ck_assert_int_gt(worker->note_from_us, 0);
-    ck_assert_uint_eq(atomic_load(&workers->node.monitor_workers), 0);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.monitor_workers), 0);
     peer_expect(&client, "+PONG\r\n+PONG\r\n");
     workers_free(workers);
     close(client.fd);
@@ -377,8 +377,8 @@ START_TEST(an_answer_gathered_from_all_workers_is_not_held_halfway) {
     peer_say(&peer, "PUBLISH c m\r\n");
     workers_tick(workers, 1);
     workers_tick(workers, 0);
-    atomic_store(&workers->node.pause_mode, PAUSE_ALL);
-    atomic_store(&workers->node.pause_until_ms, INT64_MAX);
+    atomic_store(&node_state_writable(&workers->node)->pause_mode, PAUSE_ALL);
+    atomic_store(&node_state_writable(&workers->node)->pause_until_ms, INT64_MAX);
     workers_at(workers, 1)->is_paused = true;
     workers_tick(workers, 1);
     peer_expect(&peer, "");
@@ -433,7 +433,7 @@ START_TEST(who_leaves_during_a_pause_goes_at_once) {
     ck_assert(plain.connection->is_suspended && eager.connection->is_suspended);
     close(plain.fd);
     workers_settle(workers);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients), 3);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 3);
     /* More than a held request: bytes that nobody reads hide the end. */
     peer_say(&eager, "SET b 2\r\n");
     workers_settle(workers);
@@ -441,7 +441,7 @@ START_TEST(who_leaves_during_a_pause_goes_at_once) {
     close(eager.fd);
     workers_at(workers, 0)->cron_is_due = true;
     workers_settle(workers);
-    ck_assert_uint_eq(atomic_load(&workers->node.clients), 2);
+    ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 2);
     peer_say(&admin, "CLIENT UNPAUSE\r\nGET a\r\nGET b\r\n");
     workers_settle(workers);
     peer_expect(&admin, "+OK\r\n+OK\r\n$-1\r\n$-1\r\n");
@@ -462,7 +462,7 @@ static void expect_flags(const struct peer *peer, const char *flags) {
 
 START_TEST(who_is_held_by_a_pause_counts_as_blocked) {
     struct workers *workers = workers_new(1);
-    const atomic_uint_least32_t *blocked = &workers->node.blocked_clients;
+    const atomic_uint_least32_t *blocked = &workers->node.counters.blocked_clients;
     struct peer admin = peer_new(workers, 0);
     struct peer writer = peer_new(workers, 0);
     struct peer other = peer_new(workers, 0);
@@ -531,8 +531,8 @@ START_TEST(more_connections_than_a_group_run_and_a_bounded_number_of_spares_is_k
     struct workers *workers = workers_new(1);
     struct worker *worker = workers_at(workers, 0);
     struct peer many[MANY];
-    atomic_store(&workers->node.pause_mode, PAUSE_ALL);
-    atomic_store(&workers->node.pause_until_ms, INT64_MAX);
+    atomic_store(&node_state_writable(&workers->node)->pause_mode, PAUSE_ALL);
+    atomic_store(&node_state_writable(&workers->node)->pause_until_ms, INT64_MAX);
     worker->is_paused = true;
     for (int i = 0; i < MANY; i++) {
         many[i] = peer_new(workers, 0);

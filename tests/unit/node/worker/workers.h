@@ -59,7 +59,7 @@ static inline void workers_begin(struct node *node, struct worker_options *optio
     node->commands = command_table_new(workers_families, UNIT_COUNT(workers_families));
     node->options = options;
     node->store_options = store_options;
-    users_init(&node->users);
+    users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
     stop_init(&node->stop);
     quorum_init(&node->quorum, quorum_gate_progress, node);
@@ -83,7 +83,7 @@ static inline void workers_end(struct node *node, struct worker_options *options
     }
     slow_log_free(&node->slow_log);
     denial_log_free(&node->denials);
-    users_free(&node->users);
+    users_free(&node_state_writable(node)->users);
     stop_destroy(&node->stop);
     keyspace_free(node->keyspace);
     command_table_free((struct command_table *)(uintptr_t)node->commands);
@@ -128,7 +128,7 @@ static inline struct peer peer_new(struct workers *workers, uint32_t home) {
     int size = WORKERS_SOCKET_BYTES;
     setsockopt(fds[1], SOL_SOCKET, SO_SNDBUF, &size, sizeof(size));
     struct worker *worker = workers_at(workers, home);
-    atomic_fetch_add(&workers->node.clients, 1);
+    atomic_fetch_add(&workers->node.counters.clients, 1);
     struct transport transport;
     transport_open(&transport, fds[0]);
     worker_adopt(worker, &transport, true);
