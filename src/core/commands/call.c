@@ -100,18 +100,27 @@ struct entry *call_read(struct call *call, struct span key) {
 
 /* For clients, an expiring hash is a hash like others. */
 static bool has_other_type(const struct entry *entry, enum value_type type) {
-    return UNLIKELY(value_type_of(entry) != type) &&
-           !(type == VALUE_HASH && entry_is_expiring_hash(entry));
+    return value_type_of(entry) != type && !(type == VALUE_HASH && entry_is_expiring_hash(entry));
+}
+
+/* The rare end of call_read_typed(). Inlined, it would make every GET save more registers. */
+static __attribute__((noinline)) struct entry *check_type(struct call *call, struct entry *entry,
+                                                          enum value_type type, bool *is_wrong) {
+    *is_wrong = has_other_type(entry, type);
+    if (*is_wrong) {
+        call_reply_wrong_type(call);
+        return NULL;
+    }
+    return entry;
 }
 
 struct entry *call_read_typed(struct call *call, struct span key, enum value_type type,
                               bool *is_wrong) {
     struct entry *entry = call_read(call, key);
-    *is_wrong = entry != NULL && has_other_type(entry, type);
-    if (UNLIKELY(*is_wrong)) {
-        call_reply_wrong_type(call);
-        return NULL;
+    if (UNLIKELY(entry != NULL && !entry_is_direct(entry, type))) {
+        return check_type(call, entry, type, is_wrong);
     }
+    *is_wrong = false;
     return entry;
 }
 
@@ -125,7 +134,7 @@ bool call_write_typed(struct call *call, struct span key, enum value_type type,
     if (!call->no_touch) {
         store_touch(place->store, entry);
     }
-    if (has_other_type(entry, type)) {
+    if (UNLIKELY(!entry_is_direct(entry, type)) && has_other_type(entry, type)) {
         call_reply_wrong_type(call);
         return false;
     }
@@ -211,7 +220,7 @@ uint64_t call_emit_to_database(struct call *call, const struct effect *effect) {
 }
 
 void call_reply_string(struct call *call, const struct entry *entry) {
-    if (UNLIKELY(entry_kind(entry) == ENTRY_BLOCK)) {
+    if (UNLIKELY(entry_kind_bits(entry) == ENTRY_BLOCK)) {
         struct block *block = entry_block(entry);
         reply_bulk_block(call->reply, block, 0, block->length);
         return;

@@ -195,6 +195,7 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_HASH_PUT] = {.name = "hash_put",
                          .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | EFFECT_PART_VALUE,
                          .flags = EFFECT_FLAG_TABLE,
+                         .loads_type = VALUE_HASH,
                          .types = 1 << VALUE_HASH | 1 << VALUE_EXPIRING_HASH,
                          .apply = hash_effect_put,
                          .command = "HSET key field value"},
@@ -241,6 +242,7 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_LIST_PUSH_LAST] = {.name = "list_push_last",
                                .features = FEATURES_COLLECTIONS,
                                .parts = EFFECT_PART_KEY | EFFECT_PART_VALUE,
+                               .loads_type = VALUE_LIST,
                                .types = 1 << VALUE_LIST,
                                .keeps_blocks = true,
                                .apply = list_effect_push_last,
@@ -294,6 +296,7 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_SET_ADD] = {.name = "set_add",
                         .features = FEATURES_COLLECTIONS,
                         .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD,
+                        .loads_type = VALUE_SET,
                         .types = 1 << VALUE_SET,
                         .apply = set_effect_add,
                         .command = "SADD key field"},
@@ -306,6 +309,7 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_SORTED_PUT] = {.name = "sorted_put",
                            .features = FEATURES_COLLECTIONS,
                            .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | EFFECT_PART_VALUE,
+                           .loads_type = VALUE_SORTED_SET,
                            .types = 1 << VALUE_SORTED_SET,
                            .is_value = score_is_valid,
                            .apply = sorted_effect_put,
@@ -408,6 +412,7 @@ static const struct effect_kind_row kind_rows[] = {
                           .features = FEATURES_COLLECTIONS,
                           .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | EFFECT_PART_VALUE |
                                    EFFECT_PART_EXPIRY,
+                          .loads_type = VALUE_EXPIRING_HASH,
                           .types = 1 << VALUE_HASH | 1 << VALUE_EXPIRING_HASH,
                           .check = hash_effect_check_expiry,
                           .apply = hash_effect_put_field,
@@ -461,12 +466,25 @@ static const struct effect_kind_row kind_rows[] = {
     [EFFECT_STREAM_ELEMENT] = {.name = "stream_element",
                                .features = FEATURES_MOVES,
                                .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | EFFECT_PART_VALUE,
+                               .loads_type = VALUE_STREAM,
                                .types = 1 << VALUE_STREAM,
                                .check = stream_effect_check,
                                .apply = stream_effect_element,
                                .write_commands = stream_element_commands},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
+_Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
+_Static_assert(FEATURES_KNOWN <= UINT8_MAX, "a level fits the rows");
+
+enum effect_kind effect_kind_loading(enum value_type type) {
+    ASSERT(type != VALUE_STRING);
+    unsigned kind = 0;
+    while (kind_rows[kind].loads_type != type) {
+        kind++;
+        ASSERT(kind < EFFECT_KINDS);
+    }
+    return (enum effect_kind)kind;
+}
 
 const struct effect_kind_row *effect_kind_find(unsigned kind) {
     return kind < EFFECT_KINDS && kind_rows[kind].name != NULL ? &kind_rows[kind] : NULL;

@@ -103,11 +103,14 @@ enum effect_replay_status {
  * change: a log may hold entries of each kind. A kind without a key or slot is of node scope. */
 struct effect_kind_row {
     const char *name;
-    uint8_t parts;     /* EFFECT_PART_* */
-    uint8_t flags;     /* EFFECT_FLAG_* of its own that it may have */
-    uint8_t features;  /* level of core/store/features.h from which on nodes know it */
-    bool keeps_blocks; /* a long value is kept as a block */
-    uint8_t types;     /* what the key may hold, as bits by enum value_type; 0: anything */
+    uint8_t parts;         /* EFFECT_PART_* */
+    uint8_t flags;         /* EFFECT_FLAG_* of its own that it may have */
+    uint8_t features;      /* level of core/store/features.h from which on nodes know it */
+    bool keeps_blocks : 1; /* a long value is kept as a block */
+    /* The type whose elements this effect adds when a move loads an image, with the element's name
+     * as field and its value as value; or 0. Each type of collection has one such effect. */
+    uint8_t loads_type : 7;
+    uint32_t types; /* what the key may hold, as bits by enum value_type; 0: anything */
     bool (*is_value)(struct span value); /* the value may be that; NULL: any may */
     /* Of a replayed effect: what only the data tells; or NULL. */
     enum effect_replay_status (*check)(const struct place *place, const struct effect *effect);
@@ -122,6 +125,11 @@ struct effect_kind_row {
     void (*write_text)(const struct effect_record *record, struct buffer *text);
 };
 
+_Static_assert(VALUE_TYPES <= 8 * sizeof(((struct effect_kind_row *)NULL)->types),
+               "each type has a bit");
+
+/* The kind of effect whose row has this loads_type. */
+enum effect_kind effect_kind_loading(enum value_type type);
 /* The row of a kind, or NULL when there is no such kind. */
 const struct effect_kind_row *effect_kind_find(unsigned kind);
 

@@ -95,32 +95,14 @@ static enum effect_replay_status load_pack(struct call *call, const struct image
 
 /* ---- elements ---- */
 
-/* The effect that adds an element, which image_read() has checked, to a collection of this type. */
-static struct effect effect_of_element(enum value_type type, struct span name, struct span value) {
-    struct effect effect = {.field = name, .value = value, .expiry_ms = ENTRY_NO_EXPIRY};
-    switch (type) {
-    case VALUE_EXPIRING_HASH: {
+/* The effect of this kind that adds an element, which image_read() has checked. */
+static struct effect effect_of_element(enum effect_kind kind, struct span name, struct span value) {
+    struct effect effect = {
+        .kind = kind, .field = name, .value = value, .expiry_ms = ENTRY_NO_EXPIRY};
+    if (kind == EFFECT_FIELD_PUT) {
         const struct timed_value timed = stamp_read(value);
-        effect.kind = EFFECT_FIELD_PUT;
         effect.value = timed.value;
         effect.expiry_ms = timed.expiry_ms;
-        break;
-    }
-    case VALUE_HASH:
-        effect.kind = EFFECT_HASH_PUT;
-        break;
-    case VALUE_LIST:
-        effect.kind = EFFECT_LIST_PUSH_LAST;
-        break;
-    case VALUE_SET:
-        effect.kind = EFFECT_SET_ADD;
-        break;
-    case VALUE_SORTED_SET:
-        effect.kind = EFFECT_SORTED_PUT;
-        break;
-    default:
-        ASSERT(type == VALUE_STREAM);
-        effect.kind = EFFECT_STREAM_ELEMENT;
     }
     return effect;
 }
@@ -148,11 +130,12 @@ static bool ends_entries(const struct stream_value *stream, struct span name) {
 static enum effect_replay_status load_elements(struct call *call,
                                                const struct image_record *record) {
     enum effect_replay_status status = EFFECT_REPLAY_DONE;
+    const enum effect_kind kind = effect_kind_loading(record->key.type);
     struct span elements = record->value;
     struct span name;
     struct span value;
     while (status == EFFECT_REPLAY_DONE && image_next_element(&elements, &name, &value)) {
-        const struct effect effect = effect_of_element(record->key.type, name, value);
+        const struct effect effect = effect_of_element(kind, name, value);
         status = emit(call, record, &effect);
         if (status == EFFECT_REPLAY_DONE && record->key.type == VALUE_STREAM &&
             ends_entries(stream_of(entry_of(call, record)), name)) {

@@ -59,7 +59,7 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
     } else if (status == IMAGE_DAMAGED && record.database >= load->store->database_count) {
         buffer_format(report, "a key of database %u, and databases is %u", record.database,
                       load->store->database_count);
-    } else {
+    } else if (!image_report_escape(&images, report)) {
         buffer_format(report,
                       "expected a record that fits at byte %zu of its content, found another",
                       (size_t)(at - load->content.bytes));

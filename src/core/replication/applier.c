@@ -89,10 +89,11 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
     if (status == IMAGE_NO_MEMORY) {
         buffer_append_string(report, "an image from the primary: no memory for a value");
     } else if (status != IMAGE_END) {
-        buffer_format(report,
-                      "an image from the primary: expected a record that fits at byte %zu, found "
-                      "another",
-                      (size_t)(at - chunk.bytes));
+        buffer_append_string(report, "an image from the primary: ");
+        if (!image_report_escape(&images, report)) {
+            buffer_format(report, "expected a record that fits at byte %zu, found another",
+                          (size_t)(at - chunk.bytes));
+        }
     }
     return status == IMAGE_END;
 }

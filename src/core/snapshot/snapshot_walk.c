@@ -50,7 +50,11 @@ static enum snapshot_read_status load_images(struct walk *walk) {
             return SNAPSHOT_READ_DONE;
         }
         if (status != IMAGE_DONE) {
-            return damaged(walk, "expected a record, found none", rest);
+            damaged(walk, "", rest);
+            if (!image_report_escape(&images, walk->report)) {
+                buffer_append_string(walk->report, "expected a record, found none");
+            }
+            return SNAPSHOT_READ_DAMAGED;
         }
         if (!slot_is_expected(walk, record.slot)) {
             return damaged(walk, "expected a slot of the index, found another", rest);

@@ -1,5 +1,7 @@
 #include "core/store/entry.h"
 
+#define KIND_RESERVED 2
+
 static size_t value_bytes(const struct entry_plan *plan) {
     return entry_kind_is_sized(plan->kind) ? plan->value.length + plan->value_end.length
                                            : sizeof(plan->fixed);
@@ -73,6 +75,7 @@ static inline void write_expiry(uint8_t *at, enum entry_form form, int64_t expir
 /* Writes all that stands before the key. */
 static inline void write_head(struct entry *entry, const struct entry_plan *plan,
                               const struct measures *measures) {
+    ASSERT_IN_TESTS(plan->kind < ENTRY_KINDS_DIRECT);
     enum entry_form form = measures->form;
     unsigned head = (unsigned)plan->kind | (unsigned)form | (plan->is_raw ? ENTRY_FLAG_RAW : 0U);
     uint8_t *at = write_length(entry->rest, key_length_bytes(form), plan->key.length);
@@ -105,7 +108,11 @@ size_t entry_bytes(const struct entry *entry) {
     return (size_t)layout.key_at + layout.key_length + layout.value_length;
 }
 
-struct entry *entry_new(struct heap *heap, const struct entry_plan *plan) {
+uint8_t entry_escape_byte(const struct entry *entry) {
+    return ((const uint8_t *)entry)[entry_bytes(entry) - 1];
+}
+
+struct entry *entry_new_direct(struct heap *heap, const struct entry_plan *plan) {
     struct measures measures = measure(plan);
     struct entry *entry = heap_packed_alloc(heap, measures.size_bytes);
     write_head(entry, plan, &measures);
@@ -119,13 +126,14 @@ void entry_free(struct heap *heap, struct entry *entry) {
     heap_packed_free(heap, entry, entry_bytes(entry));
 }
 
-struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan) {
+struct entry *entry_rewrite_direct(struct heap *heap, struct entry *entry,
+                                   const struct entry_plan *plan) {
     struct entry_layout layout = entry_layout(entry);
     size_t old_bytes = (size_t)layout.key_at + layout.key_length + layout.value_length;
     struct measures measures = measure(plan);
     if (old_bytes != measures.size_bytes &&
         heap_packed_bytes(old_bytes) != heap_packed_bytes(measures.size_bytes)) {
-        struct entry *moved = entry_new(heap, plan);
+        struct entry *moved = entry_new_direct(heap, plan);
         heap_packed_free(heap, entry, old_bytes);
         return moved;
     }
@@ -139,30 +147,87 @@ struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct
     return entry;
 }
 
-struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes) {
-    ASSERT(entry_kind_is_sized(entry_kind(entry)));
+/* Asserts that an entry made from the plan reads back with the plan's kind. */
+static inline void assert_kind(const struct entry_plan *plan) {
+    ASSERT(plan->kind < ENTRY_KINDS);
+    ASSERT(plan->kind != KIND_RESERVED);
+    ASSERT(!plan->is_raw || plan->kind <= ENTRY_BLOCK);
+}
+
+/* Writes the entry of a plan whose kind needs the escape. OLD is the entry to rewrite, or NULL. */
+static struct entry *write_escaped(struct heap *heap, struct entry *old,
+                                   const struct entry_plan *plan) {
+    ASSERT(plan->value_end.length == 0);
+    const uint8_t escape_byte = (uint8_t)(plan->kind - ENTRY_KINDS_DIRECT);
+    struct entry_plan direct = *plan;
+    direct.kind = ENTRY_ESCAPE_BITS;
+    direct.value_end = span_of(&escape_byte, sizeof(escape_byte));
+    if (!entry_kind_is_sized(plan->kind)) {
+        direct.value = span_of(&plan->fixed, sizeof(plan->fixed));
+    }
+    struct entry *entry =
+        old == NULL ? entry_new_direct(heap, &direct) : entry_rewrite_direct(heap, old, &direct);
+    entry->head[0] |= ENTRY_FLAG_ESCAPED;
+    return entry;
+}
+
+struct entry *entry_new(struct heap *heap, const struct entry_plan *plan) {
+    assert_kind(plan);
+    return LIKELY(plan->kind < ENTRY_KINDS_DIRECT) ? entry_new_direct(heap, plan)
+                                                   : write_escaped(heap, NULL, plan);
+}
+
+struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan) {
+    assert_kind(plan);
+    return LIKELY(plan->kind < ENTRY_KINDS_DIRECT) ? entry_rewrite_direct(heap, entry, plan)
+                                                   : write_escaped(heap, entry, plan);
+}
+
+/* Copies the entry into a new one with this much content. */
+static struct entry *resize_by_copy(struct heap *heap, struct entry *entry, size_t content_bytes) {
+    struct entry_plan plan = entry_plan_of(entry);
+    struct span content = plan.value;
+    plan.value = span_of(NULL, content_bytes);
+    struct entry *moved = entry_new(heap, &plan);
+    memcpy(entry_content_bytes(moved), content.bytes,
+           content_bytes < content.length ? content_bytes : content.length);
+    entry_free(heap, entry);
+    return moved;
+}
+
+/* Gives the entry a value of this length, an escape's byte included. Returns NULL, and changes
+ * nothing, if the length needs another form. */
+static inline struct entry *resize_in_form(struct heap *heap, struct entry *entry, size_t length) {
     struct entry_layout layout = entry_layout(entry);
     size_t before = (size_t)layout.key_at + layout.key_length;
     enum entry_form form = entry_form(entry);
-    if (LIKELY(form == form_for(layout.key_length, content_bytes, entry_expiry(entry)))) {
-        entry =
-            heap_packed_realloc(heap, entry, before + layout.value_length, before + content_bytes);
-        write_length(entry->rest + key_length_bytes(form), value_length_bytes(form), content_bytes);
-        return entry;
+    if (UNLIKELY(form != form_for(layout.key_length, length, entry_expiry(entry)))) {
+        return NULL;
     }
-    struct entry_plan plan = entry_plan_of(entry);
-    plan.value = span_of(NULL, content_bytes);
-    struct entry *moved = entry_new(heap, &plan);
-    memcpy(entry_content_bytes(moved), entry_content_bytes(entry),
-           content_bytes < layout.value_length ? content_bytes : layout.value_length);
-    entry_free(heap, entry);
-    return moved;
+    entry = heap_packed_realloc(heap, entry, before + layout.value_length, before + length);
+    write_length(entry->rest + key_length_bytes(form), value_length_bytes(form), length);
+    return entry;
+}
+
+struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes) {
+    ASSERT(entry_kind_is_sized(entry_kind(entry)));
+    struct entry *resized;
+    if (entry_is_escaped(entry)) {
+        uint8_t escape_byte = entry_escape_byte(entry);
+        resized = resize_in_form(heap, entry, content_bytes + sizeof(escape_byte));
+        if (resized != NULL) {
+            entry_content_bytes(resized)[content_bytes] = escape_byte;
+        }
+    } else {
+        resized = resize_in_form(heap, entry, content_bytes);
+    }
+    return LIKELY(resized != NULL) ? resized : resize_by_copy(heap, entry, content_bytes);
 }
 
 struct entry_plan entry_plan_of(const struct entry *entry) {
     struct entry_plan plan = {
         .kind = entry_kind(entry),
-        .is_raw = entry_has(entry, ENTRY_FLAG_RAW),
+        .is_raw = entry_is_raw(entry),
         .expiry_ms = entry_expiry(entry),
         .access = entry_access(entry),
         .key = entry_key(entry),

@@ -19,6 +19,11 @@
  *   ENTRY_FAR     1           2             8
  *   ENTRY_WIDE    4           4             8
  *
+ * The 4 bits hold the kinds below ENTRY_KINDS_DIRECT. An entry of a higher kind is escaped: its
+ * first byte has ENTRY_ESCAPE_BITS and ENTRY_FLAG_ESCAPED, and it always has a value length. Its
+ * value is the pack or the address, and then one byte: the kind less ENTRY_KINDS_DIRECT. So keys,
+ * expiries and sizes are found without a test for the escape.
+ *
  * All numbers are in the machine's order: an entry never leaves the process. Nothing in it is
  * aligned: it is read by memcpy. An entry belongs to the store whose heap it came from, and to that
  * store's worker.
@@ -32,7 +37,8 @@
 
 #include <stdint.h>
 
-/* Types as Redis counts them: the order is that of TYPE's numbers in RDB files' terms. */
+/* The numbers are permanent: digests and escaped image records hold them. A new type takes the next
+ * number. */
 enum value_type {
     VALUE_STRING,
     VALUE_LIST,
@@ -41,11 +47,13 @@ enum value_type {
     VALUE_HASH,
     VALUE_STREAM,
     VALUE_EXPIRING_HASH, /* ours: a hash to clients */
-    VALUE_TYPES,
+    /* All numbers are below this one. A set of types is a uint32_t (effect_kind_row.types). */
+    VALUE_TYPES = 32,
 };
 
 /* Strings have the kinds below 4, each type of collection has two: 2 * type + 2 is a pack, 2 * type
- * + 3 a large one, whose address the entry holds (core/store/type.h). */
+ * + 3 a large one, whose address the entry holds (core/store/type.h). A new type needs no names
+ * here. Kind 2 is reserved for values on disk. */
 enum entry_kind {
     ENTRY_BYTES = 0,   /* a string, in the entry */
     ENTRY_INTEGER = 1, /* a string that is the decimal text of this number */
@@ -63,6 +71,7 @@ enum entry_kind {
     /* core/store/hash/expiring_value.h */
     ENTRY_EXPIRING_PACK = 2 * VALUE_EXPIRING_HASH + 2,  /* a list pack */
     ENTRY_EXPIRING_LARGE = 2 * VALUE_EXPIRING_HASH + 3, /* a table and a sequence */
+    ENTRY_KINDS_DIRECT = 16,
     ENTRY_KINDS = 2 * VALUE_TYPES + 2,
 };
 
@@ -75,10 +84,12 @@ enum entry_form {
 
 enum {
     ENTRY_FLAG_EXPIRY = 0x40,
-    ENTRY_FLAG_RAW = 0x80, /* a string that was changed in place: OBJECT ENCODING says raw */
+    ENTRY_FLAG_RAW = 0x80,     /* a string that was changed in place: OBJECT ENCODING says raw */
+    ENTRY_FLAG_ESCAPED = 0x80, /* the same bit, with ENTRY_ESCAPE_BITS */
 };
 
 #define ENTRY_KIND_MASK 0x0f
+#define ENTRY_ESCAPE_BITS 0x0e
 #define ENTRY_FORM_MASK 0x30
 #define ENTRY_ACCESS_BYTES 3
 #define ENTRY_ACCESS_MAX ((1 << (8 * ENTRY_ACCESS_BYTES)) - 1)
@@ -88,6 +99,12 @@ enum {
 #define ENTRY_NEAR_FIRST_MS INT64_C(1672531200000)
 #define ENTRY_NEAR_BYTES 5
 #define ENTRY_NEAR_LAST_MS (ENTRY_NEAR_FIRST_MS + (INT64_C(1) << 8 * ENTRY_NEAR_BYTES) - 1)
+
+_Static_assert(ENTRY_KINDS_DIRECT == ENTRY_KIND_MASK + 1, "direct kinds fit the first byte");
+_Static_assert(ENTRY_EXPIRING_LARGE < ENTRY_KINDS_DIRECT, "the named kinds are direct");
+_Static_assert(ENTRY_KINDS - ENTRY_KINDS_DIRECT <= UINT8_MAX + 1, "escaped kinds fit their byte");
+_Static_assert(ENTRY_ESCAPE_BITS > ENTRY_BLOCK, "only strings are raw, and none is escaped");
+_Static_assert(ENTRY_ESCAPE_BITS % 2 == 0, "an escaped entry has a value length");
 
 struct entry {
     uint8_t head[4];
@@ -102,12 +119,44 @@ struct entry_layout {
     uint32_t key_at;
 };
 
-static inline enum entry_kind entry_kind(const struct entry *entry) {
+/* The kind of an entry that is not escaped. Comparing it with a kind below ENTRY_ESCAPE_BITS is
+ * right for every entry, so the code for strings uses it in place of entry_kind(). */
+static inline enum entry_kind entry_kind_bits(const struct entry *entry) {
     return (enum entry_kind)(entry->head[0] & ENTRY_KIND_MASK);
 }
 
 static inline bool entry_has(const struct entry *entry, unsigned flag) {
     return (entry->head[0] & flag) != 0;
+}
+
+static inline bool entry_is_string(const struct entry *entry) {
+    return entry_kind_bits(entry) <= ENTRY_BLOCK;
+}
+
+/* A string that was changed in place. */
+static inline bool entry_is_raw(const struct entry *entry) {
+    return entry_is_string(entry) && entry_has(entry, ENTRY_FLAG_RAW);
+}
+
+static inline bool entry_is_escaped(const struct entry *entry) {
+    return UNLIKELY(entry_kind_bits(entry) == ENTRY_ESCAPE_BITS) &&
+           entry_has(entry, ENTRY_FLAG_ESCAPED);
+}
+
+/* Whether the entry has this type and is not escaped. Cheaper than comparing value_type_of(). */
+static inline bool entry_is_direct(const struct entry *entry, enum value_type type) {
+    const unsigned pack_mask = (ENTRY_KIND_MASK & ~1) | ENTRY_FLAG_ESCAPED;
+    return type == VALUE_STRING ? entry_is_string(entry)
+                                : (entry->head[0] & pack_mask) == 2 * (unsigned)type + 2;
+}
+
+/* The last byte of an escaped entry. */
+__attribute__((pure)) uint8_t entry_escape_byte(const struct entry *entry);
+
+static inline enum entry_kind entry_kind(const struct entry *entry) {
+    return entry_is_escaped(entry)
+               ? (enum entry_kind)(ENTRY_KINDS_DIRECT + entry_escape_byte(entry))
+               : entry_kind_bits(entry);
 }
 
 static inline bool entry_kind_is_sized(enum entry_kind kind) {
@@ -119,6 +168,7 @@ static inline enum value_type entry_kind_type(enum entry_kind kind) {
 }
 
 static inline enum entry_kind entry_kind_of_pack(enum value_type type) {
+    ASSERT(type != VALUE_STRING && type < VALUE_TYPES);
     return (enum entry_kind)(2 * (unsigned)type + 2);
 }
 
@@ -144,7 +194,7 @@ static inline struct entry_layout entry_layout(const struct entry *entry) {
         memcpy(&layout.key_length, entry->rest, sizeof(uint32_t));
         at = sizeof(uint32_t);
     }
-    if (entry_kind_is_sized(entry_kind(entry))) {
+    if (entry_kind_is_sized(entry_kind_bits(entry))) {
         if (LIKELY(form == ENTRY_SHORT)) {
             layout.value_length = entry->rest[at++];
         } else if (LIKELY(form != ENTRY_WIDE)) {
@@ -168,10 +218,16 @@ static inline struct span entry_key(const struct entry *entry) {
     return span_of((const char *)entry + layout.key_at, layout.key_length);
 }
 
-/* The bytes behind the key, whatever they mean. */
-static inline struct span entry_content(const struct entry *entry) {
+/* All bytes behind the key. For ENTRY_BYTES they are the string. */
+static inline struct span entry_value(const struct entry *entry) {
     struct entry_layout layout = entry_layout(entry);
     return span_of((const char *)entry + layout.key_at + layout.key_length, layout.value_length);
+}
+
+/* The string, pack, number or address: the value without the byte of an escape. */
+static inline struct span entry_content(const struct entry *entry) {
+    struct span value = entry_value(entry);
+    return span_of(value.bytes, value.length - entry_is_escaped(entry));
 }
 
 /* ms since the epoch, or ENTRY_NO_EXPIRY. */
@@ -212,7 +268,7 @@ static inline bool entry_equals_key(const void *element, const void *sought) {
 /* What a new entry is made of. */
 struct entry_plan {
     enum entry_kind kind;
-    bool is_raw;
+    bool is_raw;       /* strings only */
     int64_t expiry_ms; /* or ENTRY_NO_EXPIRY */
     uint32_t access;
     struct span key;
@@ -228,6 +284,11 @@ void entry_free(struct heap *heap, struct entry *entry);
 /* Makes entry what plan says, in its place when the size class allows, else anew. plan.key must be
  * the entry's own key; plan.value must not point into the entry. Answers where it is now. */
 struct entry *entry_rewrite(struct heap *heap, struct entry *entry, const struct entry_plan *plan);
+/* entry_new() and entry_rewrite() for a plan whose kind is below ENTRY_KINDS_DIRECT. SET calls
+ * these, and saves the test for the escape. */
+struct entry *entry_new_direct(struct heap *heap, const struct entry_plan *plan);
+struct entry *entry_rewrite_direct(struct heap *heap, struct entry *entry,
+                                   const struct entry_plan *plan);
 /* Makes the content of an entry of a sized kind content_bytes long, keeping what fits of it; the
  * rest is unwritten. In its place when the size class allows. Answers where the entry is now. */
 struct entry *entry_resize(struct heap *heap, struct entry *entry, size_t content_bytes);
@@ -259,10 +320,12 @@ static inline struct block *entry_block(const struct entry *entry) {
     return (struct block *)(uintptr_t)entry_fixed(entry); // NOLINT
 }
 
-/* The number 0 in the place of what the entry has the address of, which is the caller's now. */
+/* Turns an entry that holds an address into a string of the same size. The caller now owns what the
+ * address points at. */
 static inline void entry_empty(struct entry *entry) {
     ASSERT(!entry_kind_is_sized(entry_kind(entry)));
-    entry->head[0] = (uint8_t)((entry->head[0] & ~ENTRY_KIND_MASK) | ENTRY_INTEGER);
+    unsigned kind = entry_is_escaped(entry) ? ENTRY_BYTES : ENTRY_INTEGER;
+    entry->head[0] = (uint8_t)((entry->head[0] & ~(unsigned)ENTRY_KIND_MASK) | kind);
     entry_set_fixed(entry, 0);
 }
 
@@ -271,7 +334,7 @@ static inline void *entry_large(const struct entry *entry) {
     return (void *)(uintptr_t)entry_fixed(entry); // NOLINT
 }
 
-/* The content for writing: value_length bytes. */
+/* The content, for writing. */
 static inline unsigned char *entry_content_bytes(struct entry *entry) {
     struct entry_layout layout = entry_layout(entry);
     return (unsigned char *)entry + layout.key_at + layout.key_length;

@@ -14,7 +14,7 @@
  *  3. A large collection has any number of elements. So `walk`, `encode` and `free` do a piece, a
  *     bounded one, and tell where they end.
  *
- * The rows stand in types.c. One thread: the store's.
+ * The rows stand in types.c; README.md has the recipe for a new one. One thread: the store's.
  */
 #ifndef TARN_STORE_TYPE_H
 #define TARN_STORE_TYPE_H
@@ -56,6 +56,7 @@ struct type_view {
 
 struct type {
     /* ---- what there is ---- */
+    const char *name;                                   /* TYPE's word */
     const char *(*encoding)(const struct entry *entry); /* OBJECT ENCODING's word */
     size_t (*count)(const struct entry *entry);
     /* Visits the elements from the position on: 0 is the first. Answers where it goes on, 0 at the
@@ -82,6 +83,10 @@ struct type {
     struct span rdb_front;
     void (*encode_element)(struct span name, struct span value, bool compresses,
                            struct buffer *payload);
+    /* The part of an element's value that digests compare, if equal collections may differ in the
+     * value's bytes. It may be written to scratch. NULL: digests compare the whole value. */
+    struct span (*compared)(struct span name, struct span value,
+                            char scratch[ELEMENT_SCRATCH_BYTES]);
     /* Mixes all elements into the digest, as core/store/image/debug_digest.h says. */
     void (*debug_digest)(const struct entry *entry, unsigned char digest[SHA1_BYTES]);
 
@@ -104,8 +109,9 @@ struct type {
      * place. */
     bool has_names;
     uint8_t features; /* level of core/store/features.h from which on nodes know the type */
-    uint8_t
-        image_kind; /* of packs, in core/store/image/image.h; runs of elements have the next one */
+    /* The kind of the image records of packs (core/store/image/image.h); runs of elements have the
+     * next one. No kind is left: a new type has 0, which is IMAGE_ESCAPE. */
+    uint8_t image_kind;
 
     /* ---- elements that expire; NULL: they do not, and clients see them all ---- */
     const struct type_view *view;
@@ -143,7 +149,7 @@ extern const struct type sorted_type;
 extern const struct type *const value_types[VALUE_TYPES];
 
 static inline enum value_type value_type_of(const struct entry *entry) {
-    return entry_kind_type(entry_kind(entry));
+    return entry_is_string(entry) ? VALUE_STRING : entry_kind_type(entry_kind(entry));
 }
 
 /* The level of core/store/features.h that a node needs for values of this type. */

@@ -5,33 +5,16 @@
 #include "core/store/image/cut.h"
 
 const char *value_type_name(enum value_type type) {
-    switch (type) {
-    case VALUE_STRING:
-        return "string";
-    case VALUE_LIST:
-        return "list";
-    case VALUE_SET:
-        return "set";
-    case VALUE_SORTED_SET:
-        return "zset";
-    case VALUE_HASH:
-    case VALUE_EXPIRING_HASH:
-        return "hash";
-    case VALUE_STREAM:
-        return "stream";
-    case VALUE_TYPES:
-        break;
-    }
-    ASSERT(false);
+    return type == VALUE_STRING ? "string" : value_types[type]->name;
 }
 
 const char *value_encoding(const struct entry *entry) {
-    switch (entry_kind(entry)) {
+    switch (entry_kind_bits(entry)) {
     case ENTRY_INTEGER:
         return "int";
     case ENTRY_BYTES:
         return entry_has(entry, ENTRY_FLAG_RAW) ||
-                       entry_content(entry).length > VALUE_EMBSTR_BYTES_MAX
+                       entry_value(entry).length > VALUE_EMBSTR_BYTES_MAX
                    ? "raw"
                    : "embstr";
     case ENTRY_BLOCK:
@@ -42,9 +25,9 @@ const char *value_encoding(const struct entry *entry) {
 }
 
 struct span value_string(const struct entry *entry, char *scratch) {
-    switch (entry_kind(entry)) {
+    switch (entry_kind_bits(entry)) {
     case ENTRY_BYTES:
-        return entry_content(entry);
+        return entry_value(entry);
     case ENTRY_INTEGER:
         return span_of(scratch, number_format(scratch, entry_integer(entry)));
     case ENTRY_BLOCK:
@@ -55,9 +38,9 @@ struct span value_string(const struct entry *entry, char *scratch) {
 }
 
 size_t value_string_length(const struct entry *entry) {
-    switch (entry_kind(entry)) {
+    switch (entry_kind_bits(entry)) {
     case ENTRY_BYTES:
-        return entry_content(entry).length;
+        return entry_value(entry).length;
     case ENTRY_INTEGER:
         return number_decimal_length(entry_integer(entry));
     case ENTRY_BLOCK:
@@ -68,12 +51,12 @@ size_t value_string_length(const struct entry *entry) {
 }
 
 bool value_string_is_integer(const struct entry *entry, int64_t *number) {
-    switch (entry_kind(entry)) {
+    switch (entry_kind_bits(entry)) {
     case ENTRY_INTEGER:
         *number = entry_integer(entry);
         return true;
     case ENTRY_BYTES:
-        return number_parse(entry_content(entry), number);
+        return number_parse(entry_value(entry), number);
     default:
         return false;
     }
@@ -152,14 +135,20 @@ static void large_free(struct store *store, const struct entry *entry) {
     }
 }
 
-/* Frees what the entry points at. */
-static void content_free(struct store *store, struct entry *entry) {
-    if (entry_kind(entry) == ENTRY_BLOCK) {
-        block_free(store, entry_block(entry));
-    } else if (entry_kind_is_large(entry_kind(entry))) {
+static void collection_free(struct store *store, const struct entry *entry) {
+    if (entry_kind_is_large(entry_kind(entry))) {
         large_free(store, entry);
     } else if (entry_is_shaped_hash(entry)) {
         shapes_release(&store->shapes, shaped_hash_shape(entry));
+    }
+}
+
+/* Frees what the entry points at. */
+static inline void content_free(struct store *store, struct entry *entry) {
+    if (entry_kind_bits(entry) == ENTRY_BLOCK) {
+        block_free(store, entry_block(entry));
+    } else if (!entry_is_string(entry)) {
+        collection_free(store, entry);
     }
 }
 
@@ -170,7 +159,7 @@ void value_free(struct store *store, struct entry *entry) {
 
 size_t value_memory_bytes(const struct store *store, const struct entry *entry, size_t samples) {
     size_t size = heap_packed_bytes(entry_bytes(entry)) + TABLE_ELEMENT_BYTES;
-    if (entry_kind(entry) == ENTRY_BLOCK) {
+    if (entry_kind_bits(entry) == ENTRY_BLOCK) {
         size += block_occupied_bytes(entry_block(entry));
     } else if (entry_kind_is_large(entry_kind(entry))) {
         size += type_of(entry)->memory_bytes(store, entry, samples);
@@ -220,14 +209,14 @@ struct table_cell *value_string_put(struct store *store, uint32_t database, uint
                      block_occupied_bytes((struct block *)(uintptr_t)plan.fixed)); // NOLINT
     }
     if (cell == NULL) {
-        return store_add(store, database, slot, hash, entry_new(&store->heap, &plan));
+        return store_add(store, database, slot, hash, entry_new_direct(&store->heap, &plan));
     }
     struct entry *old = table_cell_element(*cell);
     int64_t old_expiry_ms = entry_expiry(old);
     content_free(store, old);
     plan.access = maxmemory_policy_is_lfu(store->options->maxmemory_policy) ? entry_access(old)
                                                                             : store->lru_clock;
-    table_cell_move(cell, entry_rewrite(&store->heap, old, &plan));
+    table_cell_move(cell, entry_rewrite_direct(&store->heap, old, &plan));
     if (UNLIKELY(old_expiry_ms != put->expiry_ms)) {
         store_expiry_changed(store, database, slot, old_expiry_ms, put->expiry_ms);
     }
@@ -236,7 +225,7 @@ struct table_cell *value_string_put(struct store *store, uint32_t database, uint
 
 /* The string in a block of its own that may be written to, with room for `capacity` bytes. */
 static struct block *block_for_patch(struct store *store, struct entry *entry, size_t capacity) {
-    if (entry_kind(entry) == ENTRY_BLOCK) {
+    if (entry_kind_bits(entry) == ENTRY_BLOCK) {
         struct block *block = entry_block(entry);
         bool is_shared = block_is_shared(block);
         if (LIKELY(!is_shared && capacity <= block->capacity)) {
@@ -286,23 +275,23 @@ bool value_string_patch(struct store *store, struct table_cell *cell, size_t off
     char scratch[NUMBER_TEXT_BYTES_MAX];
     struct span old = value_string(entry, scratch);
     size_t length = offset + bytes.length > old.length ? offset + bytes.length : old.length;
-    if (entry_kind(entry) == ENTRY_BLOCK || length >= BLOCK_BYTES_MIN) {
+    if (entry_kind_bits(entry) == ENTRY_BLOCK || length >= BLOCK_BYTES_MIN) {
         struct block *block = block_for_patch(store, entry, length);
         if (block == NULL) {
             return false;
         }
         patch_bytes(block->bytes, block->length, offset, bytes);
         block->length = length;
-        if (entry_kind(entry) != ENTRY_BLOCK) {
+        if (entry_kind_bits(entry) != ENTRY_BLOCK) {
             struct entry_plan plan = entry_plan_of(entry);
             plan.is_raw = true;
             plan.kind = ENTRY_BLOCK;
             plan.fixed = (uint64_t)(uintptr_t)block;
-            table_cell_move(cell, entry_rewrite(&store->heap, entry, &plan));
+            table_cell_move(cell, entry_rewrite_direct(&store->heap, entry, &plan));
         }
         return true;
     }
-    if (entry_kind(entry) == ENTRY_BYTES && length == old.length) {
+    if (entry_kind_bits(entry) == ENTRY_BYTES && length == old.length) {
         memcpy(entry_content_bytes(entry) + offset, bytes.bytes, bytes.length);
         entry->head[0] |= ENTRY_FLAG_RAW;
         return true;
@@ -314,13 +303,13 @@ bool value_string_patch(struct store *store, struct table_cell *cell, size_t off
     plan.is_raw = true;
     plan.kind = ENTRY_BYTES;
     plan.value = span_of(grown, length);
-    table_cell_move(cell, entry_rewrite(&store->heap, entry, &plan));
+    table_cell_move(cell, entry_rewrite_direct(&store->heap, entry, &plan));
     return true;
 }
 
 bool value_string_reserve(struct store *store, struct table_cell *cell, size_t length) {
     struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
-    if (length < BLOCK_BYTES_MIN && (entry == NULL || entry_kind(entry) != ENTRY_BLOCK)) {
+    if (length < BLOCK_BYTES_MIN && (entry == NULL || entry_kind_bits(entry) != ENTRY_BLOCK)) {
         return true;
     }
     if (entry == NULL) {
@@ -332,19 +321,19 @@ bool value_string_reserve(struct store *store, struct table_cell *cell, size_t l
     if (block == NULL) {
         return false;
     }
-    if (entry_kind(entry) != ENTRY_BLOCK) {
+    if (entry_kind_bits(entry) != ENTRY_BLOCK) {
         struct entry_plan plan = entry_plan_of(entry);
         plan.kind = ENTRY_BLOCK;
         plan.is_raw = true;
         plan.fixed = (uint64_t)(uintptr_t)block;
-        table_cell_move(cell, entry_rewrite(&store->heap, entry, &plan));
+        table_cell_move(cell, entry_rewrite_direct(&store->heap, entry, &plan));
     }
     return true;
 }
 
 void value_string_set_integer(struct store *store, struct table_cell *cell, int64_t number) {
     struct entry *entry = table_cell_element(*cell);
-    if (entry_kind(entry) == ENTRY_INTEGER) {
+    if (entry_kind_bits(entry) == ENTRY_INTEGER) {
         entry_set_fixed(entry, (uint64_t)number);
         return;
     }
@@ -354,5 +343,5 @@ void value_string_set_integer(struct store *store, struct table_cell *cell, int6
     plan.is_raw = false;
     plan.fixed = (uint64_t)number;
     plan.value = span_of(NULL, 0);
-    table_cell_move(cell, entry_rewrite(&store->heap, entry, &plan));
+    table_cell_move(cell, entry_rewrite_direct(&store->heap, entry, &plan));
 }

@@ -39,7 +39,17 @@ static bool is_element(struct span name, struct span stamped) {
     return stamp_is_valid(stamped);
 }
 
+/* A field without an expiry has the digest that it has in a plain hash. */
+static struct span compared(struct span name, struct span value,
+                            char scratch[ELEMENT_SCRATCH_BYTES]) {
+    (void)name;
+    (void)scratch;
+    struct timed_value timed = stamp_read(value);
+    return timed.expiry_ms == ENTRY_NO_EXPIRY ? timed.value : value;
+}
+
 const struct type expiring_type = {
+    .name = "hash",
     .encoding = encoding,
     .count = expiring_value_count,
     .walk = expiring_value_walk,
@@ -47,6 +57,7 @@ const struct type expiring_type = {
     .rdb_elements = RDB_TYPE_HASH_EXPIRING,
     .rdb_front = EXPIRING_CODEC_FRONT,
     .encode_element = expiring_codec_encode_element,
+    .compared = compared,
     .debug_digest = debug_digest,
     .empty = LISTPACK_EMPTY_SPAN,
     .add = expiring_value_add,

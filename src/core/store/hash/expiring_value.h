@@ -52,7 +52,7 @@ bool stamp_is_valid(struct span stamped);
 void stamp_append(struct buffer *buffer, const struct timed_value *timed);
 
 static inline bool entry_is_expiring_hash(const struct entry *entry) {
-    return entry_kind(entry) >= ENTRY_EXPIRING_PACK;
+    return entry_is_direct(entry, VALUE_EXPIRING_HASH);
 }
 
 /* ---- reading ---- */

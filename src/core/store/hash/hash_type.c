@@ -32,6 +32,7 @@ static bool is_pack(struct span bytes) {
 }
 
 const struct type hash_type = {
+    .name = "hash",
     .encoding = encoding,
     .count = hash_value_length,
     .walk = hash_value_walk,

@@ -23,12 +23,22 @@ static void mix_number(unsigned char digest[SHA1_BYTES], uint32_t number) {
     debug_digest_mix(digest, span_of(bytes, sizeof(bytes)));
 }
 
+/* Redis has one number for all hashes. Every type after streams is a module's there. */
+static uint32_t redis_type_number(enum value_type type) {
+    enum { REDIS_MODULE = 5, REDIS_STREAM = 6 };
+    switch (type) {
+    case VALUE_EXPIRING_HASH:
+        return VALUE_HASH;
+    case VALUE_STREAM:
+        return REDIS_STREAM;
+    default:
+        return type <= VALUE_HASH ? (uint32_t)type : REDIS_MODULE;
+    }
+}
+
 void debug_digest_value(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
     enum value_type type = value_type_of(entry);
-    /* The type's number in Redis, which has one for all hashes, and counts modules before
-     * streams. */
-    enum value_type shown = type == VALUE_EXPIRING_HASH ? VALUE_HASH : type;
-    mix_number(digest, (uint32_t)shown + (shown == VALUE_STREAM));
+    mix_number(digest, redis_type_number(type));
     if (type == VALUE_STRING) {
         char scratch[NUMBER_TEXT_BYTES_MAX];
         debug_digest_mix(digest, value_string(entry, scratch));

@@ -1,9 +1,5 @@
 #include "core/store/image/digest.h"
 
-#include "core/store/hash/expiring_value.h"
-#include "core/store/sorted_set/sorted_value.h"
-#include "core/store/stream/stream_type.h"
-
 uint64_t digest_owner_seed(const struct digest_owner *owner, uint64_t seed) {
     enum value_type type = owner->type == VALUE_EXPIRING_HASH ? VALUE_HASH : owner->type;
     const uint64_t head[] = {owner->database, (uint64_t)type, (uint64_t)owner->expiry_ms};
@@ -12,15 +8,9 @@ uint64_t digest_owner_seed(const struct digest_owner *owner, uint64_t seed) {
 
 uint64_t digest_element(enum value_type type, struct span name, struct span value,
                         uint64_t owner_seed) {
-    char score[SCORE_BYTES_MAX];
-    if (type == VALUE_SORTED_SET) {
-        value = score_write(score, score_read(value) + 0.0);
-    } else if (type == VALUE_STREAM) {
-        value = stream_type_compared(name, value);
-    }
-    if (type == VALUE_EXPIRING_HASH) {
-        struct timed_value timed = stamp_read(value);
-        value = timed.expiry_ms == ENTRY_NO_EXPIRY ? timed.value : value;
+    char scratch[ELEMENT_SCRATCH_BYTES];
+    if (value_types[type]->compared != NULL) {
+        value = value_types[type]->compared(name, value, scratch);
     }
     return hash_bytes(value, hash_bytes(name, owner_seed));
 }

@@ -10,8 +10,12 @@
 #include "core/store/value.h"
 
 #define KIND_MASK 0x0f
+/* Behind the first byte of an escaped record: its kind and its type. */
+#define ESCAPE_BYTES 2
 /* As many bytes as a string may have: proto-max-bulk-len's maximum is far below. */
 #define STRING_BYTES_MAX ((uint64_t)1 << 40)
+
+_Static_assert(VALUE_TYPES <= UINT8_MAX + 1, "a type fits the escape's byte");
 
 /* ---- chunks ---- */
 
@@ -60,14 +64,15 @@ void image_write_slot(struct image_chunk *chunk, uint16_t slot, uint32_t databas
     varint_append(&chunk->bytes, database);
 }
 
-static void write_key(struct buffer *bytes, unsigned kind, const struct image_key *key) {
-    bool has_expiry = key->expiry_ms != ENTRY_NO_EXPIRY;
-    kind |= (has_expiry ? IMAGE_FLAG_EXPIRY : 0U) | (key->has_access ? IMAGE_FLAG_ACCESS : 0U) |
-            (key->is_raw ? IMAGE_FLAG_RAW : 0U) |
-            (key->type == VALUE_EXPIRING_HASH ? IMAGE_FLAG_STAMPED : 0U);
-    buffer_append_byte(bytes, (char)kind);
+static unsigned flags_of(const struct image_key *key) {
+    return (key->expiry_ms != ENTRY_NO_EXPIRY ? IMAGE_FLAG_EXPIRY : 0U) |
+           (key->has_access ? IMAGE_FLAG_ACCESS : 0U) | (key->is_raw ? IMAGE_FLAG_RAW : 0U) |
+           (key->type == VALUE_EXPIRING_HASH ? IMAGE_FLAG_STAMPED : 0U);
+}
+
+static void write_key(struct buffer *bytes, const struct image_key *key) {
     write_span(bytes, key->key);
-    if (has_expiry) {
+    if (key->expiry_ms != ENTRY_NO_EXPIRY) {
         bytes_store_u64(buffer_reserve(bytes, sizeof(uint64_t)), (uint64_t)key->expiry_ms);
         buffer_commit(bytes, sizeof(uint64_t));
     }
@@ -78,6 +83,30 @@ static void write_key(struct buffer *bytes, unsigned kind, const struct image_ke
     }
 }
 
+/* Writes a string's record up to the end of its key. */
+static void begin_string(struct buffer *bytes, enum image_kind kind, const struct image_key *key) {
+    buffer_append_byte(bytes, (char)(kind | flags_of(key)));
+    write_key(bytes, key);
+}
+
+/* The same for a collection. KIND is IMAGE_PACK or IMAGE_ELEMENTS. */
+static void begin_collection(struct buffer *bytes, enum image_kind kind,
+                             const struct image_key *key, bool is_more) {
+    const unsigned flags = flags_of(key) | (is_more ? IMAGE_FLAG_MORE : 0U);
+    const unsigned pack_kind = value_types[key->type]->image_kind;
+    if (pack_kind == IMAGE_ESCAPE) {
+        const char head[1 + ESCAPE_BYTES] = {(char)(IMAGE_ESCAPE | flags), (char)kind,
+                                             (char)key->type};
+        buffer_append(bytes, head, sizeof(head));
+    } else {
+        /* A later type with a kind of its own would read back as another type, or as flags. */
+        ASSERT(key->type <= VALUE_EXPIRING_HASH);
+        ASSERT(pack_kind >= IMAGE_PACK && pack_kind + 1 < IMAGE_LIBRARY);
+        buffer_append_byte(bytes, (char)((pack_kind + (kind == IMAGE_ELEMENTS)) | flags));
+    }
+    write_key(bytes, key);
+}
+
 struct image_key image_key_of(const struct entry *entry, bool has_access) {
     return (struct image_key){
         .key = entry_key(entry),
@@ -85,7 +114,7 @@ struct image_key image_key_of(const struct entry *entry, bool has_access) {
         .expiry_ms = entry_expiry(entry),
         .access = entry_access(entry),
         .has_access = has_access,
-        .is_raw = entry_has(entry, ENTRY_FLAG_RAW),
+        .is_raw = entry_is_raw(entry),
     };
 }
 
@@ -132,29 +161,29 @@ static void write_pack(struct buffer *bytes, const struct entry *entry) {
 void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
     struct image_key key = image_key_of(entry, has_access);
     note_type(chunk, key.type);
-    switch (entry_kind(entry)) {
+    switch (entry_kind_bits(entry)) {
     case ENTRY_BYTES:
-        write_key(&chunk->bytes, IMAGE_STRING, &key);
-        write_span(&chunk->bytes, entry_content(entry));
+        begin_string(&chunk->bytes, IMAGE_STRING, &key);
+        write_span(&chunk->bytes, entry_value(entry));
         break;
     case ENTRY_INTEGER:
-        write_key(&chunk->bytes, IMAGE_INTEGER, &key);
+        begin_string(&chunk->bytes, IMAGE_INTEGER, &key);
         varint_append(&chunk->bytes, varint_zigzag(entry_integer(entry)));
         break;
     case ENTRY_BLOCK:
-        write_key(&chunk->bytes, IMAGE_STRING, &key);
+        begin_string(&chunk->bytes, IMAGE_STRING, &key);
         write_block(chunk, entry_block(entry), 0, entry_block(entry)->length);
         break;
     default:
         ASSERT(!entry_kind_is_large(entry_kind(entry)));
-        write_key(&chunk->bytes, value_types[key.type]->image_kind, &key);
+        begin_collection(&chunk->bytes, IMAGE_PACK, &key, false);
         write_pack(&chunk->bytes, entry);
     }
 }
 
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
                              struct block *block, size_t offset, size_t length) {
-    write_key(&chunk->bytes, IMAGE_STRING_PART, key);
+    begin_string(&chunk->bytes, IMAGE_STRING_PART, key);
     varint_append(&chunk->bytes, block->length);
     varint_append(&chunk->bytes, offset);
     write_block(chunk, block, offset, length);
@@ -162,8 +191,7 @@ void image_write_string_part(struct image_chunk *chunk, const struct image_key *
 
 void image_write_elements(struct image_chunk *chunk, const struct image_key *key, bool is_more) {
     note_type(chunk, key->type);
-    write_key(&chunk->bytes,
-              (value_types[key->type]->image_kind + 1U) | (is_more ? IMAGE_FLAG_MORE : 0U), key);
+    begin_collection(&chunk->bytes, IMAGE_ELEMENTS, key, is_more);
 }
 
 void image_write_element(struct image_chunk *chunk, struct span name, struct span value) {
@@ -208,9 +236,31 @@ static bool read_slot(struct image_reader *reader, struct span *rest) {
     return true;
 }
 
-/* Reads the kind in a record's first byte. False: there is no such type. */
-static bool read_kind(unsigned head, struct image_record *record) {
+/* Whether this version writes an escape with this kind and this type. */
+static bool is_known_escape(unsigned kind, unsigned type) {
+    return (kind == IMAGE_PACK || kind == IMAGE_ELEMENTS) && type < VALUE_TYPES &&
+           value_types[type] != NULL && value_types[type]->image_kind == IMAGE_ESCAPE;
+}
+
+static bool read_escape(struct span *rest, unsigned head, struct image_record *record) {
+    const unsigned char *escape = (const unsigned char *)rest->bytes;
+    if (rest->length < ESCAPE_BYTES || (head & IMAGE_FLAG_RAW) != 0 ||
+        !is_known_escape(escape[0], escape[1])) {
+        return false;
+    }
+    record->kind = (enum image_kind)escape[0];
+    record->key.type = (enum value_type)escape[1];
+    skip(rest, ESCAPE_BYTES);
+    return true;
+}
+
+/* Reads a record's kind and type from its first byte, HEAD, or from the escape that follows it.
+ * False: there is no such kind or type. */
+static bool read_kind(struct span *rest, unsigned head, struct image_record *record) {
     unsigned number = head & KIND_MASK;
+    if (number == IMAGE_ESCAPE) {
+        return read_escape(rest, head, record);
+    }
     record->kind = (enum image_kind)number;
     record->key.type = VALUE_STRING;
     for (unsigned i = 0; number >= IMAGE_PACK && i < VALUE_TYPES; i++) {
@@ -366,13 +416,26 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
         .database = reader->database,
         .slot = reader->slot,
     };
-    if (!reader->has_slot || !read_kind(head, record) ||
+    if (!reader->has_slot || !read_kind(&rest, head, record) ||
         (record->is_more && record->kind != IMAGE_ELEMENTS) ||
         !read_key(&rest, head, &record->key) || !read_content(&rest, record)) {
         return IMAGE_DAMAGED;
     }
     reader->rest = rest;
     return IMAGE_DONE;
+}
+
+bool image_report_escape(const struct image_reader *reader, struct buffer *report) {
+    const unsigned char *bytes = (const unsigned char *)reader->rest.bytes;
+    if (reader->rest.length <= ESCAPE_BYTES || (bytes[0] & KIND_MASK) != IMAGE_ESCAPE ||
+        is_known_escape(bytes[1], bytes[2])) {
+        return false;
+    }
+    buffer_format(report,
+                  "expected a record that this version knows, found kind %u of type %u: "
+                  "a later version wrote it, or it is damaged",
+                  bytes[1], bytes[2]);
+    return true;
 }
 
 static unsigned record_features(struct image_record *record) {

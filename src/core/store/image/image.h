@@ -5,14 +5,15 @@
  * varints (base/varint.h), "bytes" a varint length and so many bytes.
  *
  *   KIND  NAME         BEHIND THE FIRST BYTE
+ *   0     escape       a byte of kind (5 or 6), a byte of enum value_type, then as that kind
  *   1     slot         slot, database: the records that follow are of this slot
  *   2     string       key, value
  *   3     integer      key, value (zigzag): a string that is this number's text
  *   4     string part  key, total length in bytes, offset, value: a large string, part by part
  *   5     hash pack    key, pack
  *   6     hash fields  key, then per element: length + 1, name, value; then 0
- *   7...  the same two for each other type of collection (core/store/type.h: image_kind); those of
- *         expiring hashes are 5 and 6 with IMAGE_FLAG_STAMPED
+ *   7-14  the same two for lists, sets, sorted sets and streams (core/store/type.h: image_kind);
+ *         those of expiring hashes are 5 and 6 with IMAGE_FLAG_STAMPED
  *   15    library      name, source: a library of functions (core/store/libraries.h), in slot 0
  *   key = bytes, [expiry: 8 bytes, ms since the epoch, little endian], [access data: 3 bytes];
  *   the first with IMAGE_FLAG_EXPIRY, the second with IMAGE_FLAG_ACCESS.
@@ -20,6 +21,9 @@
  * A string part with offset > 0, and elements with IMAGE_FLAG_MORE, go on with a key of the same
  * slot, which an earlier record began; the parts of a string come in their order. All others begin
  * a key that was not there.
+ *
+ * Every later type is written with the escape, and no other type is. A later record that is no
+ * collection takes a byte of kind from 16 on. Versions without the escape refuse kind 0 as damage.
  *
  * Kind numbers are permanent. Reading takes bytes from outside: all is checked.
  */
@@ -50,6 +54,8 @@ enum image_kind {
     IMAGE_PACK = 5,
     IMAGE_ELEMENTS = 6,
 };
+/* In a record's first byte only: the kind and the type follow. */
+#define IMAGE_ESCAPE 0
 /* The kind of a record that is no key's. */
 #define IMAGE_LIBRARY 15
 
@@ -156,6 +162,9 @@ struct image_record {
 void image_reader_init(struct image_reader *reader, struct span bytes);
 /* The next record of a key; spans point into the bytes. Libraries are taken on the way. */
 enum image_status image_read(struct image_reader *reader, struct image_record *record);
+/* After IMAGE_DAMAGED: if the reader stands at an escape that this version does not know, appends
+ * "expected ..., found ..." with the escape's numbers, and returns true. */
+bool image_report_escape(const struct image_reader *reader, struct buffer *report);
 /* The highest level of core/store/features.h that a node needs for the values in these bytes. */
 unsigned image_features(struct span bytes);
 /* Takes an element from the front of a record's value. False: there are no more. */

@@ -44,6 +44,7 @@ static struct table *table(const struct entry *entry) {
 }
 
 const struct type list_type = {
+    .name = "list",
     .encoding = encoding,
     .count = list_value_length,
     .walk = list_value_walk,

@@ -44,6 +44,7 @@ static bool is_element(struct span name, struct span value) {
 }
 
 const struct type set_type = {
+    .name = "set",
     .encoding = encoding,
     .count = set_value_count,
     .walk = set_value_walk,

@@ -42,7 +42,17 @@ static bool is_element(struct span name, struct span value) {
     return score_is_valid(value);
 }
 
+_Static_assert(SCORE_BYTES_MAX <= ELEMENT_SCRATCH_BYTES, "a score fits the scratch");
+
+/* A pack does not keep the sign of a zero. */
+static struct span compared(struct span name, struct span value,
+                            char scratch[ELEMENT_SCRATCH_BYTES]) {
+    (void)name;
+    return score_write(scratch, score_read(value) + 0.0);
+}
+
 const struct type sorted_type = {
+    .name = "zset",
     .encoding = encoding,
     .count = sorted_value_count,
     .walk = sorted_value_walk,
@@ -51,6 +61,7 @@ const struct type sorted_type = {
     .encode = sorted_codec_encode,
     .rdb_elements = RDB_TYPE_SORTED_SET,
     .encode_element = sorted_codec_encode_element,
+    .compared = compared,
     .debug_digest = debug_digest,
     .empty = LISTPACK_EMPTY_SPAN,
     .add = add,

@@ -378,7 +378,11 @@ static struct table *table(const struct entry *entry) {
     return NULL;
 }
 
-struct span stream_type_compared(struct span name, struct span value) {
+/* The part of an element's value that is equal on all nodes: replicas do not learn when a consumer
+ * asks for entries and gets none, and a payload numbers the releases anew. */
+static struct span compared(struct span name, struct span value,
+                            char scratch[ELEMENT_SCRATCH_BYTES]) {
+    (void)scratch;
     struct span rest = value;
     uint64_t count;
     if (name.length > 0 && name.bytes[0] == STREAM_ELEMENT_RELEASED && varint_read(&rest, &count)) {
@@ -392,11 +396,13 @@ bool stream_type_is_of_8_8(struct span name) {
 }
 
 const struct type stream_type = {
+    .name = "stream",
     .encoding = encoding,
     .count = stream_value_count,
     .walk = walk,
     .encode = stream_codec_encode,
     .has_packed_strings = true,
+    .compared = compared,
     .debug_digest = debug_digest,
     .empty = SPAN_LITERAL(""),
     .add = add,

@@ -34,9 +34,6 @@ enum {
 
 extern const struct type stream_type;
 
-/* The part of an element's value that is equal on all nodes: replicas do not learn when a consumer
- * asks for entries and gets none, and a payload numbers the releases anew. */
-struct span stream_type_compared(struct span name, struct span value);
 /* Whether the element of this name is one of those that stream_needs_8_8() is about. */
 bool stream_type_is_of_8_8(struct span name);
 

@@ -69,7 +69,7 @@ static bool fits(const struct place *place, const struct effect *effect) {
     if (place->cell == NULL) {
         return effect->kind != EFFECT_KEY_MOVE;
     }
-    uint8_t types = effect_kind_find(effect->kind)->types;
+    uint32_t types = effect_kind_find(effect->kind)->types;
     return types == 0 || (types >> value_type_of(table_cell_element(*place->cell)) & 1) != 0;
 }
 
