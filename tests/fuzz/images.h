@@ -20,6 +20,10 @@ static inline void images_load(struct store *store, struct span bytes, bool puts
         ASSERT(loaded == IMAGE_DONE || loaded == IMAGE_DAMAGED || loaded == IMAGE_NO_MEMORY);
     }
     ASSERT(status == IMAGE_END || status == IMAGE_DAMAGED);
+    struct buffer report = BUFFER_EMPTY;
+    bool is_unknown = image_report_escape(&reader, &report);
+    ASSERT(!is_unknown || status == IMAGE_DAMAGED);
+    buffer_free(&report);
 }
 
 #endif

@@ -2,6 +2,7 @@
  * one with commands for that, see queue_commands.h. */
 #include "tests/integration/nodes.h"
 #include "tests/integration/replicas.h"
+#include "tests/integration/test_servers.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -288,18 +289,6 @@ START_TEST(a_slot_that_moves_serves_where_it_goes_and_sends_others_there) {
 }
 END_TEST
 
-/* The server for this stands beside this program. */
-static void choose_server(void) {
-    static char path[4096];
-    const char *program = getenv("TARN_SERVER");
-    const char *name = program == NULL ? NULL : strrchr(program, '/');
-    if (name != NULL) {
-        snprintf(path, sizeof(path), "%.*s/tests/integration/queue_server", (int)(name - program),
-                 program);
-        setenv("TARN_SERVER", path, 1);
-    }
-}
-
 int main(void) {
     const TTest *tests[] = {
         who_waits_is_seen_and_killed_and_ends_with_the_server,
@@ -308,6 +297,6 @@ int main(void) {
         failover_sends_those_who_wait_to_the_new_primary,
         a_slot_that_moves_serves_where_it_goes_and_sends_others_there,
     };
-    choose_server();
+    test_server_choose("queue_server");
     return unit_run(server_suite("waiting", tests, UNIT_COUNT(tests)));
 }

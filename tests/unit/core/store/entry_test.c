@@ -12,8 +12,10 @@ static const int64_t expiries[] = {ENTRY_NO_EXPIRY,         0,
                                    ENTRY_NEAR_FIRST_MS - 1, ENTRY_NEAR_FIRST_MS,
                                    INT64_C(1800000000123),  ENTRY_NEAR_LAST_MS,
                                    ENTRY_NEAR_LAST_MS + 1,  INT64_MAX};
-static const enum entry_kind kinds[] = {ENTRY_BYTES, ENTRY_INTEGER, ENTRY_BLOCK, ENTRY_HASH_PACK,
-                                        ENTRY_HASH_TABLE};
+static const enum entry_kind kinds[] = {
+    ENTRY_BYTES,          ENTRY_INTEGER,      ENTRY_BLOCK,
+    ENTRY_HASH_PACK,      ENTRY_HASH_TABLE,   ENTRY_EXPIRING_PACK,
+    ENTRY_EXPIRING_LARGE, ENTRY_KINDS_DIRECT, ENTRY_KINDS - 1};
 
 #define LENGTH_MAX 100000
 #define ACCESS 0xabcdef
@@ -49,7 +51,7 @@ static struct entry_plan plan_of(const struct fixture *fixture, enum entry_kind 
                                  size_t key_length, size_t value_length, int64_t expiry_ms) {
     struct entry_plan plan = {
         .kind = kind,
-        .is_raw = value_length % 2 == 1,
+        .is_raw = kind <= ENTRY_BLOCK && value_length % 2 == 1,
         .expiry_ms = expiry_ms,
         .access = ACCESS,
         .key = span_of(fixture->key, key_length),
@@ -74,7 +76,7 @@ static struct entry_plan plan_draw(struct fixture *fixture, size_t key_length) {
 
 static void check(const struct entry *entry, const struct entry_plan *plan) {
     ck_assert_int_eq(entry_kind(entry), plan->kind);
-    ck_assert(entry_has(entry, ENTRY_FLAG_RAW) == plan->is_raw);
+    ck_assert(entry_is_raw(entry) == plan->is_raw);
     ck_assert_int_eq(entry_expiry(entry), plan->expiry_ms);
     ck_assert_uint_eq(entry_access(entry), plan->access);
     ck_assert(span_equal(entry_key(entry), plan->key));
@@ -243,9 +245,9 @@ END_TEST
 START_TEST(entry_keeps_what_fits_of_its_content_when_it_is_resized) {
     struct fixture fixture;
     fixture_open(&fixture);
-    for (size_t i = 0; i < UNIT_COUNT(key_lengths); i++) {
-        struct entry_plan plan =
-            plan_of(&fixture, ENTRY_HASH_PACK, key_lengths[i], 10, expiries[i]);
+    for (size_t i = 0; i < 2 * UNIT_COUNT(key_lengths); i++) {
+        enum entry_kind kind = i % 2 == 0 ? ENTRY_HASH_PACK : ENTRY_KINDS - 2;
+        struct entry_plan plan = plan_of(&fixture, kind, key_lengths[i / 2], 10, expiries[i / 2]);
         struct entry *entry = entry_new(&fixture.heap, &plan);
         for (int k = 0; k < 500; k++) {
             size_t before = plan.value.length;
