@@ -10,12 +10,10 @@
 
 #include <stdint.h>
 
-#define XXH_INLINE_ALL
-#pragma GCC diagnostic push
-#pragma GCC diagnostic ignored "-Wconversion"
-#pragma GCC diagnostic ignored "-Wshadow"
+/* hash.c compiles the library once, under names that no shared library has. */
+#define XXH_NAMESPACE tarn_
+#define XXH_STATIC_LINKING_ONLY
 #include <xxhash.h>
-#pragma GCC diagnostic pop
 
 /* The 64-bit hash of a key or field under the node's secret. */
 static inline uint64_t hash_bytes(struct span bytes, uint64_t secret) {
