@@ -108,7 +108,7 @@ static void form_shard(const struct server *nodes) {
 
 /* Makes the names and their folder. False: the test cannot run here. */
 static bool names_make(struct named *named, enum naming naming) {
-    if (SEEDS_PART != 1) {
+    if (server_is_sanitized()) {
         unit_skip("sanitizers want to be loaded first");
         return false;
     }

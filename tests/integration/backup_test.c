@@ -358,7 +358,7 @@ START_TEST(copy_of_the_whole_folder_starts) {
 }
 END_TEST
 
-#define KILLS SEEDS_OF(30)
+#define KILLS SERVER_SHARE(30)
 
 START_TEST(server_that_is_killed_while_it_saves_starts_again_with_all_data) {
     struct server server = server_start(server_worker_options[_i], NULL);

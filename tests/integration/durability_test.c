@@ -13,10 +13,10 @@
 #include <sysexits.h>
 
 #define KEYS 1000
-#define BIG_STRING_BYTES ((size_t)50 * 1024 * 1024 / SEEDS_PART)
-#define BIG_HASH_FIELDS (100000 / SEEDS_PART)
+#define BIG_STRING_BYTES SERVER_SHARE((size_t)50 * 1024 * 1024)
+#define BIG_HASH_FIELDS SERVER_SHARE(100000)
 /* Enough to be seen while it is loaded. */
-#define MUCH (500000 / SEEDS_PART)
+#define MUCH SERVER_SHARE(500000)
 #define PIPELINE 1000
 /* To catch a server that is loading. */
 #define ATTEMPTS 20

@@ -1,7 +1,7 @@
 /* tarn-snapshot export, beside the program that TARN_SERVER names: how much memory it takes where
  * all data is in one slot. */
 #include "core/store/hash/hash_value.h"
-#include "tests/simulation/seeds.h"
+#include "tests/integration/sanitized.h"
 #include "tests/unit/core/execute/tailed_snapshot.h"
 
 #include <fcntl.h>
@@ -140,5 +140,5 @@ int main(void) {
         export_takes_little_memory_if_all_of_it_changed_while_it_was_saved,
     };
     /* A sanitizer needs many times the memory itself. */
-    return unit_run(unit_suite("export", tests, SEEDS_PART == 1 ? UNIT_COUNT(tests) : 0));
+    return unit_run(unit_suite("export", tests, server_is_sanitized() ? 0 : UNIT_COUNT(tests)));
 }

@@ -8,7 +8,7 @@
 #include "node/worker/worker.h"
 #include "tests/integration/replicas.h"
 
-#define ELEMENTS (1000000 / SEEDS_PART)
+#define ELEMENTS SERVER_SHARE(1000000)
 #define AT_ONCE 100
 /* What a piece has more than its bound: an element, or all of a bucket or a leaf. */
 #define PIECE_MORE_BYTES ((uint64_t)64 * 1024)
@@ -115,7 +115,7 @@ static void grow(const struct stage *stage) {
 static void change(const struct stage *stage, int number) {
     for (size_t i = 0; i < UNIT_COUNT(stage->row->changes); i++) {
         redisAppendCommand(stage->client, stage->row->changes[i], stage->key,
-                           (int)((unsigned)number * 7919U % (ELEMENTS / 2)));
+                           (int)((unsigned)number * 7919U % (unsigned)(ELEMENTS / 2)));
     }
     read_numbers(stage->client, (int)UNIT_COUNT(stage->row->changes));
 }

@@ -8,11 +8,7 @@
 #include "tests/power/power.h"
 
 /* A sanitizer's library wants to be loaded before all others, which the recorder would be. */
-#ifdef TARN_SANITIZED
-#define HAS_RECORDER false
-#else
-#define HAS_RECORDER true
-#endif
+#define HAS_RECORDER (!server_is_sanitized())
 
 #define ROUNDS 10
 #define SYNC_US 5000

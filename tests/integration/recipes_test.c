@@ -7,11 +7,7 @@
 
 /* ---- a leaderboard ---- */
 
-#ifdef TARN_SANITIZED
-#define PLAYERS 50000
-#else
-#define PLAYERS 1000000
-#endif
+#define PLAYERS (server_is_sanitized() ? 50000 : 1000000)
 #define PLAYERS_AT_ONCE 1000
 #define ROUNDS 2000
 #define NAME_BYTES 16

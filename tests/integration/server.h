@@ -13,8 +13,8 @@
 #ifndef TARN_TESTS_INTEGRATION_SERVER_H
 #define TARN_TESTS_INTEGRATION_SERVER_H
 
+#include "tests/integration/sanitized.h"
 #include "tests/integration/workers.h"
-#include "tests/simulation/seeds.h"
 #include "tests/unit/unit.h"
 
 #include <arpa/inet.h>
@@ -474,7 +474,7 @@ static inline void expect_soon(redisContext *client, const char *wanted, const c
 /* Each test of a suite runs with each of these, by its loop variable _i; with a sanitizer, where
  * each takes several times as long, with the last one, which does all that one worker does. */
 static const char *const server_worker_options[] = {"--workers 1", "--workers 3"};
-#define SERVER_WORKER_OPTIONS_FROM (SEEDS_PART == 1 ? 0 : 1)
+#define SERVER_WORKER_OPTIONS_FROM (server_is_sanitized() ? 1 : 0)
 
 static inline Suite *server_suite(const char *name, const TTest *const *tests, size_t count) {
     Suite *suite = suite_create(name);

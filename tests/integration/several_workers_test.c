@@ -3,7 +3,7 @@
 #include "tests/integration/replicas.h"
 
 #define PAIRS 8 /* of keys; with four stores, the keys of most pairs lie in two */
-#define ROUNDS (240 / SEEDS_PART)
+#define ROUNDS SERVER_SHARE(240)
 #define WRITES_AT_ONCE 20
 #define READS_AT_ONCE 10
 #define RENAMES_AT_ONCE 1000

@@ -19,7 +19,7 @@
 #include "tests/integration/soak_operators.h"
 #include "tests/integration/variables.h"
 
-#define ROUNDS_DEFAULT (SEEDS_PART == 1 ? 6 : 2)
+#define ROUNDS_DEFAULT (server_is_sanitized() ? 2 : 6)
 #define ROUND_SECONDS_MAX 60.0
 #define RECORDERS (2 * SOAK_NODES)
 #define FAULT_GAP_MS_MIN 300

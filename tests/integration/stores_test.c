@@ -20,9 +20,10 @@
 #define PLAYERS (2 * WORKERS) /* on the primary */
 #define READERS 2             /* on the replica */
 #define ROUNDS 4
-#define ROUND_STEPS (SEEDS_PART == 1 ? 6000 : 1500)
-#define BALLAST_KEYS SEEDS_OF(20000) /* so that a snapshot lasts for many commands */
-#define PUSHES SEEDS_OF(3000)        /* of one client */
+#define ROUND_STEPS (server_is_sanitized() ? 1500 : 6000)
+#define BALLAST_KEYS SERVER_SHARE(20000) /* so that a snapshot lasts for many commands */
+#define PUSHES_MAX 3000                  /* of one client */
+#define PUSHES SERVER_SHARE(PUSHES_MAX)
 
 static uint64_t seed_read(void) {
     const char *seed = getenv("TARN_CRASH_SEED");
@@ -161,7 +162,7 @@ END_TEST
  * and LPUSH and RPUSH have different events. So the replies tell which events must come. */
 struct lists {
     char keys[ACTOR_KEYS][ACTOR_KEY_BYTES];
-    char sides[ACTOR_KEYS][WORKERS * PUSHES]; /* of each push, 'l' or 'r' */
+    char sides[ACTOR_KEYS][WORKERS * PUSHES_MAX]; /* of each push, 'l' or 'r' */
 };
 
 struct pusher {
@@ -172,7 +173,7 @@ struct pusher {
 };
 
 #define BURST 5 /* pushes that are sent together */
-_Static_assert(PUSHES % BURST == 0, "a client sends whole bursts");
+_Static_assert(PUSHES_MAX / 10 % BURST == 0, "a client sends whole bursts");
 
 static redisReply *reply_read(redisContext *link) {
     redisReply *reply = NULL;
@@ -181,7 +182,7 @@ static redisReply *reply_read(redisContext *link) {
     return reply;
 }
 
-static void push_note(char sides[WORKERS * PUSHES], const redisReply *length, char side) {
+static void push_note(char sides[WORKERS * PUSHES_MAX], const redisReply *length, char side) {
     ck_assert(length->integer >= 1 && length->integer <= (long long)WORKERS * PUSHES);
     ck_assert_int_eq(sides[length->integer - 1], 0);
     sides[length->integer - 1] = side;

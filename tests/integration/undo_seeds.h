@@ -13,7 +13,7 @@
 #include "tests/integration/server.h"
 #include "tests/integration/variables.h"
 
-#define UNDO_ROUNDS_DEFAULT (SEEDS_PART == 1 ? 6 : 2)
+#define UNDO_ROUNDS_DEFAULT (server_is_sanitized() ? 2 : 6)
 
 /* Of the test that runs. Check gives a test no arguments. */
 static struct {
