@@ -17,7 +17,7 @@ libbase_a_SOURCES =
 libcore_a_SOURCES =
 libtools_a_SOURCES =
 libnode_a_SOURCES =
-SYSTEM_LIBS = $(EV_LIBS) $(JEMALLOC_LIBS) $(LZ4_LIBS) $(CRYPTO_LIBS) $(LUA_LIBS) -lm
+SYSTEM_LIBS = $(EV_LIBS) $(JEMALLOC_LIBS) $(LZ4_LIBS) $(CRYPTO_LIBS) $(LUA_LAYOUT) $(LUA_LIBS) -lm
 
 include src/base/sources.am
 include src/base/structures/sources.am
@@ -46,6 +46,10 @@ include src/node/replication/sources.am
 include src/node/undo/sources.am
 include src/node/cluster/sources.am
 include src/node/server/sources.am
+
+# Checksums and compression share nothing between threads, but they read each byte alone, and would take
+# a third of the thread sanitizer's time. It still sees the copies that bring the bytes there.
+src/base/hash/%.o src/base/lzf.o: TARN_CFLAGS += -fno-sanitize=thread
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.
@@ -93,6 +97,7 @@ endif
 # Build the programs of one stage of utils/test, and say where they are.
 unit-tests: $(unit_tests)
 integration-tests: $(integration_tests) $(bin_PROGRAMS)
+test-servers: $(test_servers)
 print-unit-tests:
 	@echo $(unit_tests)
 print-integration-tests:
@@ -107,14 +112,14 @@ FUZZ_MAIN = $(top_srcdir)/tests/fuzz/replay.c
 FUZZERS = $$(cd $(top_srcdir)/tests/fuzz && ls *.c | grep -vx replay.c | sed 's/\.c$$//')
 fuzzers: $(LAYERS)
 	@$(MKDIR_P) tests/fuzz
-	@printf '%s\n' $(FUZZERS) | xargs -P $${JOBS:-2} -I '{}' sh -c 'echo "  FUZZER   {}" && \
+	@printf '%s\n' $(FUZZERS) | xargs -P $${JOBS:-$$(nproc)} -I '{}' sh -c 'echo "  FUZZER   {}" && \
 		$(CC) $(DEFS) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) \
 			-o tests/fuzz/{} $(top_srcdir)/tests/fuzz/{}.c $(FUZZ_MAIN) $(LAYERS) $(SYSTEM_LIBS) \
 			$(LIBS)'
 clean-local:
 	rm -rf tests/fuzz
 
-.PHONY: unit-tests integration-tests print-unit-tests print-integration-tests fuzzers
+.PHONY: unit-tests integration-tests test-servers print-unit-tests print-integration-tests fuzzers
 
 # The systemd unit, its user, and what belongs to that one; with the folders of this installation.
 systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf

@@ -67,8 +67,8 @@ saved_LIBS=$LIBS
 lua_archive=`AS_ECHO(["$LUA_LIBS"]) | sed 's/-l\(lua@<:@^ @:>@*\)/-l:lib\1.a/g'`
 CPPFLAGS="$CPPFLAGS $LUA_CFLAGS -I$srcdir/src"
 for layout in "-Wl,-T,$srcdir/src/base/interpreter/lua.ld" ""; do
-    lua_with_table="-Wl,--wrap=luaS_newlstr -Wl,-u,__wrap_luaS_newlstr $layout $lua_archive"
-    LIBS="$lua_with_table $saved_LIBS -lm"
+    lua_with_table="-Wl,--wrap=luaS_newlstr -Wl,-u,__wrap_luaS_newlstr $lua_archive"
+    LIBS="$layout $lua_with_table $saved_LIBS -lm"
     AC_RUN_IFELSE([AC_LANG_SOURCE([[
 #include "base/hash/hash.c"
 #include "base/interpreter/string_table.c"
@@ -85,6 +85,7 @@ LIBS=$saved_LIBS
 AC_MSG_RESULT([$hashes_strings])
 AS_IF([test "x$hashes_strings" = xyes], [
     LUA_LIBS=$lua_with_table
+    AC_SUBST([LUA_LAYOUT], [$layout])
     AC_DEFINE([TARN_HASHES_STRINGS], [1], [Long strings of Lua are in src/base/interpreter/string_table.c.])
 ], [AC_MSG_WARN([scripts that read thousands of long strings which are nearly alike will be slow:
     only a static library of Lua 5.1 can be mended, such as Debian's liblua5.1.a])])

@@ -8,6 +8,8 @@ from __future__ import annotations
 import functools
 import os
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parent.parent
@@ -68,6 +70,17 @@ def all_sources() -> list[str]:
             folders[:] = [name for name in folders if name not in NOT_SOURCES]
             found += [os.path.relpath(os.path.join(folder, name), TOP) for name in files]
     return sorted(path for path in found if language(path))
+
+
+def changed_files() -> list[str]:
+    """The files that differ from the last commit, and the files that git does not know yet."""
+    found = []
+    for command in (["diff", "--name-only", "HEAD"], ["ls-files", "--others", "--exclude-standard"]):
+        done = subprocess.run(["git", *command, "-z"], cwd=TOP, check=False, stdout=subprocess.PIPE)
+        if done.returncode != 0:
+            sys.exit("git cannot tell which files have changed")
+        found += os.fsdecode(done.stdout).split("\0")[:-1]
+    return found
 
 
 @functools.lru_cache(maxsize=None)
