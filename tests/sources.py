@@ -53,6 +53,9 @@ def text(path: str) -> str:
 
 def language(path: str) -> str:
     """The language of a source file, or "". A script without a suffix is known by its first line."""
+    if path.endswith(".js"):
+        # A folder with a tsconfig.json has its own check: tests/page/run.
+        return "" if text(str(Path(path).with_name("tsconfig.json"))) else "javascript"
     if "." in Path(path).name:
         return SUFFIXES.get(Path(path).suffix, "")
     first = text(path).partition("\n")[0]
@@ -90,6 +93,9 @@ def includes(path: str) -> frozenset[str]:
         imports = " ".join(re.findall(r"^\s*(?:from|import) (?:[^(\n]*\([^)]*|.*)", text(path), flags=re.MULTILINE))
         words = set(re.findall(r"\w+", imports))
         return frozenset(other for other in all_sources() if other.endswith(".py") and Path(other).stem in words)
+    if language(path) == "javascript":
+        required = re.findall(r"require\('\./(\w+)'\)", text(path))
+        return frozenset(str(Path(path).with_name(f"{name}.js")) for name in required)
     names = re.findall(r'^\s*#\s*include "(.*)"', text(path), flags=re.MULTILINE)
     places = ("src", "", os.path.dirname(path))
     return frozenset(file for name in names for place in places if text(file := os.path.join(place, name)))

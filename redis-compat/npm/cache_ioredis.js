@@ -11,7 +11,7 @@ async function connect(port, values, opened) {
     client.on('error', () => {});
     opened.push(client);
   }
-  subscriber.on('messageBuffer', (channel, keys) => {
+  subscriber.on('messageBuffer', (_channel, keys) => {
     (keys || [...values.keys()]).forEach((key) => values.delete(key.toString()));
   });
   const id = await subscriber.client('ID');
@@ -48,7 +48,7 @@ serve(async (ports) => {
       }
       const answer = { values: [], hits: 0 };
       for (const key of keys) {
-        answer.hits += values.has(key);
+        answer.hits += Number(values.has(key));
         const value = values.get(key) || fetch(nodes, key);
         values.set(key, value);
         answer.values.push(await value);

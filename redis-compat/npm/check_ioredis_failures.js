@@ -10,7 +10,7 @@ const client = new Cluster([{ host: '127.0.0.1', port: Number(process.argv[2]) }
 });
 client.on('error', () => {});
 
-const command = (key, ...args) => client.call(...args);
+const command = (_key, ...args) => client.call(...args);
 run(client, command, 'io', process.argv.slice(3)).then(() => process.exit(0), (error) => {
   console.error(error);
   process.exit(1);

@@ -17,7 +17,7 @@ const pause = (ms) => new Promise((done) => { setTimeout(done, ms); });
 // A promise that fails when the other one takes too long, as applications do it.
 function within(promise, ms) {
   let timer;
-  const late = new Promise((done, fail) => {
+  const late = new Promise((_done, fail) => {
     timer = setTimeout(() => fail(new Error('no answer in time')), ms);
   });
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
