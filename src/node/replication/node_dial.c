@@ -73,13 +73,14 @@ void node_dial_hang_up(struct node_dial *dial) {
 /* ---- logging in ---- */
 
 void node_dial_send(struct node_dial *dial, const char *const *words) {
+    struct buffer *out = &dial->stream->out;
     size_t count = 0;
     while (words[count] != NULL) {
         count++;
     }
-    resp_command_begin(&dial->stream->out, count);
+    resp_command_begin(out, count);
     for (size_t i = 0; i < count; i++) {
-        resp_command_argument(&dial->stream->out, span_of_string(words[i]));
+        resp_command_argument(out, span_of_string(words[i]));
     }
 }
 
