@@ -1,15 +1,12 @@
-#define _GNU_SOURCE 1
-
 #include "base/io/background.h"
 
 #include "base/assertion.h"
 #include "base/io/mailbox.h"
-#include "base/io/signals.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -25,7 +22,7 @@ struct background {
     atomic_size_t pending;
     atomic_bool is_stopping;
     sem_t arrived; /* one post each time that the mailbox ceased to be empty */
-    pthread_t thread;
+    struct thread thread;
 };
 
 static void wait_for(sem_t *semaphore) {
@@ -47,7 +44,7 @@ static void run_jobs(struct background *background) {
     }
 }
 
-static void *background_main(void *argument) {
+static void background_main(void *argument) {
     struct background *background = argument;
     bool is_stopping;
     do {
@@ -56,26 +53,16 @@ static void *background_main(void *argument) {
         is_stopping = atomic_load(&background->is_stopping);
         run_jobs(background);
     } while (!is_stopping);
-    return NULL;
 }
 
-/* Starts the thread that runs the jobs. Returns 0 or an error number. */
-static int start_thread(struct background *background, const char *name) {
-    int error = signals_start_thread(&background->thread, background_main, background);
-    if (error == 0) {
-        pthread_setname_np(background->thread, name);
-    }
-    return error;
-}
-
-struct background *background_new(const char *name) {
+struct background *background_new(void) {
     struct background *background = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*background));
     mailbox_init(&background->jobs);
     atomic_init(&background->pending, 0);
     atomic_init(&background->is_stopping, false);
     int result = sem_init(&background->arrived, 0, 0);
     ASSERT(result == 0);
-    int error = start_thread(background, name);
+    int error = thread_start(&background->thread, THREAD_BACKGROUND, background_main, background);
     if (error != 0) {
         sem_destroy(&background->arrived);
         memory_free(background);
@@ -88,7 +75,7 @@ struct background *background_new(const char *name) {
 void background_free(struct background *background) {
     atomic_store(&background->is_stopping, true);
     sem_post(&background->arrived);
-    pthread_join(background->thread, NULL);
+    thread_join(&background->thread);
     ASSERT(mailbox_is_empty(&background->jobs));
     sem_destroy(&background->arrived);
     memory_free(background);

@@ -15,9 +15,8 @@ struct background;
 
 typedef void (*background_function)(void *context);
 
-/* Starts the thread, with all signals blocked. name: at most 15 bytes, what top and gdb show. NULL
- * with errno: the system gives no thread. */
-struct background *background_new(const char *name);
+/* Starts the thread. NULL with errno: the system gives no thread. */
+struct background *background_new(void);
 /* Runs all that was submitted, ends the thread. Nobody may submit any more, but jobs themselves. */
 void background_free(struct background *background);
 

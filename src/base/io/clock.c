@@ -1,6 +1,7 @@
 #include "base/io/clock.h"
 
 #include "base/assertion.h"
+#include "base/io/mutex.h"
 
 #include <errno.h>
 #include <time.h>
@@ -48,13 +49,16 @@ void clock_condition_init(pthread_cond_t *condition) {
     pthread_condattr_destroy(&attributes);
 }
 
-bool clock_condition_wait(pthread_cond_t *condition, pthread_mutex_t *mutex, int64_t until_us) {
+bool clock_condition_wait(pthread_cond_t *condition, struct mutex *mutex, int64_t until_us) {
     if (until_us == INT64_MAX) {
-        pthread_cond_wait(condition, mutex);
+        mutex_wait(condition, mutex);
         return true;
     }
+    if (TARN_CHECKS) {
+        mutex_check_wait(mutex);
+    }
     struct timespec until = {.tv_sec = until_us / 1000000, .tv_nsec = until_us % 1000000 * 1000};
-    return pthread_cond_timedwait(condition, mutex, &until) != ETIMEDOUT;
+    return pthread_cond_timedwait(condition, &mutex->pthread, &until) != ETIMEDOUT;
 }
 
 int64_t clock_boot_ms(void) {

@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct mutex;
+
 /* Since 1970 (CLOCK_REALTIME). What expiry times and TIME speak; may jump in both directions. */
 int64_t clock_wall_ms(void);
 int64_t clock_wall_us(void);
@@ -21,9 +23,9 @@ int64_t clock_coarse_us(void);
 /* A condition variable for waits with a time limit. The limit is by clock_monotonic_us(), so a wall
  * clock that is set back makes no wait longer. */
 void clock_condition_init(pthread_cond_t *condition);
-/* pthread_cond_wait() until until_us at the latest; INT64_MAX is no limit. False: the time is
+/* mutex_wait() until until_us at the latest; INT64_MAX is no limit. False: the time is
  * over. */
-bool clock_condition_wait(pthread_cond_t *condition, pthread_mutex_t *mutex, int64_t until_us);
+bool clock_condition_wait(pthread_cond_t *condition, struct mutex *mutex, int64_t until_us);
 
 /* As monotonic, but goes on during a suspend (CLOCK_BOOTTIME). Leases are measured with
  * machine_clock.h, which notices pauses of a virtual machine, too. */

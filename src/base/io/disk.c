@@ -4,13 +4,13 @@
 
 #include "base/assertion.h"
 #include "base/io/files.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -26,7 +26,7 @@ struct disk_file {
 
 struct folder {
     int fd;
-    pthread_mutex_t lock_mutex;
+    struct mutex lock_mutex;
     int lock_fd; /* -1: not claimed */
 };
 
@@ -241,7 +241,7 @@ static int lock_take(const struct folder *folder) {
 static int folder_lock(void *context) {
     struct folder *folder = context;
     int status = 0;
-    pthread_mutex_lock(&folder->lock_mutex);
+    mutex_lock(&folder->lock_mutex);
     if (folder->lock_fd < 0) {
         int fd = lock_take(folder);
         if (fd < 0) {
@@ -250,7 +250,7 @@ static int folder_lock(void *context) {
             folder->lock_fd = fd;
         }
     }
-    pthread_mutex_unlock(&folder->lock_mutex);
+    mutex_unlock(&folder->lock_mutex);
     return status;
 }
 
@@ -273,7 +273,7 @@ static void open_folder(struct disk *disk, int fd) {
     struct folder *folder = memory_alloc(sizeof(*folder));
     folder->fd = fd;
     folder->lock_fd = -1;
-    pthread_mutex_init(&folder->lock_mutex, NULL);
+    mutex_init(&folder->lock_mutex, MUTEX_FOLDER_LOCK);
     *disk = (struct disk){
         .context = folder,
         .open = file_open,
@@ -344,7 +344,7 @@ static void folder_end(void *context) {
         close(folder->lock_fd);
     }
     close(folder->fd);
-    pthread_mutex_destroy(&folder->lock_mutex);
+    mutex_destroy(&folder->lock_mutex);
     memory_free(folder);
 }
 

@@ -2,18 +2,17 @@
 
 #include "base/io/lookup.h"
 
-#include "base/assertion.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 
 #include <errno.h>
 #include <netdb.h>
-#include <pthread.h>
 
 struct lookup {
     struct loop *loop;
 
-    pthread_mutex_t mutex;  /* of what follows */
+    struct mutex mutex;     /* of what follows */
     struct attempt *wanted; /* the attempt whose result counts, or NULL */
     int references;         /* one for the owner, and one for each thread */
     bool has_result;
@@ -22,6 +21,7 @@ struct lookup {
 
 /* Belongs to its thread. */
 struct attempt {
+    struct thread thread;
     struct lookup *lookup;
     char *host;
     bool connects; /* with the fields that follow */
@@ -32,10 +32,11 @@ struct attempt {
 
 /* Drops one reference and unlocks the mutex. The last reference frees the lookup. */
 static void release(struct lookup *lookup) {
+    ASSERT_HELD(&lookup->mutex);
     const bool is_last = --lookup->references == 0;
-    pthread_mutex_unlock(&lookup->mutex);
+    mutex_unlock(&lookup->mutex);
     if (is_last) {
-        pthread_mutex_destroy(&lookup->mutex);
+        mutex_destroy(&lookup->mutex);
         memory_free(lookup);
     }
 }
@@ -75,7 +76,7 @@ static void connect_to_host(const struct attempt *attempt, struct lookup_result 
     result->failure = result->fd < 0 ? reason : NULL;
 }
 
-static void *attempt_main(void *context) {
+static void attempt_main(void *context) {
     struct attempt *attempt = context;
     struct lookup *lookup = attempt->lookup;
     struct lookup_result result = {.fd = -1};
@@ -84,7 +85,7 @@ static void *attempt_main(void *context) {
     } else {
         find_addresses(attempt->host, &result);
     }
-    pthread_mutex_lock(&lookup->mutex);
+    mutex_lock(&lookup->mutex);
     if (lookup->wanted == attempt) {
         lookup->wanted = NULL;
         lookup->result = result;
@@ -98,7 +99,6 @@ static void *attempt_main(void *context) {
     }
     release(lookup);
     attempt_free(attempt);
-    return NULL;
 }
 
 /* ---- the owner ---- */
@@ -106,15 +106,14 @@ static void *attempt_main(void *context) {
 struct lookup *lookup_new(struct loop *loop) {
     struct lookup *lookup = memory_alloc(sizeof(*lookup));
     *lookup = (struct lookup){.loop = loop, .references = 1};
-    int failed = pthread_mutex_init(&lookup->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&lookup->mutex, MUTEX_LOOKUP);
     return lookup;
 }
 
 void lookup_free(struct lookup *lookup) {
     if (lookup != NULL) {
         lookup_give_up(lookup);
-        pthread_mutex_lock(&lookup->mutex);
+        mutex_lock(&lookup->mutex);
         release(lookup);
     }
 }
@@ -124,28 +123,26 @@ static int start(struct lookup *lookup, const struct attempt *plan) {
     struct attempt *attempt = memory_copy(plan, sizeof(*plan));
     attempt->lookup = lookup;
     lookup_give_up(lookup);
-    pthread_mutex_lock(&lookup->mutex);
-    pthread_t thread;
+    mutex_lock(&lookup->mutex);
     const int error = lookup->references > LOOKUP_THREADS_MAX
                           ? EAGAIN
-                          : signals_start_thread(&thread, attempt_main, attempt);
+                          : thread_start(&attempt->thread, THREAD_LOOKUP, attempt_main, attempt);
     if (error == 0) {
-        pthread_detach(thread);
         lookup->wanted = attempt;
         lookup->references++;
     } else {
         attempt_free(attempt);
     }
-    pthread_mutex_unlock(&lookup->mutex);
+    mutex_unlock(&lookup->mutex);
     return error;
 }
 
 void lookup_addresses(struct lookup *lookup, const char *name) {
     if (start(lookup, &(struct attempt){.host = memory_copy_string(name)}) != 0) {
-        pthread_mutex_lock(&lookup->mutex);
+        mutex_lock(&lookup->mutex);
         lookup->result = (struct lookup_result){.fd = -1, .failure = "the system gives no thread"};
         lookup->has_result = true;
-        pthread_mutex_unlock(&lookup->mutex);
+        mutex_unlock(&lookup->mutex);
     }
 }
 
@@ -160,22 +157,22 @@ int lookup_connect(struct lookup *lookup, const struct network_connect_options *
 }
 
 bool lookup_take(struct lookup *lookup, struct lookup_result *result) {
-    pthread_mutex_lock(&lookup->mutex);
+    mutex_lock(&lookup->mutex);
     const bool has_result = lookup->has_result;
     if (has_result) {
         *result = lookup->result;
         lookup->has_result = false;
     }
-    pthread_mutex_unlock(&lookup->mutex);
+    mutex_unlock(&lookup->mutex);
     return has_result;
 }
 
 void lookup_give_up(struct lookup *lookup) {
-    pthread_mutex_lock(&lookup->mutex);
+    mutex_lock(&lookup->mutex);
     if (lookup->has_result && lookup->result.fd >= 0) {
         network_close(lookup->result.fd);
     }
     lookup->has_result = false;
     lookup->wanted = NULL;
-    pthread_mutex_unlock(&lookup->mutex);
+    mutex_unlock(&lookup->mutex);
 }

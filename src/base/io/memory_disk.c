@@ -1,19 +1,19 @@
 #include "base/io/memory_disk.h"
 
 #include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 #include "base/list.h"
 #include "base/memory.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/uio.h>
 
 struct memory_disk {
-    pthread_mutex_t mutex; /* of names, references, sizes and tables of blocks; not of content */
-    struct list files;     /* that have a name */
+    struct mutex mutex; /* of names, references, sizes and tables of blocks; not of content */
+    struct list files;  /* that have a name */
     atomic_size_t bytes;
 };
 
@@ -31,6 +31,7 @@ struct disk_file {
 /* ---- names; with the mutex ---- */
 
 static struct disk_file *find(const struct memory_disk *disk, const char *name) {
+    ASSERT_HELD(&disk->mutex);
     LIST_FOR_EACH(link, &disk->files) {
         struct disk_file *file = LIST_ENTRY(link, struct disk_file, link);
         if (strcmp(file->name, name) == 0) {
@@ -61,6 +62,7 @@ static void unname(struct disk_file *file) {
 }
 
 static struct disk_file *file_new(struct memory_disk *disk, const char *name) {
+    ASSERT_HELD(&disk->mutex);
     struct disk_file *file = memory_alloc_zeroed(sizeof(*file));
     file->disk = disk;
     file->references = 1;
@@ -72,7 +74,7 @@ static struct disk_file *file_new(struct memory_disk *disk, const char *name) {
 
 static struct disk_file *file_open(void *context, const char *name, bool create, int *error) {
     struct memory_disk *disk = context;
-    pthread_mutex_lock(&disk->mutex);
+    mutex_lock(&disk->mutex);
     struct disk_file *file = find(disk, name);
     if (file == NULL && create) {
         file = file_new(disk, name);
@@ -83,20 +85,20 @@ static struct disk_file *file_open(void *context, const char *name, bool create,
     if (file != NULL) {
         file->references++;
     }
-    pthread_mutex_unlock(&disk->mutex);
+    mutex_unlock(&disk->mutex);
     return file;
 }
 
 static void file_close(struct disk_file *file) {
     struct memory_disk *disk = file->disk;
-    pthread_mutex_lock(&disk->mutex);
+    mutex_lock(&disk->mutex);
     release(file);
-    pthread_mutex_unlock(&disk->mutex);
+    mutex_unlock(&disk->mutex);
 }
 
 static int folder_rename(void *context, const char *from, const char *to) {
     struct memory_disk *disk = context;
-    pthread_mutex_lock(&disk->mutex);
+    mutex_lock(&disk->mutex);
     struct disk_file *file = find(disk, from);
     struct disk_file *old = find(disk, to);
     if (file != NULL && old != file) {
@@ -106,18 +108,18 @@ static int folder_rename(void *context, const char *from, const char *to) {
         ASSERT(strlen(to) < sizeof(file->name));
         memcpy(file->name, to, strlen(to) + 1);
     }
-    pthread_mutex_unlock(&disk->mutex);
+    mutex_unlock(&disk->mutex);
     return file == NULL ? -ENOENT : 0;
 }
 
 static int folder_remove(void *context, const char *name) {
     struct memory_disk *disk = context;
-    pthread_mutex_lock(&disk->mutex);
+    mutex_lock(&disk->mutex);
     struct disk_file *file = find(disk, name);
     if (file != NULL) {
         unname(file);
     }
-    pthread_mutex_unlock(&disk->mutex);
+    mutex_unlock(&disk->mutex);
     return file == NULL ? -ENOENT : 0;
 }
 
@@ -126,7 +128,7 @@ static int folder_list(void *context, disk_found found, void *found_context) {
     struct memory_disk *disk = context;
     char(*names)[DISK_NAME_BYTES_MAX] = NULL;
     size_t count = 0;
-    pthread_mutex_lock(&disk->mutex);
+    mutex_lock(&disk->mutex);
     LIST_FOR_EACH(link, &disk->files) {
         const struct disk_file *file = LIST_ENTRY(link, struct disk_file, link);
         if (file->name[0] != '.') {
@@ -134,7 +136,7 @@ static int folder_list(void *context, disk_found found, void *found_context) {
             memcpy(names[count++], file->name, sizeof(file->name));
         }
     }
-    pthread_mutex_unlock(&disk->mutex);
+    mutex_unlock(&disk->mutex);
     for (size_t i = 0; i < count; i++) {
         found(found_context, names[i]);
     }
@@ -151,6 +153,7 @@ static int folder_settled(void *context) {
 
 /* With the mutex. */
 static void blocks_reserve(struct disk_file *file, uint64_t size) {
+    ASSERT_HELD(&file->disk->mutex);
     size_t wanted = (size_t)((size + MEMORY_DISK_BLOCK_BYTES - 1) / MEMORY_DISK_BLOCK_BYTES);
     if (wanted > file->blocks_capacity) {
         size_t doubled = file->blocks_capacity * 2;
@@ -166,10 +169,10 @@ static void blocks_reserve(struct disk_file *file, uint64_t size) {
 /* The place of an offset that is reserved, and how many bytes its block has from there on. */
 static char *place_of(struct disk_file *file, uint64_t offset, size_t *room) {
     size_t inside = (size_t)(offset % MEMORY_DISK_BLOCK_BYTES);
-    pthread_mutex_lock(&file->disk->mutex);
+    mutex_lock(&file->disk->mutex);
     ASSERT(offset / MEMORY_DISK_BLOCK_BYTES < file->blocks_count);
     char *block = file->blocks[offset / MEMORY_DISK_BLOCK_BYTES];
-    pthread_mutex_unlock(&file->disk->mutex);
+    mutex_unlock(&file->disk->mutex);
     *room = MEMORY_DISK_BLOCK_BYTES - inside;
     return block + inside;
 }
@@ -191,25 +194,25 @@ static void put(struct disk_file *file, const char *bytes, size_t length, uint64
 
 /* Room up to the size; what was never written before `offset` reads as zeros. */
 static void reach(struct disk_file *file, uint64_t size, uint64_t offset) {
-    pthread_mutex_lock(&file->disk->mutex);
+    mutex_lock(&file->disk->mutex);
     uint64_t before = file->size;
     blocks_reserve(file, size);
-    pthread_mutex_unlock(&file->disk->mutex);
+    mutex_unlock(&file->disk->mutex);
     if (offset > before) {
         put(file, NULL, (size_t)(offset - before), before);
     }
 }
 
 static void set_size(struct disk_file *file, uint64_t size) {
-    pthread_mutex_lock(&file->disk->mutex);
+    mutex_lock(&file->disk->mutex);
     file->size = size;
-    pthread_mutex_unlock(&file->disk->mutex);
+    mutex_unlock(&file->disk->mutex);
 }
 
 static int64_t file_size(struct disk_file *file) {
-    pthread_mutex_lock(&file->disk->mutex);
+    mutex_lock(&file->disk->mutex);
     uint64_t size = file->size;
-    pthread_mutex_unlock(&file->disk->mutex);
+    mutex_unlock(&file->disk->mutex);
     return (int64_t)size;
 }
 
@@ -257,10 +260,10 @@ static int file_allocate(struct disk_file *file, uint64_t size) {
 
 static int file_truncate(struct disk_file *file, uint64_t size) {
     reach(file, size, size);
-    pthread_mutex_lock(&file->disk->mutex);
+    mutex_lock(&file->disk->mutex);
     blocks_release(file, (size_t)((size + MEMORY_DISK_BLOCK_BYTES - 1) / MEMORY_DISK_BLOCK_BYTES));
     file->size = size;
-    pthread_mutex_unlock(&file->disk->mutex);
+    mutex_unlock(&file->disk->mutex);
     return 0;
 }
 
@@ -269,8 +272,7 @@ static int file_truncate(struct disk_file *file, uint64_t size) {
 void memory_disk_open(struct disk *disk) {
     struct memory_disk *memory = memory_alloc_zeroed(sizeof(*memory));
     list_init(&memory->files);
-    int failed = pthread_mutex_init(&memory->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&memory->mutex, MUTEX_MEMORY_DISK);
     *disk = (struct disk){
         .context = memory,
         .open = file_open,
@@ -295,7 +297,7 @@ void memory_disk_close(struct disk *disk) {
         unname(LIST_ENTRY(memory->files.next, struct disk_file, link));
     }
     ASSERT(atomic_load(&memory->bytes) == 0);
-    pthread_mutex_destroy(&memory->mutex);
+    mutex_destroy(&memory->mutex);
     memory_free(memory);
     disk->context = NULL;
 }

@@ -7,6 +7,7 @@
 
 #include <execinfo.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stddef.h>
@@ -67,17 +68,6 @@ void signals_block_all(void) {
         sigdelset(&set, crash_signals[i]);
     }
     pthread_sigmask(SIG_SETMASK, &set, NULL);
-}
-
-/* A new thread inherits the mask of its creator. */
-int signals_start_thread(pthread_t *thread, void *(*run)(void *context), void *context) {
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = pthread_create(thread, NULL, run, context);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return error;
 }
 
 static int wait_for(const sigset_t *set, uint64_t timeout_ms) {

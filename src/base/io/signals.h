@@ -11,7 +11,6 @@
 #ifndef TARN_IO_SIGNALS_H
 #define TARN_IO_SIGNALS_H
 
-#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -19,12 +18,8 @@
  * reap children when the process has the number 1, since orphans end up there. */
 void signals_init(void);
 
-/* Blocks every signal, crashes excepted, in the calling thread: for threads that libraries might
- * signal. Threads started after signals_init() need it only to be sure. */
+/* Blocks every signal, crashes excepted, in the calling thread. thread_start() calls it. */
 void signals_block_all(void);
-
-/* Starts a thread that has all signals blocked. Returns 0, or the error of pthread_create(). */
-int signals_start_thread(pthread_t *thread, void *(*run)(void *context), void *context);
 
 /* Waits for one of the signals blocked by signals_init(). Its number, or 0 after timeout_ms
  * (UINT64_MAX: never). */

@@ -18,6 +18,8 @@
 #ifndef TARN_OPLOG_ENGINE_H
 #define TARN_OPLOG_ENGINE_H
 
+#include "base/io/mutex.h"
+#include "base/io/thread.h"
 #include "base/list.h"
 #include "core/oplog/oplog.h"
 
@@ -60,12 +62,12 @@ struct pending_turn {
 
 struct oplog {
     struct oplog_plan plan;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t writer_wake;
     pthread_cond_t syncer_wake;
     pthread_cond_t settled; /* synced further, or an error came */
-    pthread_t writer;
-    pthread_t syncer;
+    struct thread writer;
+    struct thread syncer;
     bool is_stopping;
 
     struct history_origin origin;  /* of what is appended */
@@ -159,12 +161,12 @@ void writer_written(struct oplog *oplog, size_t count, int status);
 int writer_begin(struct oplog *oplog);
 /* With the mutex, which is let go meanwhile. False: nothing to do. */
 bool writer_step(struct oplog *oplog);
-void *writer_main(void *oplog);
+void writer_main(void *oplog);
 
 /* syncer.c */
 
 bool syncer_step(struct oplog *oplog); /* as writer_step() */
-void *syncer_main(void *oplog);
+void syncer_main(void *oplog);
 
 /* oplog.c */
 

@@ -1,11 +1,10 @@
-#define _GNU_SOURCE 1
-
 #include "core/oplog/oplog.h"
 
 #include "base/assertion.h"
 #include "base/io/clock.h"
 #include "base/io/files.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/oplog/engine.h"
@@ -43,9 +42,10 @@ bool oplog_error_update(struct oplog *oplog) {
 }
 
 void oplog_tell_progress(struct oplog *oplog) {
-    pthread_mutex_unlock(&oplog->mutex);
+    ASSERT_HELD(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     oplog->plan.progress(oplog->plan.context);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
 }
 
 /* ---- appending ---- */
@@ -62,6 +62,7 @@ static bool may_write_directly(const struct oplog *oplog, const struct held_fram
 /* With the mutex: gives the frame its place in the order. */
 static struct held_frame *append_pending(struct oplog *oplog, struct oplog_batch *batch,
                                          struct frame_header *header) {
+    ASSERT_HELD(&oplog->mutex);
     struct held_frame *frame = held_frame_take(oplog);
     struct oplog_batch room = frame->content;
     frame->content = *batch;
@@ -84,14 +85,15 @@ static struct held_frame *append_pending(struct oplog *oplog, struct oplog_batch
  * behind it. */
 static uint64_t append_unlock(struct oplog *oplog, struct oplog_batch *batch,
                               struct frame_header *header) {
+    ASSERT_HELD(&oplog->mutex);
     bool is_news = false;
     struct held_frame *frame = append_pending(oplog, batch, header);
     uint64_t end = held_frame_end(frame);
     if (may_write_directly(oplog, frame)) {
         oplog->is_writing = true;
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         int status = writer_write_frames(oplog, oplog->file, oplog->file_first, &frame->link, 1);
-        pthread_mutex_lock(&oplog->mutex);
+        mutex_lock(&oplog->mutex);
         oplog->is_writing = false;
         writer_written(oplog, 1, status);
         is_news = oplog_error_update(oplog);
@@ -99,7 +101,7 @@ static uint64_t append_unlock(struct oplog *oplog, struct oplog_batch *batch,
         oplog->appends_handed_over++;
         pthread_cond_signal(&oplog->writer_wake);
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     if (is_news) {
         oplog->plan.progress(oplog->plan.context);
     }
@@ -147,7 +149,7 @@ uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t ti
     pad(oplog, batch);
     struct frame_header header = header_of(batch, time_ms);
     ASSERT(header.length > 0);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     header.time_ms = time_of(time_ms);
     if (UNLIKELY(oplog_batch_bytes(&oplog->open) != 0)) {
         struct frame_header earlier = header_of(&oplog->open, header.time_ms);
@@ -158,19 +160,19 @@ uint64_t oplog_append(struct oplog *oplog, struct oplog_batch *batch, int64_t ti
 
 uint64_t oplog_add(struct oplog *oplog, struct oplog_batch *batch) {
     pad(oplog, batch);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog_batch_move(&oplog->open, batch);
     uint64_t position = atomic_load_explicit(&oplog->end, memory_order_relaxed) +
                         OPLOG_FRAME_HEADER_BYTES + oplog_batch_bytes(&oplog->open);
     atomic_store_explicit(&oplog->added, position, memory_order_release);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return position;
 }
 
 void oplog_seal(struct oplog *oplog, int64_t time_ms) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     if (oplog_batch_bytes(&oplog->open) == 0) {
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         return;
     }
     struct frame_header header = header_of(&oplog->open, time_of(time_ms));
@@ -186,9 +188,9 @@ enum oplog_received oplog_append_frame(struct oplog *oplog,
         (received->has_checksum && received->checksum != header.checksum)) {
         return OPLOG_NOT_CONTENT;
     }
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     if (received->position != atomic_load_explicit(&oplog->end, memory_order_relaxed)) {
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         return OPLOG_NOT_AT_END;
     }
     append_unlock(oplog, batch, &header);
@@ -200,6 +202,7 @@ enum oplog_received oplog_append_frame(struct oplog *oplog,
 /* With the mutex. A log that begins at 0 counts as whole without a snapshot. So data that only a
  * snapshot can have begins behind it. */
 static void leave_beginning(struct oplog *oplog, struct history_origin *origin) {
+    ASSERT_HELD(&oplog->mutex);
     if (origin->is_unrelated && origin->begin == 0) {
         origin->begin = 1;
         atomic_store(&oplog->end, 1);
@@ -209,6 +212,7 @@ static void leave_beginning(struct oplog *oplog, struct history_origin *origin) 
 
 /* With the mutex. */
 static void turn_push(struct oplog *oplog, const struct history_origin *origin) {
+    ASSERT_HELD(&oplog->mutex);
     struct pending_turn *turn = memory_alloc(sizeof(*turn));
     turn->origin = *origin;
     leave_beginning(oplog, &turn->origin);
@@ -228,7 +232,7 @@ static void turn_push(struct oplog *oplog, const struct history_origin *origin) 
 
 enum oplog_received oplog_turn(struct oplog *oplog, const struct history_origin *origin) {
     enum oplog_received answer = OPLOG_RECEIVED;
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     if (!history_equal(&origin->parent, &oplog->origin.history) ||
         origin->history.epoch <= oplog->origin.history.epoch ||
         origin->history.epoch == UINT64_MAX) {
@@ -238,12 +242,12 @@ enum oplog_received oplog_turn(struct oplog *oplog, const struct history_origin 
     } else {
         turn_push(oplog, origin);
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return answer;
 }
 
 static struct history_origin turn_to_child(struct oplog *oplog, bool is_unrelated) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     struct history_origin origin = {
         .history = history_fork(&oplog->origin.history),
         .parent = oplog->origin.history,
@@ -252,7 +256,7 @@ static struct history_origin turn_to_child(struct oplog *oplog, bool is_unrelate
     };
     turn_push(oplog, &origin);
     origin.begin = oplog->origin.begin;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return origin;
 }
 
@@ -265,9 +269,9 @@ struct history_origin oplog_part(struct oplog *oplog) {
 }
 
 struct history_origin oplog_origin(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     struct history_origin origin = oplog->origin;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return origin;
 }
 
@@ -295,7 +299,7 @@ static void copy_content(const struct oplog_batch *batch, struct buffer *content
 bool oplog_read_held(struct oplog *oplog, uint64_t position, struct buffer *content,
                      struct oplog_frame *frame) {
     buffer_clear(content);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     const struct held_frame *held = find_held(&oplog->unsynced, position);
     held = held != NULL ? held : find_held(&oplog->pending, position);
     if (held != NULL) {
@@ -305,7 +309,7 @@ bool oplog_read_held(struct oplog *oplog, uint64_t position, struct buffer *cont
                                       .end = held_frame_end(held),
                                       .time_ms = held->time_ms};
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return held != NULL;
 }
 
@@ -365,20 +369,15 @@ static void conditions_init(struct oplog *oplog) {
     clock_condition_init(&oplog->syncer_wake);
     clock_condition_init(&oplog->settled);
     /* Workers take it for a moment while they have stores: a short spin is cheaper than a sleep. */
-    pthread_mutexattr_t spins;
-    pthread_mutexattr_init(&spins);
-    pthread_mutexattr_settype(&spins, PTHREAD_MUTEX_ADAPTIVE_NP);
-    pthread_mutex_init(&oplog->mutex, &spins);
-    pthread_mutexattr_destroy(&spins);
+    mutex_init_spinning(&oplog->mutex, MUTEX_OPLOG);
 }
 
 /* Starts the threads that write and sync the log. */
 static void threads_start(struct oplog *oplog) {
-    int error = signals_start_thread(&oplog->writer, writer_main, oplog);
-    error = error != 0 ? error : signals_start_thread(&oplog->syncer, syncer_main, oplog);
+    int error = thread_start(&oplog->writer, THREAD_LOG_WRITER, writer_main, oplog);
+    error =
+        error != 0 ? error : thread_start(&oplog->syncer, THREAD_LOG_SYNCER, syncer_main, oplog);
     ASSERT(error == 0);
-    pthread_setname_np(oplog->writer, "log-writer");
-    pthread_setname_np(oplog->syncer, "log-syncer");
 }
 
 static void state_init(struct oplog *oplog) {
@@ -429,27 +428,27 @@ struct oplog *oplog_open(const struct oplog_plan *plan, int *error) {
 /* ---- closing ---- */
 
 static void threads_stop(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_stopping = true;
     pthread_cond_signal(&oplog->writer_wake);
     pthread_cond_signal(&oplog->syncer_wake);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     if (!oplog->plan.is_stepwise) {
-        pthread_join(oplog->writer, NULL);
-        pthread_join(oplog->syncer, NULL);
+        thread_join(&oplog->writer);
+        thread_join(&oplog->syncer);
     }
 }
 
 /* Writes and syncs what is left, until all is done or something fails. */
 static int finish(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t failures_max = oplog->failures + 1;
     while (oplog->failures < failures_max && (writer_step(oplog) || syncer_step(oplog))) {
     }
     bool is_done =
         atomic_load(&oplog->synced) == atomic_load(&oplog->end) && list_is_empty(&oplog->turns);
     int status = is_done ? 0 : -(oplog->last_error != 0 ? oplog->last_error : EIO);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return status;
 }
 
@@ -488,7 +487,7 @@ int oplog_close(struct oplog *oplog) {
     held_frames_free(&oplog->pending);
     held_frames_free(&oplog->unsynced);
     held_frames_free(&oplog->spare);
-    pthread_mutex_destroy(&oplog->mutex);
+    mutex_destroy(&oplog->mutex);
     pthread_cond_destroy(&oplog->writer_wake);
     pthread_cond_destroy(&oplog->syncer_wake);
     pthread_cond_destroy(&oplog->settled);
@@ -529,15 +528,15 @@ int oplog_error(const struct oplog *oplog) {
 }
 
 void oplog_expect_room(struct oplog *oplog, bool is_expected) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->expects_room = is_expected;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
 }
 
 bool oplog_lacks_room(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     bool lacks_room = file_lacks_room(oplog->write_error);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return lacks_room;
 }
 
@@ -560,6 +559,7 @@ static uint64_t first_position(const struct oplog *oplog) {
 
 /* With the mutex. */
 static uint64_t unwritten_bytes(const struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     uint64_t bytes = atomic_load(&oplog->next_room);
     if (oplog->file != NULL) {
         uint64_t used = segment_offset(oplog->file_first, atomic_load(&oplog->written));
@@ -569,22 +569,22 @@ static uint64_t unwritten_bytes(const struct oplog *oplog) {
 }
 
 uint64_t oplog_disk_bytes(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t bytes = atomic_load(&oplog->written) - first_position(oplog) +
                      oplog->segments_count * OPLOG_SEGMENT_HEADER_BYTES + unwritten_bytes(oplog);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return bytes;
 }
 
 uint64_t oplog_unwritten_bytes(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t bytes = unwritten_bytes(oplog);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return bytes;
 }
 
 void oplog_figures_read(struct oplog *oplog, struct oplog_figures *figures) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t segments = oplog->segments_count;
     *figures = (struct oplog_figures){
         .start = first_position(oplog),
@@ -606,57 +606,58 @@ void oplog_figures_read(struct oplog *oplog, struct oplog_figures *figures) {
         .last_error = oplog->last_error,
     };
     figures->size_bytes = figures->written - figures->start + segments * OPLOG_SEGMENT_HEADER_BYTES;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
 }
 
 /* ---- asking for more ---- */
 
 void oplog_set_sync(struct oplog *oplog, enum oplog_sync sync) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     atomic_store(&oplog->sync, (int)sync);
     pthread_cond_signal(&oplog->syncer_wake);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     oplog->plan.progress(oplog->plan.context);
 }
 
 bool oplog_set_segment_bytes(struct oplog *oplog, uint64_t bytes) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     bool is_new = atomic_exchange(&oplog->segment_bytes, bytes) != bytes;
     if (is_new) {
         oplog->must_fit = true;
         pthread_cond_signal(&oplog->writer_wake);
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return is_new;
 }
 
 void oplog_renew(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->must_renew = segment_is_full(oplog, atomic_load(&oplog->written));
     pthread_cond_signal(&oplog->writer_wake);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
 }
 
 /* With the mutex: all frames before the position, and all turns up to it. */
 static bool is_durable(const struct oplog *oplog, uint64_t position) {
+    ASSERT_HELD(&oplog->mutex);
     return atomic_load(&oplog->synced) >= position &&
            (list_is_empty(&oplog->turns) ||
             LIST_ENTRY(oplog->turns.next, struct pending_turn, link)->origin.begin > position);
 }
 
 void oplog_sync_soon(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t wanted = atomic_load(&oplog->end);
     if (oplog->sync_wanted < wanted) {
         oplog->sync_wanted = wanted;
     }
     pthread_cond_signal(&oplog->writer_wake);
     pthread_cond_signal(&oplog->syncer_wake);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
 }
 
 int oplog_sync_wait(struct oplog *oplog) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     uint64_t wanted = atomic_load(&oplog->end);
     if (oplog->sync_wanted < wanted) {
         oplog->sync_wanted = wanted;
@@ -668,11 +669,11 @@ int oplog_sync_wait(struct oplog *oplog) {
         } else {
             pthread_cond_signal(&oplog->writer_wake);
             pthread_cond_signal(&oplog->syncer_wake);
-            pthread_cond_wait(&oplog->settled, &oplog->mutex);
+            mutex_wait(&oplog->settled, &oplog->mutex);
         }
     }
     int status = is_durable(oplog, wanted) ? 0 : -atomic_load(&oplog->error);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return status;
 }
 
@@ -696,7 +697,7 @@ static bool is_before(const struct segment_record *record, uint64_t position) {
 /* Takes the oldest record, if it may go. */
 static struct segment_record *trim_take(struct oplog *oplog, uint64_t position) {
     struct segment_record *oldest = NULL;
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     struct list *first = oplog->segments.next;
     if (first->next != &oplog->segments &&
         is_before(LIST_ENTRY(first, struct segment_record, link), position) &&
@@ -705,7 +706,7 @@ static struct segment_record *trim_take(struct oplog *oplog, uint64_t position) 
         list_remove(first);
         oplog->segments_count--;
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return oldest;
 }
 
@@ -722,10 +723,10 @@ int oplog_trim(struct oplog *oplog, uint64_t position) {
         bool is_removed = status == 0;
         status = status != 0 ? status : disk->sync_names(disk->context);
         if (!is_removed) {
-            pthread_mutex_lock(&oplog->mutex);
+            mutex_lock(&oplog->mutex);
             list_push_front(&oplog->segments, &record->link);
             oplog->segments_count++;
-            pthread_mutex_unlock(&oplog->mutex);
+            mutex_unlock(&oplog->mutex);
         } else {
             memory_free(record);
             removed++;
@@ -741,7 +742,7 @@ int oplog_trim(struct oplog *oplog, uint64_t position) {
 static bool uncache_take(struct oplog *oplog, uint64_t position, char name[SEGMENT_NAME_BYTES]) {
     struct segment_record *found = NULL;
     bool is_taken = false;
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     LIST_FOR_EACH(link, &oplog->segments) {
         struct segment_record *record = LIST_ENTRY(link, struct segment_record, link);
         if (found != NULL) {
@@ -754,7 +755,7 @@ static bool uncache_take(struct oplog *oplog, uint64_t position, char name[SEGME
         found->is_uncached = true;
         segment_name_write(name, found->name);
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return is_taken;
 }
 
@@ -767,7 +768,7 @@ void oplog_uncache(struct oplog *oplog, uint64_t position) {
 }
 
 struct oplog_segment *oplog_segments(struct oplog *oplog, size_t *count) {
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     struct oplog_segment *segments =
         memory_alloc(oplog->segments_count * sizeof(struct oplog_segment));
     *count = 0;
@@ -776,7 +777,7 @@ struct oplog_segment *oplog_segments(struct oplog *oplog, size_t *count) {
         segments[(*count)++] =
             (struct oplog_segment){.first = record->name.first, .time_ms = record->time_ms};
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return segments;
 }
 
@@ -784,16 +785,16 @@ struct oplog_segment *oplog_segments(struct oplog *oplog, size_t *count) {
 
 bool oplog_step_write(struct oplog *oplog) {
     ASSERT(oplog->plan.is_stepwise);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     bool has_done = writer_step(oplog);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return has_done;
 }
 
 bool oplog_step_sync(struct oplog *oplog) {
     ASSERT(oplog->plan.is_stepwise);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     bool has_done = syncer_step(oplog);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return has_done;
 }

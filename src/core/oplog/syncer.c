@@ -1,7 +1,6 @@
 #include "core/oplog/engine.h"
 
 #include "base/io/clock.h"
-#include "base/io/signals.h"
 #include "base/logger.h"
 #include "base/memory.h"
 
@@ -51,6 +50,7 @@ static int sync_files(struct oplog *oplog, struct sync_work *work) {
 /* With the mutex, which is let go while buffers are freed. These count as the log's memory until
  * then: it would seem to be data otherwise, and maxmemory would evict keys at each sync. */
 static void sync_succeeded(struct oplog *oplog, const struct sync_work *work) {
+    ASSERT_HELD(&oplog->mutex);
     uint64_t target = work->target;
     struct list frames;
     list_init(&frames);
@@ -73,13 +73,13 @@ static void sync_succeeded(struct oplog *oplog, const struct sync_work *work) {
     if (work->file != NULL) {
         oplog->durable_first = work->file_first;
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     held_frames_clear(&frames);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     held_frames_keep(oplog, &frames, bytes);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     held_frames_free(&frames);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->synced_bytes = 0;
 }
 
@@ -98,6 +98,7 @@ static void sync_failed(struct oplog *oplog, int status) {
 }
 
 bool syncer_step(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     struct sync_work work = {
         .target = atomic_load_explicit(&oplog->written, memory_order_relaxed),
         .file = oplog->file,
@@ -114,10 +115,10 @@ bool syncer_step(struct oplog *oplog) {
     oplog->names_changed = false;
     oplog->is_syncing = true;
     oplog->sync_began_us = clock_monotonic_us();
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     int status = sync_files(oplog, &work);
     int64_t took_us = clock_monotonic_us() - oplog->sync_began_us;
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_syncing = false;
     oplog->syncs_delayed += took_us > (int64_t)OPLOG_SYNC_PERIOD_MS * 1000;
     if (status == 0) {
@@ -136,6 +137,7 @@ bool syncer_step(struct oplog *oplog) {
 
 /* When the next sync is due. With the mutex. */
 static int64_t due_us(const struct oplog *oplog, int64_t now_us) {
+    ASSERT_HELD(&oplog->mutex);
     uint64_t synced = atomic_load_explicit(&oplog->synced, memory_order_relaxed);
     bool is_all_synced = atomic_load_explicit(&oplog->written, memory_order_relaxed) == synced;
     if (oplog->must_rebuild) {
@@ -161,10 +163,9 @@ static int64_t due_us(const struct oplog *oplog, int64_t now_us) {
     return next_us > now_us ? next_us : now_us + (int64_t)OPLOG_SYNC_PERIOD_MS * 1000;
 }
 
-void *syncer_main(void *context) {
+void syncer_main(void *context) {
     struct oplog *oplog = context;
-    signals_block_all();
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     while (!oplog->is_stopping) {
         int64_t now_us = clock_monotonic_us();
         int64_t until_us = due_us(oplog, now_us);
@@ -174,6 +175,5 @@ void *syncer_main(void *context) {
             clock_condition_wait(&oplog->syncer_wake, &oplog->mutex, until_us);
         }
     }
-    pthread_mutex_unlock(&oplog->mutex);
-    return NULL;
+    mutex_unlock(&oplog->mutex);
 }

@@ -6,7 +6,6 @@
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/io/own_file.h"
-#include "base/io/signals.h"
 #include "base/logger.h"
 #include "base/memory.h"
 
@@ -184,7 +183,8 @@ static int next_rename(const struct oplog *oplog, const struct history_origin *o
     return disk->rename(disk->context, NEXT_SEGMENT_NAME, name);
 }
 
-/* With the mutex: the next file, which has its name now, is the one to write to. */
+/* The next file, which has its name now, is the one to write to. With the mutex, or while the log
+ * is being opened. */
 static void next_enter(struct oplog *oplog, uint64_t first) {
     oplog->file = oplog->next_file;
     oplog->file_first = first;
@@ -252,6 +252,7 @@ static void segment_leave(struct oplog *oplog) {
 /* The oldest segment that begins behind `first`. The newer ones go on where the new one is left,
  * until it is their turn: whenever the process ends, all is there. With the mutex. */
 static struct segment_record *superseded_find(const struct oplog *oplog, uint64_t first) {
+    ASSERT_HELD(&oplog->mutex);
     LIST_FOR_EACH(link, &oplog->segments) {
         struct segment_record *record = LIST_ENTRY(link, struct segment_record, link);
         if (record->name.first > first) {
@@ -265,14 +266,14 @@ static struct segment_record *superseded_find(const struct oplog *oplog, uint64_
 static int superseded_remove(struct oplog *oplog, uint64_t first) {
     const struct disk *disk = oplog->plan.disk;
     int status = 0;
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     for (struct segment_record *record;
          status == 0 && (record = superseded_find(oplog, first)) != NULL;) {
         char name[SEGMENT_NAME_BYTES];
         segment_name_write(name, record->name);
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         status = disk->remove(disk->context, name);
-        pthread_mutex_lock(&oplog->mutex);
+        mutex_lock(&oplog->mutex);
         if (status == 0 || status == -ENOENT) {
             status = 0;
             list_remove(&record->link);
@@ -280,7 +281,7 @@ static int superseded_remove(struct oplog *oplog, uint64_t first) {
             memory_free(record);
         }
     }
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     return status;
 }
 
@@ -316,12 +317,13 @@ static void files_drop(struct oplog *oplog) {
 
 /* With the mutex, which is let go meanwhile: a new segment for all that no sync has covered. */
 static void rebuild(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     oplog->is_writing = true;
     files_drop(oplog);
     uint64_t first = atomic_load(&oplog->synced);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     int status = rewrite_unsynced(oplog, first);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_writing = false;
     if (status != 0) {
         if (oplog->next_file != NULL) {
@@ -359,12 +361,13 @@ static bool turn_is_due(const struct oplog *oplog) {
 
 /* With the mutex, which is let go meanwhile. */
 static void turn_enter(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     struct pending_turn *turn = LIST_ENTRY(oplog->turns.next, struct pending_turn, link);
     const struct history_origin *origin = &turn->origin;
     oplog->is_writing = true;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     int status = next_begin_durably(oplog, origin, origin->begin);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_writing = false;
     if (status != 0) {
         if (oplog->next_file != NULL) {
@@ -403,6 +406,7 @@ static uint64_t position_max(const struct oplog *oplog) {
 
 /* With the mutex, which is let go meanwhile: one write of what is pending. */
 static void write_pending(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     oplog->is_writing = true;
     uint64_t first = LIST_ENTRY(oplog->pending.next, struct held_frame, link)->position;
     if (oplog->file != NULL && segment_is_full(oplog, first)) {
@@ -410,9 +414,9 @@ static void write_pending(struct oplog *oplog) {
     }
     int status = 0;
     if (oplog->file == NULL) {
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         status = next_begin(oplog, first);
-        pthread_mutex_lock(&oplog->mutex);
+        mutex_lock(&oplog->mutex);
         if (status == 0) {
             next_enter(oplog, first);
         }
@@ -421,9 +425,9 @@ static void write_pending(struct oplog *oplog) {
     if (status == 0) {
         struct list *link = oplog->pending.next;
         count = frames_at_once(&oplog->pending, link, position_max(oplog));
-        pthread_mutex_unlock(&oplog->mutex);
+        mutex_unlock(&oplog->mutex);
         status = writer_write_frames(oplog, oplog->file, oplog->file_first, link, count);
-        pthread_mutex_lock(&oplog->mutex);
+        mutex_lock(&oplog->mutex);
     }
     oplog->is_writing = false;
     writer_written(oplog, count, status);
@@ -431,11 +435,11 @@ static void write_pending(struct oplog *oplog) {
 
 static void make_next_ahead(struct oplog *oplog) {
     oplog->next_was_tried = true;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     struct disk_file *file = NULL;
     uint64_t room = 0;
     int status = next_make(oplog, &file, &room);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->next_file = file;
     atomic_store(&oplog->next_room, room);
     if (status != 0) {
@@ -455,6 +459,7 @@ static void room_cut(const struct oplog *oplog, struct disk_file *file, uint64_t
 
 /* With the mutex, which is let go meanwhile. */
 static void room_fit(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     uint64_t size = OPLOG_SEGMENT_HEADER_BYTES +
                     atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed);
     uint64_t used = segment_offset(oplog->file_first,
@@ -463,10 +468,10 @@ static void room_fit(struct oplog *oplog) {
     uint64_t next_room = atomic_load(&oplog->next_room);
     oplog->must_fit = false;
     oplog->is_writing = true;
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     room_cut(oplog, oplog->file, &file_room, used > size ? used : size);
     room_cut(oplog, oplog->next_file, &next_room, size);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_writing = false;
     oplog->file_room = file_room;
     atomic_store(&oplog->next_room, next_room);
@@ -480,13 +485,14 @@ static bool renew_is_due(const struct oplog *oplog) {
 
 /* With the mutex, which is let go meanwhile. */
 static void renew(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     uint64_t first = atomic_load_explicit(&oplog->written, memory_order_relaxed);
     oplog->must_renew = false;
     oplog->is_writing = true;
     segment_leave(oplog);
-    pthread_mutex_unlock(&oplog->mutex);
+    mutex_unlock(&oplog->mutex);
     int status = next_begin(oplog, first);
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     oplog->is_writing = false;
     if (status == 0) {
         next_enter(oplog, first);
@@ -497,6 +503,7 @@ static void renew(struct oplog *oplog) {
 }
 
 bool writer_step(struct oplog *oplog) {
+    ASSERT_HELD(&oplog->mutex);
     if (oplog->is_writing) {
         return false;
     }
@@ -526,17 +533,15 @@ bool writer_step(struct oplog *oplog) {
     return true;
 }
 
-void *writer_main(void *context) {
+void writer_main(void *context) {
     struct oplog *oplog = context;
-    signals_block_all();
-    pthread_mutex_lock(&oplog->mutex);
+    mutex_lock(&oplog->mutex);
     while (!oplog->is_stopping) {
         if (oplog->write_error != 0 && clock_monotonic_us() < oplog->retry_at_us) {
             clock_condition_wait(&oplog->writer_wake, &oplog->mutex, oplog->retry_at_us);
         } else if (!writer_step(oplog)) {
-            pthread_cond_wait(&oplog->writer_wake, &oplog->mutex);
+            mutex_wait(&oplog->writer_wake, &oplog->mutex);
         }
     }
-    pthread_mutex_unlock(&oplog->mutex);
-    return NULL;
+    mutex_unlock(&oplog->mutex);
 }

@@ -1,6 +1,7 @@
 #include "core/replication/quorum.h"
 
 #include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 
 #include <string.h>
 
@@ -14,8 +15,7 @@ static void forget_lacking(struct quorum *quorum) {
 
 void quorum_init(struct quorum *quorum, void (*progress)(void *context), void *context) {
     memset(quorum, 0, sizeof(*quorum));
-    int failed = pthread_mutex_init(&quorum->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&quorum->mutex, MUTEX_QUORUM);
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
         atomic_init(&quorum->heard_ms[i], QUORUM_NEVER_HEARD);
     }
@@ -96,6 +96,7 @@ static bool publish_columns(struct quorum_columns *places, const struct columns 
 
 /* With the mutex. True: something has changed. */
 static bool publish(struct quorum *quorum) {
+    ASSERT_HELD(&quorum->mutex);
     struct columns columns;
     columns_sort(quorum, true, &columns);
     bool has_changed = publish_columns(&quorum->of_peers, &columns);
@@ -114,8 +115,9 @@ static bool publish(struct quorum *quorum) {
 
 /* With the mutex, of which it lets go. */
 static void tell(struct quorum *quorum) {
+    ASSERT_HELD(&quorum->mutex);
     bool has_changed = publish(quorum);
-    pthread_mutex_unlock(&quorum->mutex);
+    mutex_unlock(&quorum->mutex);
     if (has_changed && quorum->progress != NULL) {
         quorum->progress(quorum->context);
     }
@@ -123,14 +125,14 @@ static void tell(struct quorum *quorum) {
 
 void quorum_report(struct quorum *quorum, uint32_t member, const struct quorum_member *state) {
     ASSERT(member < QUORUM_MEMBERS_MAX);
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     quorum->members[member] = *state;
     tell(quorum);
 }
 
 void quorum_set_peers(struct quorum *quorum, const unsigned char (*peers)[QUORUM_NODE_ID_BYTES],
                       uint32_t count) {
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     quorum->has_peers = true;
     quorum->peers_count = count < QUORUM_MEMBERS_MAX ? count : QUORUM_MEMBERS_MAX;
     if (quorum->peers_count > 0) {
@@ -141,18 +143,19 @@ void quorum_set_peers(struct quorum *quorum, const unsigned char (*peers)[QUORUM
 
 void quorum_set_heirs(struct quorum *quorum, const unsigned char (*heirs)[QUORUM_NODE_ID_BYTES],
                       uint32_t count, bool is_known) {
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     quorum->heirs_count = count < QUORUM_MEMBERS_MAX ? count : QUORUM_MEMBERS_MAX;
     if (quorum->heirs_count > 0) {
         memcpy(quorum->heirs, heirs, quorum->heirs_count * sizeof(quorum->heirs[0]));
     }
     atomic_store(&quorum->is_known, is_known);
-    pthread_mutex_unlock(&quorum->mutex);
+    mutex_unlock(&quorum->mutex);
 }
 
 /* With the mutex. Returns what that replica holds, or 0 if it is not connected. */
 static uint64_t position_of(const struct quorum *quorum, const unsigned char *node_id,
                             bool is_synced) {
+    ASSERT_HELD(&quorum->mutex);
     uint64_t most = 0; /* a replica that has connected anew may have two links for a moment */
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
         const struct quorum_member *member = &quorum->members[i];
@@ -167,12 +170,12 @@ static uint64_t position_of(const struct quorum *quorum, const unsigned char *no
 
 uint64_t quorum_kept(struct quorum *quorum, bool is_synced) {
     uint64_t kept = UINT64_MAX;
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     for (uint32_t i = 0; i < quorum->heirs_count; i++) {
         uint64_t position = position_of(quorum, quorum->heirs[i], is_synced);
         kept = position < kept ? position : kept;
     }
-    pthread_mutex_unlock(&quorum->mutex);
+    mutex_unlock(&quorum->mutex);
     return kept;
 }
 
@@ -181,10 +184,10 @@ bool quorum_is_known(const struct quorum *quorum) {
 }
 
 void quorum_set_primary(struct quorum *quorum, bool is_primary) {
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     atomic_store(&quorum->is_replica, !is_primary);
     forget_lacking(quorum); /* Its replicas need a moment to come. */
-    pthread_mutex_unlock(&quorum->mutex);
+    mutex_unlock(&quorum->mutex);
     if (quorum->progress != NULL) {
         quorum->progress(quorum->context);
     }
@@ -221,7 +224,7 @@ void quorum_look(struct quorum *quorum, int64_t now_ms) {
     if (atomic_load(&quorum->reachable) == atomic_load(&quorum->looked_at)) {
         return;
     }
-    pthread_mutex_lock(&quorum->mutex);
+    mutex_lock(&quorum->mutex);
     uint32_t reachable = quorum_reachable(quorum);
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
         if (i < reachable) {
@@ -231,7 +234,7 @@ void quorum_look(struct quorum *quorum, int64_t now_ms) {
         }
     }
     atomic_store(&quorum->looked_at, reachable);
-    pthread_mutex_unlock(&quorum->mutex);
+    mutex_unlock(&quorum->mutex);
 }
 
 int64_t quorum_lacking_ms(const struct quorum *quorum, uint32_t peers) {

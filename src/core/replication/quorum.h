@@ -27,7 +27,8 @@
 #ifndef TARN_REPLICATION_QUORUM_H
 #define TARN_REPLICATION_QUORUM_H
 
-#include <pthread.h>
+#include "base/io/mutex.h"
+
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -57,7 +58,7 @@ struct quorum_columns {
 };
 
 struct quorum {
-    pthread_mutex_t mutex; /* of what is told: members, peers */
+    struct mutex mutex; /* of what is told: members, peers */
     struct quorum_member members[QUORUM_MEMBERS_MAX];
     unsigned char peers[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t peers_count;

@@ -1,7 +1,8 @@
 #include "node/cluster/cluster.h"
 
 #include "base/io/clock.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
@@ -28,7 +29,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sysexits.h>
 
 /* How often the part gets a step, whatever happens. */
@@ -168,7 +168,7 @@ static void state_settle(struct cluster_seat *seat) {
 static void peers_follow(struct cluster_seat *seat, const struct map *before,
                          const struct map *map) {
     struct map_peer *peers = memory_alloc_zeroed(map->nodes_count * sizeof(*peers));
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     for (uint16_t i = 0; before != NULL && i < before->nodes_count && i < seat->peers_count; i++) {
         uint16_t place = map_find(map, before->nodes[i].id);
         if (place != MAP_NOBODY) {
@@ -179,7 +179,7 @@ static void peers_follow(struct cluster_seat *seat, const struct map *before,
     seat->peers = peers;
     seat->peers_map = map;
     seat->peers_count = map->nodes_count;
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }
 
 /* Who is in the map no more, is remembered for a while. */
@@ -437,21 +437,21 @@ static void publication_run(void *context) {
     struct cluster_seat *seat = context;
     struct cluster_publication *publication = &seat->publication;
     unsigned char id[MAP_ID_BYTES];
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     struct map *map = publication->map;
     uint64_t number = publication->number;
     publication->map = NULL;
     memcpy(id, publication->id, MAP_ID_BYTES);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     show(seat, map, id);
     map_return(map);
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     publication->shown = number;
     publication->is_under_way = publication->map != NULL;
     if (publication->is_under_way) {
         stop_post(&seat->server->node, &publication->visit);
     }
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     cluster_published(seat);
 }
 
@@ -462,7 +462,7 @@ void cluster_publish(struct cluster_seat *seat, struct map *map,
         return;
     }
     struct cluster_publication *publication = &seat->publication;
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     map_return(publication->map);
     publication->map = map_borrow(map);
     publication->number++;
@@ -471,17 +471,17 @@ void cluster_publish(struct cluster_seat *seat, struct map *map,
         publication->is_under_way = true;
         stop_post(&seat->server->node, &publication->visit);
     }
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }
 
 void cluster_set_peers(struct cluster_seat *seat, const struct map *map,
                        const struct map_peer *peers) {
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     bool is_shown = seat->peers_map == map;
     if (is_shown) {
         memcpy(seat->peers, peers, seat->peers_count * sizeof(*peers));
     }
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     if (is_shown) {
         atomic_fetch_add(&seat->shown_version, 1);
     }
@@ -490,17 +490,17 @@ void cluster_set_peers(struct cluster_seat *seat, const struct map *map,
 /* ---- INFO ---- */
 
 void cluster_set_figures(struct cluster_seat *seat, const struct cluster_figures *figures) {
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     seat->figures = *figures;
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }
 
 void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *figures) {
     *figures = (struct cluster_figures){.voters = 0};
     if (seat != NULL) {
-        pthread_mutex_lock(&seat->mutex);
+        mutex_lock(&seat->mutex);
         *figures = seat->figures;
-        pthread_mutex_unlock(&seat->mutex);
+        mutex_unlock(&seat->mutex);
     }
 }
 
@@ -551,11 +551,8 @@ static bool open_notes_mark(const struct cluster_seat *seat, bool makes) {
     return file != NULL;
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct cluster_seat *seat = context;
-    prctl(PR_SET_NAME, "cluster");
-    memory_allocate_apart();
-    signals_block_all();
     loop_timer_start(seat->loop, &seat->timer, STEP_PERIOD_MS, STEP_PERIOD_MS, timer_is_due, seat);
     while (!seat->is_stopping) {
         loop_run(seat->loop, LOOP_WAIT_FOREVER);
@@ -569,7 +566,6 @@ static void *thread_main(void *context) {
     }
     cluster_member_end(seat->member);
     loop_timer_stop(seat->loop, &seat->timer);
-    return NULL;
 }
 
 /* ---- lifecycle ---- */
@@ -580,7 +576,7 @@ static struct cluster_seat *seat_new(struct server *server) {
     seat->server = server;
     seat->now_ms = clock_boot_ms();
     list_init(&seat->questions);
-    pthread_mutex_init(&seat->mutex, NULL);
+    mutex_init(&seat->mutex, MUTEX_CLUSTER_SEAT);
     seat->publications = cluster_publications_new(&server->node);
     seat->publication.visit = (struct visit){.run = publication_run, .context = seat};
     seat->face.read_leases = read_leases_new(&server->node, &seat->face.clock);
@@ -647,7 +643,7 @@ fail_after_new:
     cluster_publications_free(seat->publications);
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);
-    pthread_mutex_destroy(&seat->mutex);
+    mutex_destroy(&seat->mutex);
     memory_free(seat);
     return code;
 }
@@ -658,7 +654,7 @@ int cluster_start(struct server *server) {
         return 0;
     }
     seat->is_running = true;
-    int error = pthread_create(&seat->thread, NULL, thread_main, seat);
+    int error = thread_start(&seat->thread, THREAD_CLUSTER, thread_main, seat);
     if (error != 0) {
         seat->is_running = false;
         log_warning("Cannot start the cluster's thread: %s", strerror(error));
@@ -726,7 +722,7 @@ void cluster_end(struct server *server) {
         return;
     }
     inbox_send(&seat->inbox, end_run, NULL, 0);
-    pthread_join(seat->thread, NULL);
+    thread_join(&seat->thread);
     seat->is_running = false;
 }
 
@@ -752,7 +748,7 @@ void cluster_close(struct server *server) {
     disk_close(&seat->disk);
     memory_free(seat->peers);
     slot_load_end(&server->node);
-    pthread_mutex_destroy(&seat->mutex);
+    mutex_destroy(&seat->mutex);
     memory_free(seat);
 }
 

@@ -26,6 +26,8 @@
 
 #include "base/io/disk.h"
 #include "base/io/inbox.h"
+#include "base/io/mutex.h"
+#include "base/io/thread.h"
 #include "core/cluster/map/map_change.h"
 #include "core/cluster/member/member.h"
 #include "node/cluster/cluster_claims.h"
@@ -35,7 +37,6 @@
 #include "node/worker/cluster.h"
 #include "node/worker/stop.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 /* Names of nodes that were forgotten: the first FORGET does it for all, the others are told so. */
@@ -124,7 +125,7 @@ struct cluster_seat {
     struct inbox inbox; /* takes messages until cluster_end() */
     struct server *server;
     struct loop *loop;
-    pthread_t thread;
+    struct thread thread;
     struct loop_timer timer;
     uint16_t bus_port;
     int64_t now_ms; /* the boot clock, of this iteration */
@@ -153,7 +154,7 @@ struct cluster_seat {
     unsigned char forgotten[CLUSTER_FORGOTTEN_KEPT][MAP_ID_BYTES]; /* changed under a stop */
     uint64_t forgotten_count; /* so far: the last ones are kept */
 
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex;    /* of what follows */
     struct list questions; /* that are not answered yet, oldest first */
     uint64_t tickets;
     struct map_peer *peers; /* of the published map's nodes */

@@ -45,11 +45,11 @@ void cluster_answers_free(struct cluster_seat *seat) {
 
 void cluster_answers_look(const struct session *session, cluster_look look, void *context) {
     struct cluster_seat *seat = session_server(session)->seat;
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     struct map_view view =
         cluster_view(&seat->face, seat->peers, transport_is_tls(&session->connection->transport));
     look(&view, context);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }
 
 /* Requests are refused by the lease even where the map is whole. */
@@ -74,11 +74,11 @@ static unsigned count_own_moves(const struct map_view *view) {
 }
 
 void cluster_answers_append_info(struct cluster_seat *seat, struct buffer *text) {
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     const struct map_view view = cluster_view(&seat->face, seat->peers, false);
     map_view_info(&view, is_served(&seat->face), text);
     const unsigned moves = count_own_moves(&view);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     cluster_traffic_append(&seat->traffic, text);
     buffer_format(text, "cluster_slot_migration_active_tasks:%u\r\n", moves);
 }

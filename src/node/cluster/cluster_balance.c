@@ -55,10 +55,10 @@ void cluster_balance_measure(struct cluster_balance *balance) {
 }
 
 static void show_report(struct cluster_balance *balance, struct span report) {
-    pthread_mutex_lock(&balance->seat->mutex);
+    mutex_lock(&balance->seat->mutex);
     buffer_free(&balance->report);
     buffer_append_span(&balance->report, report);
-    pthread_mutex_unlock(&balance->seat->mutex);
+    mutex_unlock(&balance->seat->mutex);
 }
 
 void cluster_balance_step(struct cluster_balance *balance, struct member *member, uint64_t now_ms) {
@@ -151,11 +151,11 @@ static void reply_report(struct reply *reply, struct balance_report *report, con
 void cluster_balance_reply(struct cluster_balance *balance, struct reply *reply) {
     struct cluster_seat *seat = balance->seat;
     struct balance_report report;
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     if (!balance_report_read(buffer_span(&balance->report), &report)) {
         report = (struct balance_report){
             .sentence = "No leader reports: set cluster-rebalance on all nodes"};
     }
     reply_report(reply, &report, seat->figures.leader);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }

@@ -1,24 +1,25 @@
 #include "node/cluster/cluster_link_rows.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/cluster/map/map.h"
 
 void link_rows_init(struct link_rows *rows) {
     *rows = (struct link_rows){.count = 0};
-    pthread_mutex_init(&rows->mutex, NULL);
+    mutex_init(&rows->mutex, MUTEX_LINK_ROWS);
 }
 
 void link_rows_free(struct link_rows *rows) {
-    pthread_mutex_destroy(&rows->mutex);
+    mutex_destroy(&rows->mutex);
     memory_free(rows->rows);
 }
 
 void link_rows_set(struct link_rows *rows, struct link_row *array, size_t count) {
-    pthread_mutex_lock(&rows->mutex);
+    mutex_lock(&rows->mutex);
     struct link_row *before = rows->rows;
     rows->rows = array;
     rows->count = count;
-    pthread_mutex_unlock(&rows->mutex);
+    mutex_unlock(&rows->mutex);
     memory_free(before);
 }
 
@@ -42,12 +43,12 @@ static void row_reply(const struct link_row *row, bool is_to, struct reply *repl
 }
 
 size_t link_rows_reply(struct link_rows *rows, struct reply *reply) {
-    pthread_mutex_lock(&rows->mutex);
+    mutex_lock(&rows->mutex);
     size_t count = rows->count;
     for (size_t i = 0; i < count; i++) {
         row_reply(&rows->rows[i], true, reply);
         row_reply(&rows->rows[i], false, reply);
     }
-    pthread_mutex_unlock(&rows->mutex);
+    mutex_unlock(&rows->mutex);
     return 2 * count;
 }

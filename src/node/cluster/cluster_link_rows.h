@@ -3,10 +3,9 @@
 #ifndef TARN_CLUSTER_CLUSTER_LINK_ROWS_H
 #define TARN_CLUSTER_CLUSTER_LINK_ROWS_H
 
+#include "base/io/mutex.h"
 #include "base/protocol/reply.h"
 #include "core/cluster/raft/raft_id.h"
-
-#include <pthread.h>
 
 struct link_row {
     bool is_full; /* the socket takes nothing for now */
@@ -17,7 +16,7 @@ struct link_row {
 };
 
 struct link_rows {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct link_row *rows;
     size_t count;
 };

@@ -1,6 +1,7 @@
 #include "node/cluster/cluster_publications.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
@@ -36,7 +37,7 @@ struct cluster_publications {
     int64_t told_ms;
     atomic_uint_least64_t lost; /* not told yet */
 
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex; /* of what follows */
     struct buffer waiting;
 };
 
@@ -46,7 +47,7 @@ struct cluster_publications *cluster_publications_new(struct node *node) {
     publications->parts = bus_parts_new();
     publications->relayed_parts = bus_parts_new();
     publications->number = random_seed_draw();
-    pthread_mutex_init(&publications->mutex, NULL);
+    mutex_init(&publications->mutex, MUTEX_PUBLICATIONS);
     return publications;
 }
 
@@ -66,7 +67,7 @@ void cluster_publications_free(struct cluster_publications *publications) {
     buffer_free(&publications->sending);
     buffer_free(&publications->frame);
     buffer_free(&publications->waiting);
-    pthread_mutex_destroy(&publications->mutex);
+    mutex_destroy(&publications->mutex);
     memory_free(publications);
 }
 
@@ -102,10 +103,10 @@ void cluster_publish_message(struct worker *worker, bool is_sharded, struct span
     if (seat->face.map->nodes_count == 1) {
         return;
     }
-    pthread_mutex_lock(&publications->mutex);
+    mutex_lock(&publications->mutex);
     bool was_empty = publications->waiting.length == 0;
     bool is_put = message_put(&publications->waiting, is_sharded, channel, text);
-    pthread_mutex_unlock(&publications->mutex);
+    mutex_unlock(&publications->mutex);
     if (!is_put) {
         atomic_fetch_add(&publications->lost, 1);
     } else if (was_empty) {
@@ -168,10 +169,10 @@ void cluster_publications_send(struct cluster_publications *publications,
     struct receivers receivers = {.links = links, .member = member, .map = member_map(member)};
     receivers.myself = map_find(receivers.map, self->bytes);
     tell_lost(publications);
-    pthread_mutex_lock(&publications->mutex);
+    mutex_lock(&publications->mutex);
     struct buffer taken = publications->waiting;
     publications->waiting = publications->sending;
-    pthread_mutex_unlock(&publications->mutex);
+    mutex_unlock(&publications->mutex);
     struct span rest = buffer_span(&taken);
     while (rest.length > 0) {
         message_send(publications, &receivers, &rest);

@@ -44,12 +44,12 @@ struct cluster_question {
 /* Passes the planned CLUSTER command to the member, on the cluster's thread. */
 static void planned(void *owner, void *argument) {
     struct cluster_seat *seat = owner;
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     const struct cluster_question *question = seat->current;
     if (question->wish.kind == CLUSTER_WISH_MEET) {
         seat->current = NULL; /* The other node may be long in answering, or never do. */
     }
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     uint64_t ticket = question->ticket;
     (void)argument;
     switch (question->wish.kind) {
@@ -128,6 +128,7 @@ static void planning_run(void *context) {
 
 /* The next question, if none is being carried out, else NULL. With the mutex. */
 static struct cluster_question *take_next(struct cluster_seat *seat) {
+    ASSERT_HELD(&seat->mutex);
     if (seat->current != NULL) {
         return NULL;
     }
@@ -194,11 +195,11 @@ static void question_return(struct cluster_question *question) {
 }
 
 static void question_ask(struct cluster_seat *seat, struct cluster_question *question) {
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     question->ticket = ++seat->tickets;
     list_push_back(&seat->questions, &question->link);
     struct cluster_question *next = take_next(seat);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     begin(seat, next);
 }
 
@@ -293,6 +294,7 @@ struct blocked *cluster_plan_queue(struct worker *worker, struct connection *con
 /* Removes an answered question from the queue, and wakes its client's worker. The caller holds the
  * mutex. */
 static void question_end(struct cluster_seat *seat, struct cluster_question *question) {
+    ASSERT_HELD(&seat->mutex);
     const struct worker *worker = question->worker;
     if (question == seat->current) {
         seat->current = NULL;
@@ -303,7 +305,7 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
 }
 
 void cluster_published(struct cluster_seat *seat) {
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     for (struct list *link = seat->questions.next; link != &seat->questions;) {
         struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
         link = link->next;
@@ -312,7 +314,7 @@ void cluster_published(struct cluster_seat *seat) {
         }
     }
     struct cluster_question *next = take_next(seat);
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     begin(seat, next);
 }
 
@@ -333,7 +335,7 @@ void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *erro
         atomic_store(&seat->is_leaving, false);
         return;
     }
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     LIST_FOR_EACH(link, &seat->questions) {
         struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
         if (question->ticket == ticket && !question->has_outcome) {
@@ -341,7 +343,7 @@ void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *erro
             outcome_set(question, error);
         }
     }
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
     cluster_published(seat);
 }
 

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/member/weakness.h"
@@ -30,7 +31,7 @@ struct cluster_role {
     uint64_t disk_look_ms; /* when the free disk is measured next */
     bool is_disk_low;
 
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex; /* of what follows */
     struct role_step step;
     struct visit visit; /* the stop's while step.is_visiting */
     bool is_telling;    /* news is on its way to the thread */
@@ -55,15 +56,16 @@ static void news_run(void *owner, void *argument) {
     struct cluster_seat *seat = owner;
     struct cluster_role *role = seat->role;
     (void)argument;
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     role->is_telling = false;
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
     cluster_member_replication_changed(seat);
 }
 
 /* Tells the cluster's thread that the replication has changed, unless such a message is on its way.
  * The caller holds the mutex. */
 static void tell(struct cluster_role *role) {
+    ASSERT_HELD(&role->mutex);
     if (!role->is_telling) {
         role->is_telling = true;
         inbox_send(&role->seat->inbox, news_run, NULL, 0);
@@ -84,6 +86,7 @@ static void show_lease(const struct cluster_role *role) {
 
 /* With the mutex, and under a stop where the actions come from one. */
 static void act(struct cluster_role *role, unsigned actions) {
+    ASSERT_HELD(&role->mutex);
     struct node *node = &role->server->node;
     if ((actions & ROLE_SHOWS_LEASE) != 0) {
         show_lease(role);
@@ -117,10 +120,10 @@ static void pass(void *context) {
 
 void cluster_role_lease(struct cluster_seat *seat, uint64_t until_ms) {
     struct cluster_role *role = seat->role;
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     unsigned actions = role_step_lease(&role->step, until_ms, now_ms(role));
     act(role, actions);
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
     if ((actions & ROLE_MAKES_WAY) != 0) {
         stop_visit(&role->server->node, pass, NULL);
     }
@@ -174,9 +177,9 @@ static bool has_replies(const struct node *node) {
 static void visit_run(void *context) {
     struct cluster_role *role = context;
     bool is_replica = replica_is_on(role->server->replica);
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     struct role_visit visit = role_step_visit(&role->step, is_replica);
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
     /* Without the mutex: this may take long, and the cluster's thread has heartbeats to send. */
     struct role_outcome outcome = {.is_done = carry_out(role, &visit)};
     set_quorum(role, visit.quorum);
@@ -186,10 +189,10 @@ static void visit_run(void *context) {
         cluster_drop_copy(role->seat);
     }
     outcome.has_replies = has_replies(&role->server->node);
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     outcome.now_ms = now_ms(role);
     act(role, role_step_visited(&role->step, &visit, &outcome));
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
 }
 
 /* ---- taking a role ---- */
@@ -217,19 +220,19 @@ void cluster_role_take(struct cluster_seat *seat, const struct member_role *told
     struct cluster_role *role = seat->role;
     peers_set(role, told);
     heirs_set(role, told);
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
         log_notice("In sync with this primary: %zu replicas.", told->peer_count);
     }
     act(role, role_step_take(&role->step, told, now_ms(role)));
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
 }
 
 void cluster_role_loaded(struct cluster_seat *seat) {
     struct cluster_role *role = seat->role;
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     act(role, role_step_loaded(&role->step));
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
     replicator_watch(role->server->replicator, cluster_role_step, seat);
 }
 
@@ -289,9 +292,9 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
     struct server *server = role->server;
     memset(state, 0, sizeof(*state));
     bool waits = false;
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     act(role, role_step_read(&role->step, state, &waits));
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
     state->workers_ms = now_ms(role);
     if (!state->is_loaded) {
         return;
@@ -314,9 +317,9 @@ void cluster_role_read(struct cluster_seat *seat, struct member_replication *sta
 void cluster_role_step(void *context) {
     struct cluster_seat *seat = context;
     struct cluster_role *role = seat->role;
-    pthread_mutex_lock(&role->mutex);
+    mutex_lock(&role->mutex);
     act(role, role_step_look(&role->step));
-    pthread_mutex_unlock(&role->mutex);
+    mutex_unlock(&role->mutex);
 }
 
 /* ---- lifecycle ---- */
@@ -326,12 +329,11 @@ struct cluster_role *cluster_role_new(struct cluster_seat *seat) {
     role->seat = seat;
     role->server = seat->server;
     role->visit = (struct visit){.run = visit_run, .context = role};
-    int failed = pthread_mutex_init(&role->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&role->mutex, MUTEX_CLUSTER_ROLE);
     return role;
 }
 
 void cluster_role_free(struct cluster_role *role) {
-    pthread_mutex_destroy(&role->mutex);
+    mutex_destroy(&role->mutex);
     memory_free(role);
 }

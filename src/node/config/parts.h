@@ -7,6 +7,7 @@
 #ifndef TARN_CONFIG_PARTS_H
 #define TARN_CONFIG_PARTS_H
 
+#include "base/io/mutex.h"
 #include "node/config/options.h"
 #include "node/worker/node.h"
 #include "node/worker/session/session.h"
@@ -50,7 +51,7 @@ struct server {
     char *followed_requirepass; /* the options as node_state.users has them: server_users.h */
     char *followed_user_lines;
     /* Held while node_state.users changes. The HTTP listener reads users, and no stop holds it. */
-    pthread_mutex_t users_mutex;
+    struct mutex users_mutex;
     struct figures_samples *samples;
     struct latency *latency;
     size_t memory_at_start_bytes;

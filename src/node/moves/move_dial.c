@@ -99,7 +99,7 @@ void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     dial->stage = MOVE_DIAL_CONNECTING;
     dial->error[0] = '\0';
     dial->is_denied = false;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     const struct replica_identity *identity = &replica->identity;
     const bool uses_tls = identity->has_tls && facts->tls_port != 0 &&
                           (identity->wants_tls || moves->cluster.wants_tls || facts->port == 0);
@@ -114,7 +114,7 @@ void move_dial_begin(struct move_dial *dial, const struct map_node *target) {
     if (failure != NULL) {
         fail(dial, "", span_of_string(failure));
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 static void note_input(void *input, struct span bytes) {
@@ -125,7 +125,7 @@ bool move_dial_step(struct move_dial *dial) {
     struct replica *replica = replica_of(dial);
     const char *trouble = NULL;
     bool is_linked = false;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (dial->stage != MOVE_DIAL_CONNECTING) {
         trouble = move_side_read(dial->side, note_input, &dial->input);
         is_linked = take_line(dial);
@@ -135,7 +135,7 @@ bool move_dial_step(struct move_dial *dial) {
             greet(dial);
         }
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     trouble = trouble != NULL ? trouble : move_side_write(dial->side);
     if (trouble != NULL && dial->error[0] == '\0') {
         fail(dial, "", span_of_string(trouble));

@@ -7,9 +7,9 @@
 #include "node/worker/stop.h"
 
 static void add_to_total(struct moves *moves, uint64_t *total, uint64_t more) {
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     *total += more;
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
 }
 
 /* ---- holds ---- */
@@ -54,9 +54,9 @@ static void apply_holds(void *context) {
 static void count_hold(const struct move_side *side) {
     struct moves *moves = side->moves;
     const int64_t held_us = clock_monotonic_us() - side->hold_began_us;
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     histogram_add(&moves->totals.holds_us, (uint64_t)held_us, 1);
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
 }
 
 void move_side_hold(void *context, const struct slot_set *slots, enum move_hold hold) {

@@ -4,6 +4,7 @@
 #ifndef TARN_REPLICATOR_MOVE_SIDE_H
 #define TARN_REPLICATOR_MOVE_SIDE_H
 
+#include "base/io/mutex.h"
 #include "base/io/stream.h"
 #include "node/moves/move_progress.h"
 #include "node/moves/moves.h"
@@ -33,7 +34,7 @@ struct moves {
 
     atomic_int paused_stage; /* of moves_pause_at(); MOVE_SOURCE_PAUSING: none */
 
-    pthread_mutex_t mutex;      /* of what follows */
+    struct mutex mutex;         /* of what follows */
     struct moves_cluster shown; /* for the next step; its map is NULL if there is nothing new */
     struct move_progress published[MOVE_SIDES_MAX];
     uint32_t published_count;

@@ -1,6 +1,7 @@
 #include "node/moves/moves.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/moves/move_side.h"
@@ -150,22 +151,22 @@ struct detachment *moves_offer(struct moves *moves, const unsigned char id[MAP_I
 /* ---- the view ---- */
 
 void moves_show(struct moves *moves, const struct moves_cluster *cluster) {
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     map_return(moves->shown.map);
     moves->shown = *cluster;
     map_borrow(cluster->map);
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
     loop_wake(moves->replicator->loop);
 }
 
 static void take_shown(struct moves *moves) {
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     if (moves->shown.map != NULL) {
         map_return(moves->cluster.map);
         moves->cluster = moves->shown;
         moves->shown.map = NULL;
     }
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
 }
 
 static struct move_view view_of(const struct moves *moves) {
@@ -196,13 +197,13 @@ static void begin_due_sources(struct moves *moves) {
 }
 
 static void publish(struct moves *moves) {
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     moves->published_count = 0;
     LIST_FOR_EACH(link, &moves->sides) {
         moves->published[moves->published_count++] =
             LIST_ENTRY(link, struct move_side, link)->progress;
     }
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
 }
 
 bool moves_want_time(const struct moves *moves) {
@@ -262,22 +263,22 @@ bool move_progress_read(const struct server *server, const unsigned char id[MAP_
                         struct move_progress *progress) {
     struct moves *moves = server->replicator->moves;
     bool is_found = false;
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     for (uint32_t i = 0; i < moves->published_count && !is_found; i++) {
         is_found = memcmp(moves->published[i].id, id, MAP_ID_BYTES) == 0;
         if (is_found) {
             *progress = moves->published[i];
         }
     }
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
     return is_found;
 }
 
 void move_totals_read(const struct server *server, struct move_totals *totals) {
     struct moves *moves = server->replicator->moves;
-    pthread_mutex_lock(&moves->mutex);
+    mutex_lock(&moves->mutex);
     *totals = moves->totals;
-    pthread_mutex_unlock(&moves->mutex);
+    mutex_unlock(&moves->mutex);
 }
 
 bool moves_pause_at(struct moves *moves, struct span stage) {
@@ -306,7 +307,7 @@ struct moves *moves_new(struct replicator *replicator) {
     moves->input = memory_alloc(MOVE_SIDE_INPUT_BYTES);
     list_init(&moves->sides);
     list_init(&moves->stopping);
-    pthread_mutex_init(&moves->mutex, NULL);
+    mutex_init(&moves->mutex, MUTEX_MOVES);
     return moves;
 }
 
@@ -325,7 +326,7 @@ void moves_end(struct moves *moves) {
 void moves_free(struct moves *moves) {
     map_return(moves->cluster.map);
     map_return(moves->shown.map);
-    pthread_mutex_destroy(&moves->mutex);
+    mutex_destroy(&moves->mutex);
     memory_free(moves->input);
     memory_free(moves);
 }

@@ -1,6 +1,7 @@
 #include "node/replication/failover.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/replication/following/replica.h"
@@ -15,18 +16,17 @@
 
 void failover_init(struct failover *failover) {
     *failover = (struct failover){.step = {.state = FAILOVER_NONE}};
-    int failed = pthread_mutex_init(&failover->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&failover->mutex, MUTEX_FAILOVER);
 }
 
 void failover_destroy(struct failover *failover) {
-    pthread_mutex_destroy(&failover->mutex);
+    mutex_destroy(&failover->mutex);
 }
 
 enum failover_state failover_state(struct failover *failover) {
-    pthread_mutex_lock(&failover->mutex);
+    mutex_lock(&failover->mutex);
     enum failover_state state = failover->step.state;
-    pthread_mutex_unlock(&failover->mutex);
+    mutex_unlock(&failover->mutex);
     return state;
 }
 
@@ -44,10 +44,10 @@ const char *failover_state_name(enum failover_state state) {
 
 /* Answers what it was before. */
 static enum failover_state set_state(struct failover *failover, enum failover_state state) {
-    pthread_mutex_lock(&failover->mutex);
+    mutex_lock(&failover->mutex);
     enum failover_state before = failover->step.state;
     failover->step.state = state;
-    pthread_mutex_unlock(&failover->mutex);
+    mutex_unlock(&failover->mutex);
     return before;
 }
 
@@ -68,9 +68,9 @@ void failover_begin(struct server *server, const struct failover_plan *plan) {
     if (has_target) {
         hold_writes(server);
     }
-    pthread_mutex_lock(&failover->mutex);
+    mutex_lock(&failover->mutex);
     failover_step_begin(&failover->step, plan, has_target);
-    pthread_mutex_unlock(&failover->mutex);
+    mutex_unlock(&failover->mutex);
     loop_wake(server->replicator->loop);
 }
 
@@ -108,9 +108,9 @@ struct course {
 
 static bool is_due(const struct course *course) {
     struct failover *failover = course->server->failover;
-    pthread_mutex_lock(&failover->mutex);
+    mutex_lock(&failover->mutex);
     bool is_due = failover_step_is_due(&failover->step, &course->move);
-    pthread_mutex_unlock(&failover->mutex);
+    mutex_unlock(&failover->mutex);
     return is_due;
 }
 
@@ -133,14 +133,14 @@ static void run_abort(void *context) {
 static void send_clients_on(struct server *server) {
     struct replica *replica = server->replica;
     char host[REPLICA_HOST_BYTES];
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     memcpy(host, replica->host, sizeof(host));
     const struct maintenance_successor successor = {
         .host = host,
         .port = replica->port,
         .is_tls = replica_uses_tls(replica),
     };
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     maintenance_failover_ends(&server->node, &successor);
 }
 
@@ -212,9 +212,9 @@ static void carry_out(struct course *course) {
 
 void failover_run(struct server *server) {
     struct failover *failover = server->failover;
-    pthread_mutex_lock(&failover->mutex);
+    mutex_lock(&failover->mutex);
     struct failover_step step = failover->step;
-    pthread_mutex_unlock(&failover->mutex);
+    mutex_unlock(&failover->mutex);
     if (step.state == FAILOVER_NONE) {
         return; /* The node may be loading its data, and have no log yet. */
     }

@@ -16,13 +16,14 @@
 #ifndef TARN_REPLICATOR_FAILOVER_H
 #define TARN_REPLICATOR_FAILOVER_H
 
+#include "base/io/mutex.h"
 #include "node/replication/failover_step.h"
 #include "node/replication/following/replica.h"
 
 #define FAILOVER_WORD "FAILOVER"
 
 struct failover {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct failover_step step;
 };
 

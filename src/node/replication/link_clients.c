@@ -8,10 +8,10 @@
 _Static_assert(CLIENT_LINKS_MAX >= REPLICATION_LINKS_MAX + 1, "all of them have room");
 
 static bool read_primary(struct replica *replica, struct client_link *link) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     *link = replica->client;
     link->heard_ms = replica->figures.heard_ms;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return link->id != 0;
 }
 

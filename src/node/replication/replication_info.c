@@ -191,9 +191,9 @@ static void append_log(struct buffer *info, struct server *server) {
     int64_t offset = (int64_t)figures.end;
     if (state->follows_redis) {
         /* Of the primary's stream, in which its other replicas count, too. */
-        pthread_mutex_lock(&server->replica->mutex);
+        mutex_lock(&server->replica->mutex);
         offset = (int64_t)server->replica->redis_stand.offset;
-        pthread_mutex_unlock(&server->replica->mutex);
+        mutex_unlock(&server->replica->mutex);
     }
     append_ids(info, server, offset);
     info_bool(info, "repl_backlog_active", log != NULL);
@@ -221,20 +221,20 @@ void info_replication(struct buffer *info, struct server *server) {
     info_text(info, "role", is_replica ? "slave" : "master");
     if (is_replica) {
         int64_t offset = replica_offset(replica);
-        pthread_mutex_lock(&replica->mutex);
+        mutex_lock(&replica->mutex);
         append_link(info, replica, offset < 0 ? 0 : offset);
-        pthread_mutex_unlock(&replica->mutex);
+        mutex_unlock(&replica->mutex);
     }
     append_replicas(info, server);
     info_text(info, "master_failover_state", failover_state_name(failover_state(server->failover)));
     append_log(info, server);
-    pthread_mutex_lock(&server->replication->mutex); /* The id changes while the node loads. */
+    mutex_lock(&server->replication->mutex); /* The id changes while the node loads. */
     append_id(info, "tarn_node_id", server->replication->node_id);
-    pthread_mutex_unlock(&server->replication->mutex);
-    pthread_mutex_lock(&replica->mutex);
+    mutex_unlock(&server->replication->mutex);
+    mutex_lock(&replica->mutex);
     append_copies(info, replica);
     uint64_t own_healed = replica->heal.count;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     append_digests(info, server->replication, replication_syncs(server->replication).healed);
     if (is_replica) {
         info_unsigned(info, "tarn_slots_healed", own_healed);

@@ -1,7 +1,8 @@
 #include "node/replication/replicator.h"
 
 #include "base/io/clock.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/moves/moves.h"
@@ -12,7 +13,6 @@
 #include "node/replication/following/replica.h"
 
 #include <errno.h>
-#include <sys/prctl.h>
 
 /* ---- calls from other threads ---- */
 
@@ -20,7 +20,7 @@
 struct waited_call {
     void (*run)(void *context);
     void *context;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     bool is_done;
 };
@@ -30,23 +30,23 @@ static void call_run(void *owner, void *argument) {
     struct waited_call *call = *(void **)argument;
     (void)owner;
     call->run(call->context);
-    pthread_mutex_lock(&call->mutex);
+    mutex_lock(&call->mutex);
     call->is_done = true;
     pthread_cond_signal(&call->changed);
-    pthread_mutex_unlock(&call->mutex);
+    mutex_unlock(&call->mutex);
 }
 
 void replicator_call(struct replicator *replicator, void (*run)(void *context), void *context) {
     struct waited_call call = {.run = run, .context = context};
-    pthread_mutex_init(&call.mutex, NULL);
+    mutex_init(&call.mutex, MUTEX_REPLICATOR_CALL);
     pthread_cond_init(&call.changed, NULL);
     inbox_send(&replicator->inbox, call_run, &(void *){&call}, sizeof(void *));
-    pthread_mutex_lock(&call.mutex);
+    mutex_lock(&call.mutex);
     while (!call.is_done) {
-        pthread_cond_wait(&call.changed, &call.mutex);
+        mutex_wait(&call.changed, &call.mutex);
     }
-    pthread_mutex_unlock(&call.mutex);
-    pthread_mutex_destroy(&call.mutex);
+    mutex_unlock(&call.mutex);
+    mutex_destroy(&call.mutex);
     pthread_cond_destroy(&call.changed);
 }
 
@@ -169,11 +169,8 @@ static uint64_t sent_bytes(const struct replicator *replicator) {
                                 memory_order_relaxed);
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct replicator *replicator = context;
-    prctl(PR_SET_NAME, "replicator");
-    memory_allocate_apart();
-    signals_block_all();
     bool has_more = true; /* Whom to follow may have been said before. */
     while (!replicator->is_stopping) {
         loop_run(replicator->loop, has_more ? 0 : LOOP_WAIT_FOREVER);
@@ -207,7 +204,6 @@ static void *thread_main(void *context) {
     if (replicator->watches_time) {
         loop_timer_stop(replicator->loop, &replicator->timer);
     }
-    return NULL;
 }
 
 /* ---- lifecycle ---- */
@@ -227,7 +223,7 @@ struct replicator *replicator_new(struct server *server) {
     replicator->primary_link = primary_link_new(replicator);
     replicator->anti_entropy = anti_entropy_new(replicator);
     replicator->moves = moves_new(replicator);
-    int error = pthread_create(&replicator->thread, NULL, thread_main, replicator);
+    int error = thread_start(&replicator->thread, THREAD_REPLICATOR, thread_main, replicator);
     if (error != 0) {
         replica_links_free(replicator->replica_links);
         primary_link_free(replicator->primary_link);
@@ -251,7 +247,7 @@ void replicator_end(struct replicator *replicator) {
         return;
     }
     replicator_call(replicator, stop_running, replicator);
-    pthread_join(replicator->thread, NULL);
+    thread_join(&replicator->thread);
 }
 
 void replicator_free(struct replicator *replicator) {

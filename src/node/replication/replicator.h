@@ -13,6 +13,7 @@
 #define TARN_REPLICATOR_REPLICATOR_H
 
 #include "base/io/inbox.h"
+#include "base/io/thread.h"
 #include "node/replication/following/replica.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -33,7 +34,7 @@ struct replicator {
     struct inbox inbox; /* takes messages until replicator_end() */
     struct server *server;
     struct loop *loop;
-    pthread_t thread;
+    struct thread thread;
     struct loop_timer timer;
     bool watches_time;                    /* the timer runs */
     struct loop_timer rest;               /* its end, while it runs */

@@ -1,6 +1,7 @@
 #include "node/scripts/script.h"
 
 #include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/store/head_line.h"
 
@@ -132,14 +133,13 @@ bool script_parse_sha(struct span text, unsigned char sha[SHA1_BYTES]) {
 
 void script_store_init(struct script_store *store) {
     *store = (struct script_store){0};
-    int failed = pthread_mutex_init(&store->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&store->mutex, MUTEX_SCRIPTS);
     list_init(&store->evaluated);
 }
 
 void script_store_free(struct script_store *store) {
     script_store_clear(store);
-    pthread_mutex_destroy(&store->mutex);
+    mutex_destroy(&store->mutex);
 }
 
 static size_t bytes_of(const struct script *script) {
@@ -159,6 +159,7 @@ static struct script *hold(struct script *script) {
 
 /* With the mutex. */
 static void drop(struct script_store *store, struct script *script) {
+    ASSERT_HELD(&store->mutex);
     store->bytes -= bytes_of(script);
     if (!script->is_loaded) {
         list_remove(&script->link);
@@ -169,17 +170,18 @@ static void drop(struct script_store *store, struct script *script) {
 }
 
 void script_store_clear(struct script_store *store) {
-    pthread_mutex_lock(&store->mutex);
+    mutex_lock(&store->mutex);
     size_t at = 0;
     for (struct script *script; (script = sha_table_next(&store->table, &at)) != NULL;) {
         drop(store, script);
     }
     sha_table_free(&store->table);
-    pthread_mutex_unlock(&store->mutex);
+    mutex_unlock(&store->mutex);
 }
 
 /* Drops the oldest, but passes over those that were called since the last look. With the mutex. */
 static void make_room(struct script_store *store) {
+    ASSERT_HELD(&store->mutex);
     while (store->evaluated_count > SCRIPTS_EVALUATED_MAX) {
         struct script *oldest = LIST_ENTRY(store->evaluated.next, struct script, link);
         if (atomic_exchange(&oldest->was_called, false)) {
@@ -195,6 +197,7 @@ static void make_room(struct script_store *store) {
 
 /* With the mutex. */
 static void join(struct script_store *store, struct script *script) {
+    ASSERT_HELD(&store->mutex);
     sha_table_add(&store->table, hold(script));
     store->bytes += bytes_of(script);
     if (!script->is_loaded) {
@@ -217,7 +220,7 @@ static struct script *script_new(const unsigned char sha[SHA1_BYTES], struct spa
 
 struct script *script_store_add(struct script_store *store, const unsigned char sha[SHA1_BYTES],
                                 struct span source, bool is_loaded) {
-    pthread_mutex_lock(&store->mutex);
+    mutex_lock(&store->mutex);
     struct script *script = sha_table_find(&store->table, sha);
     if (script == NULL) {
         script = script_new(sha, source);
@@ -232,22 +235,22 @@ struct script *script_store_add(struct script_store *store, const unsigned char 
             store->evaluated_count--;
         }
     }
-    pthread_mutex_unlock(&store->mutex);
+    mutex_unlock(&store->mutex);
     return script;
 }
 
 struct script *script_store_find(struct script_store *store, const unsigned char sha[SHA1_BYTES]) {
-    pthread_mutex_lock(&store->mutex);
+    mutex_lock(&store->mutex);
     struct script *script = sha_table_find(&store->table, sha);
     if (script != NULL) {
         hold(script);
     }
-    pthread_mutex_unlock(&store->mutex);
+    mutex_unlock(&store->mutex);
     return script;
 }
 
 void script_store_renew(struct script_store *store, struct script **held) {
-    pthread_mutex_lock(&store->mutex);
+    mutex_lock(&store->mutex);
     struct script *script = sha_table_find(&store->table, (*held)->sha);
     if (script == NULL) {
         atomic_store(&(*held)->was_called, true);
@@ -259,12 +262,12 @@ void script_store_renew(struct script_store *store, struct script **held) {
             *held = hold(script);
         }
     }
-    pthread_mutex_unlock(&store->mutex);
+    mutex_unlock(&store->mutex);
 }
 
 bool script_store_has(struct script_store *store, const unsigned char sha[SHA1_BYTES]) {
-    pthread_mutex_lock(&store->mutex);
+    mutex_lock(&store->mutex);
     bool has = sha_table_find(&store->table, sha) != NULL;
-    pthread_mutex_unlock(&store->mutex);
+    mutex_unlock(&store->mutex);
     return has;
 }

@@ -10,10 +10,10 @@
 #define TARN_SCRIPTS_SCRIPT_H
 
 #include "base/buffer.h"
+#include "base/io/mutex.h"
 #include "base/list.h"
 #include "node/scripts/sha_table.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -55,7 +55,7 @@ struct script {
 };
 
 struct script_store {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct sha_table table;
     struct list evaluated;
     size_t evaluated_count;

@@ -200,14 +200,14 @@ static uint64_t count_functions(const struct machine *machine) {
 void scripts_read_figures(struct worker *worker, struct scripts_figures *figures) {
     struct scripts *scripts = worker->node->scripts;
     const struct libraries *libraries = scripts_libraries(worker->node);
-    pthread_mutex_lock(&scripts->store.mutex);
+    mutex_lock(&scripts->store.mutex);
     *figures = (struct scripts_figures){
         .count = scripts->store.table.count,
         .script_bytes = scripts->store.bytes,
         .libraries = libraries->count,
         .library_bytes = libraries->bytes,
     };
-    pthread_mutex_unlock(&scripts->store.mutex);
+    mutex_unlock(&scripts->store.mutex);
     if (libraries->count > 0) {
         const struct script_run *busy = scripts->busy;
         struct machine *machine = scripts_machine(busy == NULL ? worker : busy->worker);

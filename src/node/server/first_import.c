@@ -3,7 +3,8 @@
 #include "base/io/clock.h"
 #include "base/io/disk.h"
 #include "base/io/files.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/scripts/imported_scripts.h"
@@ -13,7 +14,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sysexits.h>
 #include <unistd.h>
 
@@ -31,8 +31,8 @@ struct first_import {
     char name[DISK_NAME_BYTES_MAX];
     bool is_aof;
     bool takes_truncated; /* as the options said at the start */
-    pthread_t thread;
-    pthread_mutex_t mutex;
+    struct thread thread;
+    struct mutex mutex;
     pthread_cond_t changed;
     enum floor floor; /* with the mutex, as the next one */
     bool is_done;
@@ -53,34 +53,34 @@ struct first_import {
  * floor back. */
 static void lend_floor(void *context) {
     struct first_import *import = context;
-    pthread_mutex_lock(&import->mutex);
+    mutex_lock(&import->mutex);
     import->floor = FLOOR_OF_IMPORT;
     pthread_cond_broadcast(&import->changed);
     while (import->floor == FLOOR_OF_IMPORT) {
-        pthread_cond_wait(&import->changed, &import->mutex);
+        mutex_wait(&import->changed, &import->mutex);
     }
     stop_hold(&import->server->node.stop);
-    pthread_mutex_unlock(&import->mutex);
+    mutex_unlock(&import->mutex);
 }
 
 static void take_floor(struct first_import *import) {
-    pthread_mutex_lock(&import->mutex);
+    mutex_lock(&import->mutex);
     import->floor = FLOOR_ASKED;
     import->visit = (struct visit){.run = lend_floor, .context = import};
     stop_post(&import->server->node, &import->visit);
     while (import->floor != FLOOR_OF_IMPORT) {
-        pthread_cond_wait(&import->changed, &import->mutex);
+        mutex_wait(&import->changed, &import->mutex);
     }
     stop_hold(&import->server->node.stop);
     import->delay_us = import->server->options->server.key_load_delay;
-    pthread_mutex_unlock(&import->mutex);
+    mutex_unlock(&import->mutex);
 }
 
 static void give_floor(struct first_import *import) {
-    pthread_mutex_lock(&import->mutex);
+    mutex_lock(&import->mutex);
     import->floor = FLOOR_OF_WORKERS;
     pthread_cond_broadcast(&import->changed);
-    pthread_mutex_unlock(&import->mutex);
+    mutex_unlock(&import->mutex);
 }
 
 /* ---- the folder, as the readers of files see it ---- */
@@ -130,11 +130,9 @@ static int64_t view_read(struct disk_file *view, void *bytes, size_t length, uin
 
 /* ---- the thread ---- */
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct first_import *import = context;
     struct server *server = import->server;
-    prctl(PR_SET_NAME, "import");
-    signals_block_all();
     struct imported_scripts scripts = {.node = &server->node};
     struct import_plan plan = {
         .environment = &server->node.workers[0]->executor.environment,
@@ -150,11 +148,10 @@ static void *thread_main(void *context) {
                          : import_rdb(&plan, import->name, &import->result, &import->report);
     imported_scripts_end(&scripts);
     give_floor(import);
-    pthread_mutex_lock(&import->mutex);
+    mutex_lock(&import->mutex);
     import->is_done = true;
     pthread_cond_broadcast(&import->changed);
-    pthread_mutex_unlock(&import->mutex);
-    return NULL;
+    mutex_unlock(&import->mutex);
 }
 
 /* ---- finding it ---- */
@@ -209,7 +206,7 @@ static uint64_t bytes_of(const struct first_import *import, const struct find *f
 static void import_free(struct first_import *import) {
     buffer_free(&import->report);
     disk_close(&import->folder);
-    pthread_mutex_destroy(&import->mutex);
+    mutex_destroy(&import->mutex);
     pthread_cond_destroy(&import->changed);
     memory_free(import);
 }
@@ -236,7 +233,7 @@ static struct first_import *import_new(struct server *server, const struct find 
     import->takes_truncated = server->options->server.aof_load_truncated;
     import->started_us = clock_monotonic_us();
     import->bytes = bytes_of(import, find);
-    pthread_mutex_init(&import->mutex, NULL);
+    mutex_init(&import->mutex, MUTEX_IMPORT);
     clock_condition_init(&import->changed);
     return import;
 }
@@ -252,7 +249,7 @@ struct first_import *first_import_begin(struct server *server, int *code) {
         return NULL;
     }
     log_notice("Importing %s of a redis-server", import->name);
-    int error = pthread_create(&import->thread, NULL, thread_main, import);
+    int error = thread_start(&import->thread, THREAD_IMPORT, thread_main, import);
     if (error != 0) {
         log_warning("Cannot start the thread that imports: %s", strerror(error));
         import_free(import);
@@ -264,11 +261,11 @@ struct first_import *first_import_begin(struct server *server, int *code) {
 
 bool first_import_wait(struct first_import *import, int64_t timeout_ms) {
     int64_t until_us = clock_monotonic_us() + timeout_ms * 1000;
-    pthread_mutex_lock(&import->mutex);
+    mutex_lock(&import->mutex);
     while (!import->is_done && clock_condition_wait(&import->changed, &import->mutex, until_us)) {
     }
     bool is_done = import->is_done;
-    pthread_mutex_unlock(&import->mutex);
+    mutex_unlock(&import->mutex);
     return is_done;
 }
 
@@ -281,7 +278,7 @@ static void do_nothing(void *context) {
 }
 
 int first_import_end(struct first_import *import, struct import_result *result) {
-    pthread_join(import->thread, NULL);
+    thread_join(&import->thread);
     /* The worker that lent the floor last may not have gone on yet: with the next stop it has. */
     stop_visit(&import->server->node, do_nothing, NULL);
     bool is_done = import->status == IMPORT_DONE || import->status == IMPORT_TRUNCATED;

@@ -3,8 +3,10 @@
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/io/memory_disk.h"
+#include "base/io/mutex_ranks.h"
 #include "base/io/own_file.h"
 #include "base/io/signals.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
@@ -37,9 +39,9 @@ struct persistence {
     struct disk *log_folder; /* NULL: the log is not used, or saving owns it */
     struct snapshot_reader *snapshot;
     struct loading *loading; /* NULL: the log is being checked, or cannot be loaded */
-    pthread_t checker;       /* reads the log once, before anything is loaded */
+    struct thread checker;   /* reads the log once, before anything is loaded */
     bool has_checker;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     bool is_checked; /* with the mutex; then code and what follows are the main thread's again */
     int code;        /* why it cannot be loaded */
@@ -234,15 +236,14 @@ static int check_log(const struct server *server, struct persistence *persistenc
     return code;
 }
 
-static void *check(void *context) {
+static void check(void *context) {
     const struct server *server = context;
     struct persistence *persistence = server->persistence;
     persistence->code = check_log(server, persistence);
-    pthread_mutex_lock(&persistence->mutex);
+    mutex_lock(&persistence->mutex);
     persistence->is_checked = true;
     pthread_cond_signal(&persistence->changed);
-    pthread_mutex_unlock(&persistence->mutex);
-    return NULL;
+    mutex_unlock(&persistence->mutex);
 }
 
 /* What is going to be checked: as good as exact, since what a crash left may have room set
@@ -297,7 +298,7 @@ static int check_rdb(const struct server *server, struct persistence *persistenc
 static int start_check(struct server *server) {
     struct persistence *persistence = server->persistence;
     persistence->to_check_bytes = bytes_to_check(persistence);
-    int error = pthread_create(&persistence->checker, NULL, check, server);
+    int error = thread_start(&persistence->checker, THREAD_LOG_CHECK, check, server);
     if (error != 0) {
         log_warning("Cannot start the thread that checks the log: %s", strerror(error));
         return EX_OSERR;
@@ -311,18 +312,18 @@ static bool wait_for_check(struct persistence *persistence, int64_t timeout_ms) 
         return true;
     }
     int64_t until_us = clock_monotonic_us() + timeout_ms * 1000;
-    pthread_mutex_lock(&persistence->mutex);
+    mutex_lock(&persistence->mutex);
     while (!persistence->is_checked &&
            clock_condition_wait(&persistence->changed, &persistence->mutex, until_us)) {
     }
     bool is_checked = persistence->is_checked;
-    pthread_mutex_unlock(&persistence->mutex);
+    mutex_unlock(&persistence->mutex);
     return is_checked;
 }
 
 static void join_check(struct persistence *persistence) {
     if (persistence->has_checker) {
-        pthread_join(persistence->checker, NULL);
+        thread_join(&persistence->checker);
         persistence->has_checker = false;
     }
 }
@@ -352,7 +353,7 @@ static int check_folders(const struct server *server, struct log_folder *log) {
 int persistence_claim(struct server *server) {
     struct persistence *persistence = memory_alloc_zeroed(sizeof(*persistence));
     server->persistence = persistence;
-    pthread_mutex_init(&persistence->mutex, NULL);
+    mutex_init(&persistence->mutex, MUTEX_LOG_CHECK);
     clock_condition_init(&persistence->changed);
     int error = disk_open(&persistence->folder, ".");
     if (error != 0) {
@@ -651,9 +652,9 @@ static void begin_id(struct server *server) {
     static const unsigned char none[OPLOG_NODE_ID_BYTES];
     const struct persistence *persistence = server->persistence;
     if (memcmp(persistence->node_id, none, sizeof(none)) != 0) {
-        pthread_mutex_lock(&server->replication->mutex);
+        mutex_lock(&server->replication->mutex);
         memcpy(server->replication->node_id, persistence->node_id, sizeof(none));
-        pthread_mutex_unlock(&server->replication->mutex);
+        mutex_unlock(&server->replication->mutex);
     }
 }
 
@@ -815,7 +816,7 @@ void persistence_stop(struct server *server) {
     if (persistence->has_folder) {
         disk_close(&persistence->folder);
     }
-    pthread_mutex_destroy(&persistence->mutex);
+    mutex_destroy(&persistence->mutex);
     pthread_cond_destroy(&persistence->changed);
     memory_free(persistence);
     server->persistence = NULL;

@@ -1,6 +1,7 @@
 #include "node/server/server.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/io/processors.h"
 #include "base/io/readiness.h"
 #include "base/io/signals.h"
@@ -102,7 +103,7 @@ static void node_init(struct server *server) {
     node_state_writable(node)->protected_mode = options->server.protected_mode;
     node->cron = cron;
     node->measure_memory = node_measure_memory;
-    pthread_mutex_init(&node->memory_mutex, NULL);
+    mutex_init(&node->memory_mutex, MUTEX_MEMORY_MEASURE);
     node->latency_event = note_latency;
     node->save_after_flush = saving_save_after_flush;
     node->protected_refusal = debug_refusal;
@@ -162,7 +163,7 @@ struct server *server_new(struct config *config, struct options *options,
     node_init(server);
     server->migrate = migrate_new(&server->node);
     server->undo = undo_new();
-    pthread_mutex_init(&server->users_mutex, NULL);
+    mutex_init(&server->users_mutex, MUTEX_USERS);
     server->web = web_new(server);
     option_changes_register(server);
     replication_configure(server);
@@ -172,7 +173,7 @@ struct server *server_new(struct config *config, struct options *options,
 
 void server_free(struct server *server) {
     web_free(server->web);
-    pthread_mutex_destroy(&server->users_mutex);
+    mutex_destroy(&server->users_mutex);
     latency_free(server->latency);
     undo_free(server->undo);
     migrate_free(server->migrate);
@@ -190,7 +191,7 @@ void server_free(struct server *server) {
     memory_free(server->followed_requirepass);
     memory_free(server->followed_user_lines);
     stop_destroy(&server->node.stop);
-    pthread_mutex_destroy(&server->node.memory_mutex);
+    mutex_destroy(&server->node.memory_mutex);
     cutting_turn_destroy(&server->node.cutting_turn);
     tls_free(server->node.tls);
     keyspace_free(server->node.keyspace);
@@ -542,7 +543,7 @@ int server_start(struct server *server) {
     fit_maxclients(server);
     process_title_set(server->title, server->options, config_file(server->config));
     memory_give_back();
-    node->background = background_new("background");
+    node->background = background_new();
     if (node->background == NULL) {
         log_warning("Cannot start the background thread: %s", strerror(errno));
         return EX_OSERR;

@@ -24,9 +24,9 @@ bool server_users_load(struct server *server, struct connection *running, struct
     users_init(&fresh);
     bool is_done = config_users_load(server->config, &fresh, error);
     if (is_done) {
-        pthread_mutex_lock(&server->users_mutex);
+        mutex_lock(&server->users_mutex);
         users_replace(&node_state_writable(&server->node)->users, &fresh);
-        pthread_mutex_unlock(&server->users_mutex);
+        mutex_unlock(&server->users_mutex);
         login_review_all(&server->node, running);
         remember_options(server);
     }
@@ -38,10 +38,10 @@ void server_users_follow_set(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
     const char *password = server->options->server.requirepass;
     if (remember(&server->followed_requirepass, password)) {
-        pthread_mutex_lock(&server->users_mutex);
+        mutex_lock(&server->users_mutex);
         user_set_password(node_state_writable(&server->node)->users.default_user,
                           span_of_string(password));
-        pthread_mutex_unlock(&server->users_mutex);
+        mutex_unlock(&server->users_mutex);
     }
 }
 
@@ -50,10 +50,10 @@ static void reload_passwords(struct server *server, struct buffer *error) {
     struct users fresh;
     users_init(&fresh);
     if (config_users_load(server->config, &fresh, error)) {
-        pthread_mutex_lock(&server->users_mutex);
+        mutex_lock(&server->users_mutex);
         user_copy_passwords(node_state_writable(&server->node)->users.default_user,
                             fresh.default_user);
-        pthread_mutex_unlock(&server->users_mutex);
+        mutex_unlock(&server->users_mutex);
         remember_options(server);
     }
     users_free(&fresh);

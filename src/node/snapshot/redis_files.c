@@ -1,7 +1,8 @@
 #include "node/snapshot/redis_files.h"
 
 #include "base/io/clock.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/list.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -11,7 +12,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <sys/prctl.h>
 
 /* How often the end of a snapshot is looked for. */
 #define LOOK_MS 10
@@ -34,8 +34,8 @@ struct redis_files {
     struct server *server;
     void (*progress)(void *context);
     void *context;
-    pthread_t thread;
-    pthread_mutex_t mutex;
+    struct thread thread;
+    struct mutex mutex;
     pthread_cond_t changed;
     /* With the mutex. */
     struct list files;
@@ -146,6 +146,7 @@ static bool make(struct redis_files *files, struct file *file, struct buffer *re
 
 /* The next one that nobody has begun; with the mutex. */
 static struct file *next_file(struct redis_files *files) {
+    ASSERT_HELD(&files->mutex);
     LIST_FOR_EACH(at, &files->files) {
         struct file *file = LIST_ENTRY(at, struct file, list);
         if (!file->is_begun) {
@@ -165,41 +166,38 @@ static void file_free(struct file *file) {
 
 /* With the mutex, which it lets go meanwhile. */
 static void make_next(struct redis_files *files, struct file *file) {
+    ASSERT_HELD(&files->mutex);
     struct buffer report = BUFFER_EMPTY;
     file->is_begun = true;
     file->readers++; /* it stays, even if all who asked have gone */
-    pthread_mutex_unlock(&files->mutex);
+    mutex_unlock(&files->mutex);
     bool is_made = make(files, file, &report);
     if (!is_made) {
         log_warning("No RDB file for replicas: %.*s", (int)report.length, report.bytes);
     }
     buffer_free(&report);
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     file->state = is_made ? REDIS_FILE_READY : REDIS_FILE_FAILED;
     if (--file->readers == 0) {
         file_free(file);
     }
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct redis_files *files = context;
-    prctl(PR_SET_NAME, "redis files");
-    memory_allocate_apart();
-    signals_block_all();
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     while (!atomic_load(&files->is_stopping)) {
         struct file *file = next_file(files);
         if (file == NULL) {
-            pthread_cond_wait(&files->changed, &files->mutex);
+            mutex_wait(&files->changed, &files->mutex);
             continue;
         }
         make_next(files, file);
-        pthread_mutex_unlock(&files->mutex);
+        mutex_unlock(&files->mutex);
         files->progress(files->context);
-        pthread_mutex_lock(&files->mutex);
+        mutex_lock(&files->mutex);
     }
-    pthread_mutex_unlock(&files->mutex);
-    return NULL;
+    mutex_unlock(&files->mutex);
 }
 
 /* ---- lifecycle ---- */
@@ -211,13 +209,13 @@ struct redis_files *redis_files_new(struct server *server, void (*progress)(void
     files->progress = progress;
     files->context = context;
     list_init(&files->files);
-    int failed = pthread_mutex_init(&files->mutex, NULL);
-    failed |= pthread_cond_init(&files->changed, NULL);
+    mutex_init(&files->mutex, MUTEX_REDIS_FILES);
+    int failed = pthread_cond_init(&files->changed, NULL);
     ASSERT(failed == 0);
-    int error = pthread_create(&files->thread, NULL, thread_main, files);
+    int error = thread_start(&files->thread, THREAD_REDIS_FILES, thread_main, files);
     if (error != 0) {
         pthread_cond_destroy(&files->changed);
-        pthread_mutex_destroy(&files->mutex);
+        mutex_destroy(&files->mutex);
         memory_free(files);
         errno = error;
         return NULL;
@@ -226,11 +224,11 @@ struct redis_files *redis_files_new(struct server *server, void (*progress)(void
 }
 
 void redis_files_end(struct redis_files *files) {
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     atomic_store(&files->is_stopping, true);
     pthread_cond_broadcast(&files->changed);
-    pthread_mutex_unlock(&files->mutex);
-    pthread_join(files->thread, NULL);
+    mutex_unlock(&files->mutex);
+    thread_join(&files->thread);
 }
 
 void redis_files_free(struct redis_files *files) {
@@ -238,7 +236,7 @@ void redis_files_free(struct redis_files *files) {
         file_free(LIST_ENTRY(files->files.next, struct file, list));
     }
     pthread_cond_destroy(&files->changed);
-    pthread_mutex_destroy(&files->mutex);
+    mutex_destroy(&files->mutex);
     memory_free(files);
 }
 
@@ -246,6 +244,7 @@ void redis_files_free(struct redis_files *files) {
 
 /* With the mutex; NULL: there is none. */
 static struct file *find(struct redis_files *files, uint64_t number) {
+    ASSERT_HELD(&files->mutex);
     LIST_FOR_EACH(at, &files->files) {
         struct file *file = LIST_ENTRY(at, struct file, list);
         if (file->number == number) {
@@ -266,7 +265,7 @@ static struct file *add_file(struct redis_files *files, enum redis_file_kind kin
 }
 
 uint64_t redis_files_ask(struct redis_files *files, enum redis_file_kind kind) {
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     struct file *found = NULL;
     LIST_FOR_EACH(at, &files->files) {
         struct file *file = LIST_ENTRY(at, struct file, list);
@@ -279,13 +278,13 @@ uint64_t redis_files_ask(struct redis_files *files, enum redis_file_kind kind) {
     }
     found->readers++;
     uint64_t number = found->number;
-    pthread_mutex_unlock(&files->mutex);
+    mutex_unlock(&files->mutex);
     return number;
 }
 
 enum redis_feed_file redis_files_look(struct redis_files *files, uint64_t number,
                                       uint64_t *position, uint64_t *length) {
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     const struct file *file = find(files, number);
     enum redis_feed_file state = file == NULL ? REDIS_FILE_FAILED : file->state;
     if (state == REDIS_FILE_READY) {
@@ -294,16 +293,16 @@ enum redis_feed_file redis_files_look(struct redis_files *files, uint64_t number
     } else if (atomic_load(&files->is_stopping)) {
         state = REDIS_FILE_FAILED;
     }
-    pthread_mutex_unlock(&files->mutex);
+    mutex_unlock(&files->mutex);
     return state;
 }
 
 bool redis_files_read(struct redis_files *files, uint64_t number, uint64_t offset, size_t most,
                       struct buffer *out) {
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     struct file *file = find(files, number);
     struct disk_file *bytes = file == NULL ? NULL : file->bytes;
-    pthread_mutex_unlock(&files->mutex);
+    mutex_unlock(&files->mutex);
     if (bytes == NULL) {
         return false;
     }
@@ -316,10 +315,10 @@ bool redis_files_read(struct redis_files *files, uint64_t number, uint64_t offse
 }
 
 void redis_files_release(struct redis_files *files, uint64_t number) {
-    pthread_mutex_lock(&files->mutex);
+    mutex_lock(&files->mutex);
     struct file *file = find(files, number);
     if (file != NULL && --file->readers == 0) {
         file_free(file);
     }
-    pthread_mutex_unlock(&files->mutex);
+    mutex_unlock(&files->mutex);
 }

@@ -10,14 +10,13 @@
 #ifndef TARN_SAVING_REPLICATION_H
 #define TARN_SAVING_REPLICATION_H
 
+#include "base/io/mutex.h"
 #include "base/io/network.h"
 #include "core/oplog/retention.h"
 #include "core/replication/digest_rounds.h"
 #include "core/replication/feed.h"
 #include "core/replication/quorum.h"
 #include "node/worker/connection/client_links.h"
-
-#include <pthread.h>
 
 /* Links to replicas at one time. */
 #define REPLICATION_LINKS_MAX QUORUM_MEMBERS_MAX
@@ -69,7 +68,7 @@ struct replication_absent {
 };
 
 struct replication {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     enum replication_role role;
     struct lineage lineage;
     uint64_t lineage_changes; /* so far */

@@ -2,8 +2,9 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
+#include "base/io/mutex_ranks.h"
 #include "base/io/own_file.h"
-#include "base/io/signals.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/snapshot/rdb_format.h"
@@ -12,8 +13,6 @@
 
 #include <signal.h>
 #include <stdio.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 /* A snapshot without keys, and the log that it may need, take less. */
@@ -115,45 +114,41 @@ struct snapshot_write {
     bool is_done; /* with the mutex */
 };
 
-static void *write_main(void *context) {
+static void write_main(void *context) {
     struct snapshot_write *write = context;
-    prctl(PR_SET_NAME, "snapshot");
-    memory_allocate_apart();
-    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
     write->error = saving_write_snapshot(write->saving, write->report);
-    pthread_mutex_lock(&write->saving->mutex);
+    mutex_lock(&write->saving->mutex);
     write->is_done = true;
     pthread_cond_broadcast(&write->saving->changed);
-    pthread_mutex_unlock(&write->saving->mutex);
-    return NULL;
+    mutex_unlock(&write->saving->mutex);
 }
 
 /* Waits for the thread that writes a snapshot. Trims the undo window meanwhile, so that it cannot
  * fill the disk during a long save. */
 static void wait_for_write(struct saving *saving, const struct snapshot_write *write) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     while (!write->is_done) {
         if (saving->undo.is_due && saving->undo.has_log) {
-            pthread_mutex_unlock(&saving->mutex);
+            mutex_unlock(&saving->mutex);
             saving_log_trim(saving);
-            pthread_mutex_lock(&saving->mutex);
+            mutex_lock(&saving->mutex);
         } else {
-            pthread_cond_wait(&saving->changed, &saving->mutex);
+            mutex_wait(&saving->changed, &saving->mutex);
         }
     }
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 /* On a thread of its own, which is nice: where processors are few, requests come first. The threads
  * of the logs that this one opens must not be. */
 static int write_snapshot(struct saving *saving, struct buffer *report) {
     struct snapshot_write write = {.saving = saving, .report = report};
-    pthread_t thread;
-    if (pthread_create(&thread, NULL, write_main, &write) != 0) {
+    struct thread thread;
+    if (thread_start(&thread, THREAD_SNAPSHOT, write_main, &write) != 0) {
         return saving_write_snapshot(saving, report);
     }
     wait_for_write(saving, &write);
-    pthread_join(thread, NULL);
+    thread_join(&thread);
     return write.error;
 }
 
@@ -331,12 +326,9 @@ static struct saving_facts facts_read(const struct saving *saving) {
     };
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct saving *saving = context;
-    prctl(PR_SET_NAME, "saving");
-    memory_allocate_apart();
-    signals_block_all();
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     for (;;) {
         struct saving_facts facts = facts_read(saving);
         struct saving_action action = saving_step_next(&saving->step, &facts);
@@ -344,114 +336,113 @@ static void *thread_main(void *context) {
             break;
         }
         if (action.kind == SAVING_REST) {
-            pthread_cond_wait(&saving->changed, &saving->mutex);
+            mutex_wait(&saving->changed, &saving->mutex);
             continue;
         }
         struct saving_outcome outcome = {.is_done = false};
-        pthread_mutex_unlock(&saving->mutex);
+        mutex_unlock(&saving->mutex);
         carry_out(saving, &action, &outcome);
-        pthread_mutex_lock(&saving->mutex);
+        mutex_lock(&saving->mutex);
         if (action.kind != SAVING_TELL) {
             saving_step_done(&saving->step, &action, &outcome);
         }
     }
-    pthread_mutex_unlock(&saving->mutex);
-    return NULL;
+    mutex_unlock(&saving->mutex);
 }
 
 void saving_rdb_done(struct saving *saving, bool is_done) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     if (is_done) {
         saving->last_saved_s = clock_wall_ms() / 1000;
         saving->changes_base = saving->rdb.changes_at_begin;
         tell_of_success();
     }
     saving_step_rdb_done(&saving->step, is_done, clock_boot_ms());
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     wake_workers(&saving->server->node);
 }
 
 /* ---- what others ask ---- */
 
 uint64_t saving_request(struct saving *saving, enum saving_job job) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     uint64_t number = saving_step_ask(&saving->step, job);
     pthread_cond_broadcast(&saving->changed);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return number;
 }
 
 void saving_give_up(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving_step_give_up(&saving->step);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 bool saving_gives_up(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool gives_up = saving_step_gives_up(&saving->step);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return gives_up;
 }
 
 void saving_request_change(struct saving *saving, struct saving_change *change) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->change = change;
     saving_step_change(&saving->step);
     pthread_cond_broadcast(&saving->changed);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 void saving_want_log(struct saving *saving, bool is_wanted) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     if (saving->step.is_log_wanted != is_wanted) {
         saving->step.is_log_wanted = is_wanted;
         pthread_cond_broadcast(&saving->changed);
     }
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 void saving_want_trim(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     if (!saving->step.trim_is_due) {
         saving->step.trim_is_due = true;
         pthread_cond_broadcast(&saving->changed);
     }
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 bool saving_is_done(struct saving *saving, uint64_t number, bool *has_failed) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool is_done = saving_step_is_done(&saving->step, number, has_failed);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return is_done;
 }
 
 bool saving_is_saving(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool is_saving = saving_step_is_saving(&saving->step);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return is_saving;
 }
 
 bool saving_lacks_only_rdb(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool is_safe = saving->step.snapshots.has_failed && !saving->step.is_missing;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return is_safe;
 }
 
 bool saving_is_running(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool is_running = saving_step_is_busy(&saving->step);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return is_running;
 }
 
 enum saving_job saving_running_job(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     enum saving_job job = saving_step_job(&saving->step);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return job;
 }
 
@@ -465,13 +456,14 @@ int64_t saving_last_saved_s(struct saving *saving) {
     if (saving == NULL) {
         return 0;
     }
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     int64_t last_saved_s = saving->last_saved_s;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return last_saved_s;
 }
 
 bool saving_rests(const struct saving *saving, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
     return saving_step_rests(&saving->step, node_heap_bytes(&saving->server->node), now_ms);
 }
 
@@ -487,6 +479,7 @@ static uint64_t log_grown(const struct saving *saving) {
 
 /* With the mutex. */
 static enum saving_job job_asked(const struct saving *saving, uint64_t changes, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
     const struct node *node = &saving->server->node;
     const struct node_state *state = node_state(node);
     uint64_t grown_bytes = log_grown(saving);
@@ -512,14 +505,14 @@ void saving_cron(struct saving *saving) {
         changes += atomic_load_explicit(&node->workers[i]->changes_seen, memory_order_relaxed);
     }
     int64_t now_ms = clock_boot_ms();
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving_disk_cron(saving, now_ms);
     enum saving_job job = job_asked(saving, changes, now_ms);
     node_set_flag(node, NODE_REFUSES_WRITES,
                   node_has_flag(node, NODE_LACKS_BASE) ||
                       saving_rules_refuse_writes(&saving->step, saving_options(saving)));
     node_set_flag(node, NODE_REFUSES_FOR_ROOM, saving->step.failed_bytes != 0);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     if (job != SAVING_JOBS) {
         saving_request(saving, job);
     }
@@ -528,7 +521,7 @@ void saving_cron(struct saving *saving) {
 void saving_status_read(struct saving *saving, uint64_t changes, struct saving_status *status) {
     const struct node *node = &saving->server->node;
     const struct node_state *state = node_state(node);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     int64_t now_ms = clock_boot_ms();
     struct saving_tally snapshots = saving_step_tally(&saving->step, true, now_ms);
     struct saving_tally rewrites = saving_step_tally(&saving->step, false, now_ms);
@@ -551,7 +544,7 @@ void saving_status_read(struct saving *saving, uint64_t changes, struct saving_s
         .undo = saving->undo.figures,
         .has_log = state->log != NULL && state->log_gates,
     };
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     if (state->cutting != NULL) {
         status->keys_done = atomic_load(&state->cutting->keys_done);
         status->writes_held = atomic_load(&state->cutting->writes_held);
@@ -586,8 +579,8 @@ struct saving *saving_new(const struct saving_plan *plan) {
     saving->last_saved_s = clock_wall_ms() / 1000;
     saving->disk.max = SAVING_DISK_NO_MAX;
     store_options_init(&saving->rdb.terms.options);
-    int failed = pthread_mutex_init(&saving->mutex, NULL);
-    failed |= pthread_cond_init(&saving->changed, NULL);
+    mutex_init(&saving->mutex, MUTEX_SAVING);
+    int failed = pthread_cond_init(&saving->changed, NULL);
     ASSERT(failed == 0);
     saving_disk_begin(saving);
     saving->undo.began_ms = plan->server->started_ms;
@@ -595,17 +588,17 @@ struct saving *saving_new(const struct saving_plan *plan) {
     if (saving->log_kind == SAVING_LOG_KEPT) {
         saving_absent_recall(saving);
     }
-    failed = pthread_create(&saving->thread, NULL, thread_main, saving);
+    failed = thread_start(&saving->thread, THREAD_SAVING, thread_main, saving);
     ASSERT(failed == 0);
     return saving;
 }
 
 void saving_end(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving_step_stop(&saving->step);
     pthread_cond_broadcast(&saving->changed);
-    pthread_mutex_unlock(&saving->mutex);
-    pthread_join(saving->thread, NULL);
+    mutex_unlock(&saving->mutex);
+    thread_join(&saving->thread);
     saving_undo_pause(saving);
     saving_rdb_give_up(saving);
 }
@@ -613,7 +606,7 @@ void saving_end(struct saving *saving) {
 int saving_free(struct saving *saving) {
     int error = saving->log == NULL ? 0 : saving_log_close(saving);
     disk_close(&saving->home);
-    pthread_mutex_destroy(&saving->mutex);
+    mutex_destroy(&saving->mutex);
     pthread_cond_destroy(&saving->changed);
     store_options_clear(&saving->rdb.terms.options);
     buffer_free(&saving->sizes);

@@ -20,6 +20,7 @@
 #ifndef TARN_SAVING_SAVING_H
 #define TARN_SAVING_SAVING_H
 
+#include "base/io/mutex.h"
 #include "core/oplog/oplog.h"
 #include "core/undo/past_files.h"
 #include "node/config/data_folder.h"
@@ -27,9 +28,6 @@
 #include "node/snapshot/saving_step.h"
 
 #define SAVING_RESERVE "reserve" /* in SAVING_LOG: see saving_reserve.c */
-
-/* The priority of threads that save or rebuild data. It is low, so that requests run first. */
-#define SAVING_NICENESS 10
 
 #define SAVING_DISK_NO_MAX UINT64_MAX
 
@@ -48,7 +46,7 @@ struct saving_links {
     void *context;
     /* Held while a link to a primary appends to node_state.log, and so while node_state.log
      * changes. */
-    pthread_mutex_t *appending;
+    struct mutex *appending;
     /* All of the data is here: it may be saved. */
     bool (*is_whole)(void *context);
     /* From now on this log is on. What was on before is not used any more when this returns. */

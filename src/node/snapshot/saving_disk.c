@@ -82,6 +82,7 @@ static uint64_t sum_of(const struct saving_disk *disk, uint64_t log_bytes) {
 
 /* With the mutex. The undo window gives way first, so it is no reason for any other measure. */
 static uint64_t sum_without_window(const struct saving *saving, uint64_t log_bytes) {
+    ASSERT_HELD(&saving->mutex);
     uint64_t sum = sum_of(&saving->disk, log_bytes);
     return sum > saving->undo.figures.bytes ? sum - saving->undo.figures.bytes : 0;
 }
@@ -90,6 +91,7 @@ static uint64_t sum_without_window(const struct saving *saving, uint64_t log_byt
 
 /* Where writes begin to be refused, 0: nowhere. With the mutex. */
 static uint64_t log_end_max(const struct saving *saving, const struct oplog *log) {
+    ASSERT_HELD(&saving->mutex);
     const struct saving_disk *disk = &saving->disk;
     uint64_t most = part(disk->max, PARTS_REFUSED);
     /* Room that was set aside is there to be written to. */
@@ -113,6 +115,7 @@ bool saving_log_lacks_room(const struct node *node) {
 
 /* With the mutex. */
 static void bounds_set(struct saving *saving, const struct oplog *log) {
+    ASSERT_HELD(&saving->mutex);
     struct node *node = &saving->server->node;
     struct saving_disk *disk = &saving->disk;
     uint64_t end = log == NULL ? 0 : oplog_end_position(log);
@@ -135,6 +138,7 @@ static void bounds_set(struct saving *saving, const struct oplog *log) {
 /* With the mutex. The log cannot be written for want of room. What a snapshot under way takes goes
  * first, then the reserve. */
 static bool is_stuck(struct saving *saving, const struct oplog *log) {
+    ASSERT_HELD(&saving->mutex);
     bool is_stuck = log != NULL && file_lacks_room(oplog_error(log));
     if (is_stuck && saving->step.running != SAVING_JOBS) {
         saving_step_give_up(&saving->step);
@@ -156,6 +160,7 @@ static void log_bytes_read(struct saving_disk *disk, struct oplog *log) {
 }
 
 uint64_t saving_disk_used(const struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
     struct node *node = &saving->server->node;
     struct saving_disk now = saving->disk;
     log_bytes_read(&now, node_state(node)->log_memory == NULL ? node_state(node)->log : NULL);
@@ -180,6 +185,7 @@ static bool wants_look(struct saving *saving, int64_t now_ms) {
 }
 
 void saving_disk_cron(struct saving *saving, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
     struct node *node = &saving->server->node;
     struct saving_disk *disk = &saving->disk;
     const struct server_options *options = saving_options(saving);
@@ -200,6 +206,7 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
 }
 
 bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
     const struct saving_disk *disk = &saving->disk;
     uint64_t used = sum_without_window(saving, disk->log_bytes);
     /* However little it lets go, it is all that can be done. */
@@ -214,16 +221,16 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
 
 static uint64_t used_now(struct saving *saving) {
     uint64_t log_bytes = is_on_disk(saving) ? oplog_disk_bytes(saving->log) : 0;
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     uint64_t used = sum_without_window(saving, log_bytes);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return used;
 }
 
 static uint64_t max_now(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     uint64_t max = saving->disk.max;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return max;
 }
 
@@ -258,12 +265,12 @@ static void others_measure(struct saving *saving) {
     uint64_t file_system_bytes = file_system_size(saving->start_dir);
     uint64_t old_bytes = old_size(saving);
     uint64_t divergence_bytes = size_of(saving, SAVING_DIVERGENCE, disk->divergence_bytes);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->disk.file_system_bytes = file_system_bytes;
     saving->disk.old_bytes = old_bytes;
     saving->disk.divergence_bytes = divergence_bytes;
     saving->disk.fitted_max = saving->disk.max;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 static void old_log_remove(struct saving *saving) {
@@ -309,9 +316,9 @@ void saving_disk_fit(struct saving *saving) {
     uint64_t max = max_now(saving);
     bool is_fitting = is_on_disk(saving) &&
                       oplog_set_segment_bytes(saving->log, saving_disk_segment_bytes(saving));
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     uint64_t divergence_max = saving->disk.divergence_max;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     if (divergence_max != 0) {
         divergence_fit(saving, divergence_max);
     }
@@ -332,7 +339,7 @@ void saving_disk_fit(struct saving *saving) {
 
 void saving_disk_begin(struct saving *saving) {
     others_measure(saving);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving_disk_cron(saving, clock_boot_ms());
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }

@@ -145,9 +145,9 @@ static void tell_loss(const struct saving_change *change, const struct divergenc
 static uint64_t start_without_window(struct saving *saving) {
     struct segments segments = SEGMENTS_EMPTY;
     uint64_t start = 0;
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     const uint64_t needed = saving->step.kept_from;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     segments_read(&segments, saving->log_folder);
     for (size_t i = 0; i < segments.count && segments.found[i].name.first < needed; i++) {
         start = segments.found[i].name.first;
@@ -197,7 +197,7 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
 /* Under a stop, while no link appends: workers look at another log, or none. */
 static void attach(struct saving *saving, struct oplog *log) {
     struct node *node = &saving->server->node;
-    pthread_mutex_lock(saving->links.appending);
+    mutex_lock(saving->links.appending);
     node_state_writable(node)->log = log;
     replication_set_log(saving->server->replication, log);
     node_state_writable(node)->log_memory =
@@ -208,7 +208,7 @@ static void attach(struct saving *saving, struct oplog *log) {
         gate_configure(node->workers[i]);
         loop_wake(node->workers[i]->loop);
     }
-    pthread_mutex_unlock(saving->links.appending);
+    mutex_unlock(saving->links.appending);
 }
 
 /* Gives the workers the log that was changed. */

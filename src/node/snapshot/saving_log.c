@@ -148,10 +148,10 @@ static void switch_locked(struct log_switch *change) {
 /* Under a stop. */
 static void switch_log(void *context) {
     struct log_switch *change = context;
-    pthread_mutex_t *mutex = change->saving->links.appending;
-    pthread_mutex_lock(mutex);
+    struct mutex *mutex = change->saving->links.appending;
+    mutex_lock(mutex);
     switch_locked(change);
-    pthread_mutex_unlock(mutex);
+    mutex_unlock(mutex);
 }
 
 /* No image is being taken meanwhile: its positions are the log's. */

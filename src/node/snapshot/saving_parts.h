@@ -8,6 +8,8 @@
 #ifndef TARN_SAVING_SAVING_PARTS_H
 #define TARN_SAVING_SAVING_PARTS_H
 
+#include "base/io/mutex.h"
+#include "base/io/thread.h"
 #include "core/oplog/retention.h"
 #include "core/undo/bases.h"
 #include "node/snapshot/saving.h"
@@ -36,7 +38,7 @@ struct saving_disk {
 
 /* saving_rdb.c: the saving thread's, but for what its own thread reads while it runs. */
 struct saving_rdb {
-    pthread_t thread;
+    struct thread thread;
     bool has_thread; /* to be joined */
     atomic_bool gives_up;
     struct saving_rdb_terms terms;  /* as the options said when the image was begun */
@@ -74,8 +76,8 @@ struct saving_undo {
 struct saving {
     struct server *server;
     struct saving_links links;
-    pthread_t thread;
-    pthread_mutex_t mutex;
+    struct thread thread;
+    struct mutex mutex;
     pthread_cond_t changed;
 
     /* With the mutex. */

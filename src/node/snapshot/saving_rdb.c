@@ -10,7 +10,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
-#include "base/io/signals.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
@@ -19,8 +19,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <time.h>
 
 void saving_rdb_terms_read(const struct server *server, struct saving_rdb_terms *terms) {
@@ -90,13 +88,9 @@ static bool convert_with_room(struct saving *saving, struct buffer *report) {
     return convert(saving, &error, report);
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct saving *saving = context;
     struct buffer report = BUFFER_EMPTY;
-    prctl(PR_SET_NAME, "rdb file");
-    memory_allocate_apart();
-    signals_block_all();
-    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
     bool is_done = convert_with_room(saving, &report);
     /* Whoever gave it up knows, and has another one made or ends. */
     if (!atomic_load(&saving->rdb.gives_up)) {
@@ -107,7 +101,6 @@ static void *thread_main(void *context) {
         saving_rdb_done(saving, is_done);
     }
     buffer_free(&report);
-    return NULL;
 }
 
 void saving_rdb_prepare(struct saving *saving) {
@@ -129,7 +122,7 @@ void saving_rdb_begin(struct saving *saving) {
     rdb->changes_at_begin = saving->changes_at_begin;
     memcpy(rdb->snapshot, saving->name, sizeof(rdb->snapshot));
     rdb->has_thread =
-        rdb->has_folder && pthread_create(&rdb->thread, NULL, thread_main, saving) == 0;
+        rdb->has_folder && thread_start(&rdb->thread, THREAD_RDB_FILE, thread_main, saving) == 0;
     if (!rdb->has_thread) {
         log_warning("Background saving error: the snapshot is saved, but %s cannot be begun",
                     rdb->name);
@@ -141,7 +134,7 @@ void saving_rdb_give_up(struct saving *saving) {
     struct saving_rdb *rdb = &saving->rdb;
     if (rdb->has_thread) {
         atomic_store(&rdb->gives_up, true);
-        pthread_join(rdb->thread, NULL);
+        thread_join(&rdb->thread);
         rdb->has_thread = false;
     }
     if (rdb->has_folder) {

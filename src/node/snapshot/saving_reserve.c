@@ -118,11 +118,11 @@ uint64_t saving_reserve_whole(struct saving *saving) {
 
 static void publish(struct saving *saving, uint64_t bytes, uint64_t whole) {
     uint64_t left = bytes < whole ? bytes + disk_free(saving) : bytes;
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->disk.reserve_bytes = bytes;
     saving->disk.is_full = bytes < whole;
     saving->disk.is_used_up = left <= whole / RESERVE_LAST_PARTS;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 static void set_aside(struct saving *saving, uint64_t bytes, uint64_t whole) {
@@ -188,6 +188,7 @@ void saving_reserve_lend(struct saving *saving) {
 
 /* With the mutex. */
 static void describe(const struct saving *saving, struct buffer *text) {
+    ASSERT_HELD(&saving->mutex);
     const struct saving_disk *disk = &saving->disk;
     const struct oplog *log = node_state(&saving->server->node)->log;
     bool is_full = disk->is_full || saving_log_lacks_room(&saving->server->node);
@@ -216,13 +217,14 @@ static void describe(const struct saving *saving, struct buffer *text) {
 void saving_describe_shortage(struct node *node, struct buffer *text) {
     struct saving *saving = atomic_load(&node->server->saving);
     if (saving != NULL) {
-        pthread_mutex_lock(&saving->mutex);
+        mutex_lock(&saving->mutex);
         describe(saving, text);
-        pthread_mutex_unlock(&saving->mutex);
+        mutex_unlock(&saving->mutex);
     }
 }
 
 void saving_shortage_tell(const struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
     if (!saving->disk.is_told) {
         log_notice("Writes are accepted again: there is room for the log.");
         return;

@@ -52,9 +52,9 @@ static void begin_image(void *context) {
     if (saving->job == SAVING_SNAPSHOT) {
         saving_rdb_prepare(saving);
     }
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving_undo_configure(saving);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     saving->is_compressed = saving_options(saving)->rdbcompression;
     saving->changes_at_begin = saving_changes(node);
     count_keys(saving);

@@ -84,7 +84,7 @@ static uint64_t count_kept(const struct bases *bases) {
 static void publish(struct saving *saving, uint64_t log_bytes) {
     const struct bases *bases = &saving->undo.bases;
     struct saving_undo_figures *figures = &saving->undo.figures;
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     figures->earliest_ms = -1;
     figures->snapshots = count_kept(bases);
     saving->disk.kept_bytes = 0;
@@ -96,20 +96,21 @@ static void publish(struct saving *saving, uint64_t log_bytes) {
         saving->disk.kept_bytes += base->place == BASE_KEPT ? base->size_bytes : 0;
     }
     figures->bytes = saving->disk.kept_bytes + log_bytes;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 /* With the mutex. */
 static void want_fit(struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
     saving->undo.is_due = true;
     saving->step.trim_is_due = true;
     pthread_cond_broadcast(&saving->changed);
 }
 
 void saving_undo_pause(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->undo.has_log = false;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 void saving_undo_follow(struct saving *saving) {
@@ -121,16 +122,16 @@ void saving_undo_follow(struct saving *saving) {
     }
     /* The next trim counts the log's part anew. */
     publish(saving, has_kept_log(saving) ? undo->figures.bytes - saving->disk.kept_bytes : 0);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     undo->has_log = has_kept_log(saving);
     want_fit(saving);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 void saving_undo_keep(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool is_wanted = saving->undo.figures.window_s > 0 || saving->undo.readers > 0;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     if (is_wanted && has_kept_log(saving)) {
         /* A start removes a log that ends before the snapshot, and the whole window with it. So a
          * loss of power must not leave such a log. */
@@ -170,11 +171,11 @@ static uint64_t headroom(struct saving *saving) {
 static struct limit limit_of(struct saving *saving, const struct undo_window *window) {
     struct limit limit = {.bytes = UINT64_MAX};
     uint64_t held = undo_window_held(window, &saving->undo.bases);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     uint64_t own_max = saving->undo.figures.bytes_max;
     uint64_t others = oplog_disk_bytes(saving->log) + saving_disk_beside_log(&saving->disk);
     uint64_t half = saving_disk_half(&saving->disk);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     if (!window->keeps_all) {
         limit_lower(&limit, own_max, "undo-window-size allows no more");
     }
@@ -200,23 +201,23 @@ static void tell_cut_short(struct saving *saving, const char *cause) {
 /* Takes the options, and makes new readers wait. True: all of the window has to go. */
 static bool fit_begin(struct saving *saving, struct undo_window *window) {
     struct saving_undo *undo = &saving->undo;
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     undo->is_due = false;
     undo->is_fitting = true;
     window->window_ms = undo->figures.window_s * 1000;
     window->keeps_all = undo->readers > 0;
     bool must_go = undo->must_go || saving->disk.is_full;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return must_go || oplog_lacks_room(saving->log);
 }
 
 static void fit_end(struct saving *saving, bool has_gone) {
     oplog_expect_room(saving->log, saving->undo.figures.bytes > 0 && !has_gone);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->undo.is_fitting = false;
     saving->undo.must_go = saving->undo.must_go && !has_gone;
     pthread_cond_broadcast(&saving->changed);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 /* Removes the snapshots that the rules give up. *has_removed: there was one. */
@@ -271,6 +272,7 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
 /* ---- what other threads ask ---- */
 
 void saving_undo_configure(struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
     const struct server_options *options = saving_options(saving);
     struct saving_undo_figures *figures = &saving->undo.figures;
     uint64_t bytes_max = saving_disk_limit(&saving->disk, options->undo_window_size);
@@ -282,6 +284,7 @@ void saving_undo_configure(struct saving *saving) {
 }
 
 void saving_undo_cron(struct saving *saving, struct oplog *log, int64_t now_ms) {
+    ASSERT_HELD(&saving->mutex);
     struct saving_undo *undo = &saving->undo;
     saving_undo_configure(saving);
     if (log != NULL && undo->figures.bytes > 0 &&
@@ -294,34 +297,34 @@ void saving_undo_cron(struct saving *saving, struct oplog *log, int64_t now_ms) 
 
 bool saving_undo_takes_room(struct saving *saving, const char *dir) {
     uint64_t file_system_bytes = file_system_size(dir);
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool answer =
         saving->undo.figures.bytes > 0 && file_system_bytes == saving->disk.file_system_bytes;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return answer;
 }
 
 uint64_t saving_free_bytes(struct saving *saving) {
     uint64_t bytes = file_system_free(".");
     if (saving != NULL) {
-        pthread_mutex_lock(&saving->mutex);
+        mutex_lock(&saving->mutex);
         bytes += saving->undo.figures.bytes;
-        pthread_mutex_unlock(&saving->mutex);
+        mutex_unlock(&saving->mutex);
     }
     return bytes;
 }
 
 void saving_undo_give_way(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     saving->undo.must_go = saving->undo.has_log;
     want_fit(saving);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
 }
 
 bool saving_undo_is_giving_way(struct saving *saving) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     bool answer = saving->undo.must_go && saving->undo.has_log;
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return answer;
 }
 
@@ -329,6 +332,7 @@ bool saving_undo_is_giving_way(struct saving *saving) {
 
 /* With the mutex. */
 static bool past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
+    ASSERT_HELD(&saving->mutex);
     if (!saving->undo.has_log) {
         buffer_append_string(report, "This node keeps no log on disk now. Going back in time needs "
                                      "appendonly yes. ");
@@ -359,22 +363,22 @@ static bool past_open(struct saving *saving, struct saving_past *past, struct bu
 }
 
 bool saving_past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
-    pthread_mutex_lock(&saving->mutex);
+    mutex_lock(&saving->mutex);
     while (saving->undo.is_fitting) {
-        pthread_cond_wait(&saving->changed, &saving->mutex);
+        mutex_wait(&saving->changed, &saving->mutex);
     }
     bool is_open = past_open(saving, past, report);
-    pthread_mutex_unlock(&saving->mutex);
+    mutex_unlock(&saving->mutex);
     return is_open;
 }
 
 void saving_past_release(struct saving *saving, struct saving_past *past) {
     if (past->holds_files) {
         past->holds_files = false;
-        pthread_mutex_lock(&saving->mutex);
+        mutex_lock(&saving->mutex);
         saving->undo.readers--;
         want_fit(saving);
-        pthread_mutex_unlock(&saving->mutex);
+        mutex_unlock(&saving->mutex);
     }
 }
 

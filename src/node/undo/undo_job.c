@@ -1,6 +1,7 @@
 #include "node/undo/undo_job.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/cluster/map/map_moves.h"
 #include "node/worker/cluster.h"
@@ -59,7 +60,7 @@ struct undo_job *undo_job_new(const struct session *session, const struct undo_r
     job->request = *request;
     job->state = request->is_supplied ? UNDO_RECEIVING : UNDO_RUNNING;
     job->position = -1;
-    pthread_mutex_init(&job->mutex, NULL);
+    mutex_init(&job->mutex, MUTEX_UNDO_JOB);
     clock_condition_init(&job->changed);
     if (!copy_arguments(job)) {
         undo_job_free(job);
@@ -83,11 +84,12 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->error);
     changes_free(&job->changes);
     pthread_cond_destroy(&job->changed);
-    pthread_mutex_destroy(&job->mutex);
+    mutex_destroy(&job->mutex);
     memory_free(job);
 }
 
 void undo_job_fail_locked(struct undo_job *job, struct span error) {
+    ASSERT_HELD(&job->mutex);
     if (job->state < UNDO_DONE && !atomic_exchange(&job->has_failed, true)) {
         buffer_append_span(&job->error, error);
         pthread_cond_broadcast(&job->changed);
@@ -100,24 +102,24 @@ void undo_job_fail(struct undo_job *job, const char *format, ...) {
     va_start(arguments, format);
     buffer_format_arguments(&error, format, arguments);
     va_end(arguments);
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     undo_job_fail_locked(job, buffer_span(&error));
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
     buffer_free(&error);
 }
 
 void undo_job_finish(struct undo_job *job) {
     buffer_free(&job->arguments);
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     buffer_free(&job->piece);
     job->has_piece = false;
     job->state = undo_job_goes_on(job) ? UNDO_DONE : UNDO_FAILED;
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 bool undo_job_is_finished(struct undo_job *job) {
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     const bool is_finished = job->state >= UNDO_DONE;
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
     return is_finished;
 }

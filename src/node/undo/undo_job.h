@@ -10,6 +10,7 @@
 #ifndef TARN_UNDO_UNDO_JOB_H
 #define TARN_UNDO_UNDO_JOB_H
 
+#include "base/io/mutex.h"
 #include "core/undo/changes.h"
 #include "core/undo/difference.h"
 #include "node/config/parts.h"
@@ -44,7 +45,7 @@ struct undo_job {
     bool compresses;
 
     atomic_bool has_failed;
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex; /* of what follows */
     pthread_cond_t changed;
     enum undo_state state;
     struct buffer error;

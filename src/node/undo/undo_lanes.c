@@ -52,9 +52,9 @@ static enum difference_permit wait_for(struct lane *lane, const char *obstacle) 
 }
 
 static void leave_slot(struct undo_job *job, uint16_t slot) {
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     slot_set_add(&job->left, slot);
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 static enum difference_permit enter(void *context, uint16_t slot) {
@@ -110,13 +110,13 @@ static enum difference_permit ask_for_room(struct lane *lane, size_t growth_byte
 /* The mutex keeps other lanes from writing before the note is in the log. */
 static void write_note(struct lane *lane) {
     struct undo_lanes *lanes = lane->lanes;
-    pthread_mutex_lock(&lanes->job->mutex);
+    mutex_lock(&lanes->job->mutex);
     if (!lanes->has_note) {
         notes_write_change(lane->task.worker, &lanes->job->note);
         gate_add(lane->task.worker);
         lanes->has_note = true;
     }
-    pthread_mutex_unlock(&lanes->job->mutex);
+    mutex_unlock(&lanes->job->mutex);
     lane->has_note = true;
 }
 
@@ -149,7 +149,7 @@ static void count_key(void *context, enum difference_kind kind, uint32_t databas
     if (lane->samples_counts[kind] == UNDO_SAMPLES_MAX) {
         return;
     }
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     if (job->samples_counts[kind] < UNDO_SAMPLES_MAX) {
         struct undo_sample *sample = &job->samples[kind][job->samples_counts[kind]++];
         sample->database = database;
@@ -157,7 +157,7 @@ static void count_key(void *context, enum difference_kind kind, uint32_t databas
         memcpy(sample->key, key.bytes, sample->length);
     }
     lane->samples_counts[kind] = job->samples_counts[kind];
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 /* ---- a step, on the lane's worker ---- */
@@ -242,7 +242,7 @@ static void end_step(struct lane *lane, bool is_over) {
         difference_free(lane->difference);
         lane->difference = NULL;
     }
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
         job->counts[kind] += lane->counts[kind];
         lane->counts[kind] = 0;
@@ -252,13 +252,13 @@ static void end_step(struct lane *lane, bool is_over) {
     if (is_over && --lane->lanes->busy_count == 0) {
         pthread_cond_broadcast(&job->changed);
     }
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 static bool is_busy(const struct lane *lane) {
-    pthread_mutex_lock(&lane->lanes->job->mutex);
+    mutex_lock(&lane->lanes->job->mutex);
     const bool is_busy = lane->is_busy;
-    pthread_mutex_unlock(&lane->lanes->job->mutex);
+    mutex_unlock(&lane->lanes->job->mutex);
     return is_busy;
 }
 
@@ -324,13 +324,13 @@ void undo_lanes_begin(struct undo_lanes *lanes, const struct past_part *part) {
     const uint32_t first = past == NULL ? 0 : owners[past->slot_first];
     const uint32_t last =
         owners[past == NULL ? SLOTS - 1 : past->slot_first + past->slot_count - 1];
-    pthread_mutex_lock(&lanes->job->mutex);
+    mutex_lock(&lanes->job->mutex);
     lanes->part = part;
     lanes->busy_count = last - first + 1;
     for (uint32_t i = first; i <= last; i++) {
         lanes->list[i].is_busy = true;
     }
-    pthread_mutex_unlock(&lanes->job->mutex);
+    mutex_unlock(&lanes->job->mutex);
     for (uint32_t i = first; i <= last; i++) {
         store_task_wake(&lanes->list[i].task);
     }
@@ -338,13 +338,13 @@ void undo_lanes_begin(struct undo_lanes *lanes, const struct past_part *part) {
 
 void undo_lanes_wait(struct undo_lanes *lanes) {
     struct undo_job *job = lanes->job;
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     while (lanes->busy_count > 0) {
         if (!clock_condition_wait(&job->changed, &job->mutex, clock_monotonic_us() + RETRY_US)) {
             wake_busy(lanes);
         }
     }
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 void undo_lanes_confirm(struct undo_lanes *lanes) {

@@ -2,8 +2,6 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
-#include "base/io/signals.h"
-#include "base/memory.h"
 #include "core/commands/effect.h"
 #include "core/undo/past_export.h"
 #include "node/snapshot/saving.h"
@@ -12,8 +10,6 @@
 #include "node/undo/undo_transfer.h"
 
 #include <sched.h>
-#include <sys/prctl.h>
-#include <sys/resource.h>
 #include <time.h>
 
 /* How often, and with which pause, a job checks that the log has written all earlier changes. */
@@ -88,10 +84,10 @@ static bool open_files(struct run *run) {
 }
 
 static void show_moment(struct run *run, const struct slot_set *slots) {
-    pthread_mutex_lock(&run->job->mutex);
+    mutex_lock(&run->job->mutex);
     run->job->position = (int64_t)run->moment.position;
     run->job->slots_then = *slots;
-    pthread_mutex_unlock(&run->job->mutex);
+    mutex_unlock(&run->job->mutex);
 }
 
 static bool find_moment(struct run *run) {
@@ -182,7 +178,7 @@ static void choose(struct run *run) {
     if (job->request.keys_count > 0) {
         choose_names(run);
     }
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     job->left = *chosen;
     slot_set_keep(chosen, &job->slots_then);
     if (job->request.kind != UNDO_EXPORT) {
@@ -190,7 +186,7 @@ static void choose(struct run *run) {
     }
     slot_set_remove_all(&job->left, chosen);
     job->slots_total = slot_set_count(chosen);
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 /* All slots before slot_end are done. */
@@ -200,9 +196,9 @@ static void show_progress(void *context, uint32_t slot_end) {
     for (uint32_t slot = 0; slot < slot_end; slot++) {
         count += slot_set_has(&job->request.choice.slots, (uint16_t)slot);
     }
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     job->slots_done = count;
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 /* ---- the parts ---- */
@@ -241,11 +237,11 @@ static void send_file(struct run *run, uint64_t keys) {
         return;
     }
     const int64_t size = run->folder.size(file);
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     job->file_keys = keys;
     job->file_bytes = size < 0 ? 0 : (uint64_t)size;
     job->state = UNDO_SENDING;
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
     undo_transfer_send(job, &run->folder, file);
     run->folder.close(file);
 }
@@ -314,9 +310,9 @@ static void read_history(struct run *run) {
         fail(run);
         return;
     }
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     job->changes = changes;
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
 }
 
 static void use_moment(struct run *run) {
@@ -342,12 +338,8 @@ static void use_moment(struct run *run) {
     disk_close(&run->folder);
 }
 
-void *undo_run(void *context) {
+void undo_run(void *context) {
     struct undo_job *job = context;
-    prctl(PR_SET_NAME, "undo");
-    memory_allocate_apart();
-    signals_block_all();
-    (void)setpriority(PRIO_PROCESS, 0, SAVING_NICENESS);
     struct run run = {.job = job, .saving = atomic_load(&job->server->saving)};
     run.pace = (struct past_pace){.goes_on = goes_on, .context = &run};
     if (job->request.kind == UNDO_APPLY) {
@@ -366,5 +358,4 @@ void *undo_run(void *context) {
         undo_status_log_end(job);
     }
     undo_job_finish(job);
-    return NULL;
 }

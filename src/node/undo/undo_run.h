@@ -11,7 +11,7 @@
 #ifndef TARN_UNDO_UNDO_RUN_H
 #define TARN_UNDO_UNDO_RUN_H
 
-/* For pthread_create(), with a struct undo_job. Finishes the job. */
-void *undo_run(void *context);
+/* For thread_start(), with a struct undo_job. Finishes the job. */
+void undo_run(void *context);
 
 #endif

@@ -114,7 +114,7 @@ void undo_status_log_begin(const struct undo_job *job) {
 
 void undo_status_log_end(struct undo_job *job) {
     struct buffer line = BUFFER_EMPTY;
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     if (undo_job_goes_on(job)) {
         buffer_append_string(&line, "is done");
     } else {
@@ -125,7 +125,7 @@ void undo_status_log_end(struct undo_job *job) {
                       (unsigned long long)job->counts[kind]);
     }
     buffer_format(&line, ". Slots left: %u", slot_set_count(&job->left));
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
     log_notice("Undo job %llu %.*s", (unsigned long long)job->id, (int)line.length, line.bytes);
     buffer_free(&line);
 }

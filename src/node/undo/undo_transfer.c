@@ -10,7 +10,7 @@
 /* Waits until job->has_piece is as wanted. Then `piece` changes places with the job's. */
 static bool swap_piece(struct undo_job *job, bool is_wanted, struct buffer *piece) {
     const int64_t until_us = clock_monotonic_us() + (int64_t)UNDO_CLIENT_SECONDS * US_PER_SECOND;
-    pthread_mutex_lock(&job->mutex);
+    mutex_lock(&job->mutex);
     while (job->has_piece != is_wanted && undo_job_goes_on(job)) {
         if (!clock_condition_wait(&job->changed, &job->mutex, until_us)) {
             undo_job_fail_locked(job, span_of_string("the client stopped passing the file"));
@@ -23,7 +23,7 @@ static bool swap_piece(struct undo_job *job, bool is_wanted, struct buffer *piec
     if (is_wanted && piece->length == 0) {
         job->state = UNDO_RUNNING;
     }
-    pthread_mutex_unlock(&job->mutex);
+    mutex_unlock(&job->mutex);
     return undo_job_goes_on(job);
 }
 

@@ -1,10 +1,9 @@
 #include "node/worker/features.h"
 
-#include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 
 void features_init(struct features *features) {
-    int failed = pthread_mutex_init(&features->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&features->mutex, MUTEX_FEATURES);
     for (int side = 0; side < FEATURES_SIDES; side++) {
         features->limits[side] =
             (struct features_limit){.used = FEATURES_KNOWN, .known = FEATURES_KNOWN};
@@ -12,12 +11,12 @@ void features_init(struct features *features) {
 }
 
 void features_free(struct features *features) {
-    pthread_mutex_destroy(&features->mutex);
+    mutex_destroy(&features->mutex);
 }
 
 void features_limit(struct features *features, enum features_side side,
                     const struct features_limit *limit) {
-    pthread_mutex_lock(&features->mutex);
+    mutex_lock(&features->mutex);
     features->limits[side] = *limit;
     /* The node is in another cluster now. */
     if (side == FEATURES_OF_CLUSTER && limit->used < atomic_load(&features->allowed)) {
@@ -26,7 +25,7 @@ void features_limit(struct features *features, enum features_side side,
     if (side == FEATURES_OF_CLUSTER && atomic_load(&features->wanted) <= limit->used) {
         atomic_store(&features->wanted, 0);
     }
-    pthread_mutex_unlock(&features->mutex);
+    mutex_unlock(&features->mutex);
 }
 
 static enum features_answer ask_side(const struct features_limit *limit, unsigned level,
@@ -43,7 +42,7 @@ static enum features_answer ask_side(const struct features_limit *limit, unsigne
 
 enum features_answer features_ask(struct features *features, unsigned level, struct buffer *error) {
     enum features_answer answer = FEATURES_GRANTED;
-    pthread_mutex_lock(&features->mutex);
+    mutex_lock(&features->mutex);
     for (int side = 0; side < FEATURES_SIDES && answer == FEATURES_GRANTED; side++) {
         answer = ask_side(&features->limits[side], level, error);
     }
@@ -51,6 +50,6 @@ enum features_answer features_ask(struct features *features, unsigned level, str
     if (answer != FEATURES_REFUSED && atomic_load(noted) < level) {
         atomic_store(noted, level);
     }
-    pthread_mutex_unlock(&features->mutex);
+    mutex_unlock(&features->mutex);
     return answer;
 }

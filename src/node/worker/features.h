@@ -14,9 +14,9 @@
 #define TARN_WORKER_FEATURES_H
 
 #include "base/buffer.h"
+#include "base/io/mutex.h"
 #include "core/store/features.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 /* Who has a say. */
@@ -33,7 +33,7 @@ struct features_limit {
 struct features {
     atomic_uint allowed; /* commands have been allowed to write levels up to this one */
     atomic_uint wanted;  /* a command waits for this level */
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct features_limit limits[FEATURES_SIDES];
 };
 

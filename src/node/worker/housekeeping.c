@@ -18,13 +18,7 @@
 #include "node/worker/tracking/tracking.h"
 #include "node/worker/worker.h"
 
-#include <stdio.h>
-#include <sys/prctl.h>
-
 void housekeeping_start(struct worker *worker) {
-    char name[16];
-    snprintf(name, sizeof(name), "worker-%u", worker->index);
-    prctl(PR_SET_NAME, name);
     worker->memory = memory_thread_find();
 }
 

@@ -101,6 +101,7 @@ static int64_t thread_bytes(const struct node *node) {
  * counted must not seem to be data: that would evict keys. So the server's own bytes are read
  * before and after the allocator's figures, and the higher number is left out. */
 static void measure_memory(struct node *node) {
+    ASSERT_HELD(&node->memory_mutex);
     int64_t begin_us = clock_monotonic_us();
     int64_t thread = thread_bytes(node);
     uint64_t held = 0;
@@ -123,12 +124,12 @@ static void measure_memory(struct node *node) {
 
 void node_measure_memory(struct node *node) {
     int64_t now_us = clock_monotonic_us();
-    pthread_mutex_lock(&node->memory_mutex);
+    mutex_lock(&node->memory_mutex);
     /* Nothing to do if another worker has measured while this one waited for the mutex. */
     if (atomic_load_explicit(&node->counters.memory_measured_us, memory_order_relaxed) <= now_us) {
         measure_memory(node);
     }
-    pthread_mutex_unlock(&node->memory_mutex);
+    mutex_unlock(&node->memory_mutex);
 }
 
 void node_refresh_memory(struct node *node) {

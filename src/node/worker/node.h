@@ -16,6 +16,7 @@
 
 #include "base/assertion.h"
 #include "base/io/background.h"
+#include "base/io/mutex.h"
 #include "core/access/users.h"
 #include "core/commands/command.h"
 #include "core/oplog/oplog.h"
@@ -61,7 +62,7 @@ enum pause_mode { PAUSE_NONE, PAUSE_WRITE, PAUSE_ALL };
 
 /* One image at a time: whose turn it is; cutting.h. */
 struct cutting_turn {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     bool is_taken;
     uint32_t waiting;
@@ -225,8 +226,8 @@ struct node {
     struct stop stop;
     struct write_token write_token;
     struct quorum quorum; /* what the replicas hold of the log; wakes those whose replies wait */
-    atomic_bool log_is_awaited;   /* gate_tell_reader() is to call log_grew */
-    pthread_mutex_t memory_mutex; /* taken by the worker that measures */
+    atomic_bool log_is_awaited; /* gate_tell_reader() is to call log_grew */
+    struct mutex memory_mutex;  /* taken by the worker that measures */
 
     /* ---- Rule 6: for the thread that has locked the slot's store. node_slot() ---- */
     struct node_slot private_slots[SLOTS];

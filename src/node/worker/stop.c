@@ -1,6 +1,7 @@
 #include "node/worker/stop.h"
 
 #include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 #include "node/worker/connection/connection.h"
 #include "node/worker/gate.h"
 #include "node/worker/node.h"
@@ -10,8 +11,8 @@
 #include "node/worker/slots/removal.h"
 
 void stop_init(struct stop *stop) {
-    int failed = pthread_mutex_init(&stop->mutex, NULL);
-    failed |= pthread_cond_init(&stop->changed, NULL);
+    mutex_init(&stop->mutex, MUTEX_STOP);
+    int failed = pthread_cond_init(&stop->changed, NULL);
     ASSERT(failed == 0);
     atomic_init(&stop->is_wanted, false);
     list_init(&stop->waiting);
@@ -30,28 +31,29 @@ void stop_init(struct stop *stop) {
 
 void stop_destroy(struct stop *stop) {
     ASSERT(stop->executor == NULL);
-    pthread_mutex_destroy(&stop->mutex);
+    mutex_destroy(&stop->mutex);
     pthread_cond_destroy(&stop->changed);
 }
 
 void stop_wait(struct node *node, struct connection *connection) {
     struct stop *stop = &node->stop;
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     list_push_back(&stop->waiting, &connection->run_link);
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 }
 
 void stop_ask(struct node *node) {
     struct stop *stop = &node->stop;
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     stop->is_asked = true;
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 }
 
 /* With the mutex. */
 static void visit_push(struct node *node, struct visit *visit) {
+    ASSERT_HELD(&node->stop.mutex);
     struct stop *stop = &node->stop;
     list_push_back(&stop->visits, &visit->link);
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
@@ -59,27 +61,27 @@ static void visit_push(struct node *node, struct visit *visit) {
 }
 
 void stop_post(struct node *node, struct visit *visit) {
-    pthread_mutex_lock(&node->stop.mutex);
+    mutex_lock(&node->stop.mutex);
     visit_push(node, visit);
-    pthread_mutex_unlock(&node->stop.mutex);
+    mutex_unlock(&node->stop.mutex);
 }
 
 void stop_visit(struct node *node, void (*run)(void *context), void *context) {
     struct stop *stop = &node->stop;
     /* It lives on the stack of the thread that waits for it. */
     struct visit visit = {.run = run, .context = context, .waits = true};
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     visit_push(node, &visit);
     while (!visit.is_done) {
-        pthread_cond_wait(&stop->changed, &stop->mutex);
+        mutex_wait(&stop->changed, &stop->mutex);
     }
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 }
 
 uint64_t stop_count(struct stop *stop) {
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     const uint64_t stops = stop->stops;
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
     return stops;
 }
 
@@ -109,21 +111,22 @@ void stop_leave(struct worker *worker) {
     if (worker->node->worker_count == 1) {
         atomic_store_explicit(&stop->holder, 0, memory_order_relaxed);
     }
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     stop->gone_workers |= worker_bit(worker);
     pthread_cond_broadcast(&stop->changed);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 }
 
 /* Waits until something has changed, and for as long as another worker has taken over: that one may
  * touch all that is this worker's. With the mutex. */
 static void rest(struct stop *stop, const struct worker *worker) {
+    ASSERT_HELD(&stop->mutex);
     stop->resting_workers |= worker_bit(worker);
     if (stop->taker != NULL) {
         pthread_cond_broadcast(&stop->changed);
     }
     do {
-        pthread_cond_wait(&stop->changed, &stop->mutex);
+        mutex_wait(&stop->changed, &stop->mutex);
     } while (stop->taker != NULL);
     stop->resting_workers &= ~worker_bit(worker);
 }
@@ -139,6 +142,7 @@ static uint64_t wake_others(const struct worker *worker) {
 
 /* Waits until all other workers stand still. With the mutex. */
 static void halt(struct stop *stop, const struct worker *executor) {
+    ASSERT_HELD(&stop->mutex);
     uint64_t others = wake_others(executor);
     while (stop->taker != NULL || (others & ~(stop->parked_workers | stop->gone_workers)) != 0) {
         rest(stop, executor);
@@ -172,9 +176,9 @@ static void end_alone(struct worker *executor) {
 /* Takes the next connection that waits for the stop, or returns NULL. The others stay in the list,
  * where a script that becomes busy finds them (busy.h). */
 static struct connection *take_call(struct stop *stop) {
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     struct list *link = list_pop_front(&stop->waiting);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
     return link == NULL ? NULL : LIST_ENTRY(link, struct connection, run_link);
 }
 
@@ -193,7 +197,7 @@ static void execute(struct stop *stop, struct worker *worker) {
     stop->parked_workers = 0;
     stop->stops++;
     halt(stop, worker);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 
     begin_alone(worker);
     worker_read_clock(worker);
@@ -216,7 +220,7 @@ static void execute(struct stop *stop, struct worker *worker) {
     }
     end_alone(worker);
 
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     for (struct list *link; (link = list_pop_front(&done)) != NULL;) {
         LIST_ENTRY(link, struct visit, link)->is_done = true;
     }
@@ -239,7 +243,7 @@ void stop_serve(struct worker *worker) {
         return;
     }
     worker_publish_memory(worker); /* The tick has changed it. */
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     for (;;) {
         if (stop->taker != NULL) {
             rest(stop, worker);
@@ -253,7 +257,7 @@ void stop_serve(struct worker *worker) {
             break;
         }
     }
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
     gate_follow(worker);
 }
 
@@ -261,16 +265,16 @@ void stop_serve(struct worker *worker) {
 
 void stop_take_over(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     ASSERT(stop->taker == NULL && !worker->is_alone);
     stop->taker = worker;
     atomic_store_explicit(&stop->is_taken, true, memory_order_release);
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
     uint64_t others = wake_others(worker);
     while ((others & ~(stop->resting_workers | stop->gone_workers)) != 0) {
-        pthread_cond_wait(&stop->changed, &stop->mutex);
+        mutex_wait(&stop->changed, &stop->mutex);
     }
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
     begin_alone(worker);
 }
 
@@ -279,9 +283,9 @@ void stop_give_back(struct worker *worker) {
     serving_step(worker);
     end_alone(worker);
     gate_follow(worker);
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     stop->taker = NULL;
     atomic_store_explicit(&stop->is_taken, false, memory_order_release);
     pthread_cond_broadcast(&stop->changed);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
 }

@@ -17,6 +17,7 @@
 #ifndef TARN_WORKER_STOP_H
 #define TARN_WORKER_STOP_H
 
+#include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/store/keyspace.h"
 
@@ -39,7 +40,7 @@ struct visit {
 };
 
 struct stop {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     atomic_bool is_wanted;    /* a look at it per tick is all that a stop costs who has none */
     struct list waiting;      /* connections, by run_link; with the mutex */

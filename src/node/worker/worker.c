@@ -1,6 +1,7 @@
 #include "node/worker/worker.h"
 
 #include "base/io/clock.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/worker/access/certificate_login.h"
@@ -873,7 +874,7 @@ void worker_free(struct worker *worker) {
     memory_free(worker);
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct worker *worker = context;
     locks_begin_thread(worker);
     stop_enter(worker);
@@ -883,7 +884,6 @@ static void *thread_main(void *context) {
     }
     gate_append(worker);
     stop_leave(worker);
-    return NULL;
 }
 
 int worker_start(struct worker *worker) {
@@ -893,7 +893,8 @@ int worker_start(struct worker *worker) {
     }
     loop_timer_start(worker->loop, &worker->cron, HOUSEKEEPING_PERIOD_MS, HOUSEKEEPING_PERIOD_MS,
                      cron_is_due, worker);
-    int error = pthread_create(&worker->thread, NULL, thread_main, worker);
+    worker->thread.number = worker->index;
+    int error = thread_start(&worker->thread, THREAD_WORKER, thread_main, worker);
     if (error != 0) {
         atomic_fetch_sub(&node->stop.started_workers, 1);
     }
@@ -909,6 +910,6 @@ void worker_join(struct worker *worker) {
     struct post *post = memory_alloc_zeroed(sizeof(*post));
     post->run = stop_running;
     worker_post(worker, post);
-    pthread_join(worker->thread, NULL);
+    thread_join(&worker->thread);
     atomic_fetch_sub(&worker->node->stop.started_workers, 1);
 }

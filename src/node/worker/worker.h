@@ -19,6 +19,7 @@
 #include "base/histogram.h"
 #include "base/io/loop.h"
 #include "base/io/mailbox.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/commands/key_tally.h"
@@ -28,8 +29,6 @@
 #include "node/worker/lease.h"
 #include "node/worker/locks.h"
 #include "node/worker/node.h"
-
-#include <pthread.h>
 
 /* Work of one tick: no connection or group is begun beyond these. A command that is itself larger
  * (KEYS, a huge MGET) counts as one. */
@@ -125,7 +124,7 @@ struct worker {
 
     _Alignas(CACHE_LINE_BYTES) struct executor executor;
     struct random random;
-    pthread_t thread;
+    struct thread thread;
     struct memory_thread memory; /* the thread's, once it runs */
     bool is_stopping;
 

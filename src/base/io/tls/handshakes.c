@@ -3,7 +3,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/inbox.h"
-#include "base/io/signals.h"
+#include "base/io/thread.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/list.h"
 #include "base/logger.h"
@@ -11,9 +11,7 @@
 #include "base/units.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <sched.h>
-#include <sys/prctl.h>
 
 #define PLAIN_REFUSAL                                                                              \
     "-ERR This port speaks TLS, and the client does not. With redis-cli, add --tls\r\n"
@@ -31,7 +29,7 @@ struct handshake {
 struct handshake_thread {
     struct inbox arrivals;
     struct handshakes *owner;
-    pthread_t id;
+    struct thread thread;
     struct loop *loop;
     struct list pending;
     int64_t log_second; /* monotonic clock */
@@ -118,10 +116,8 @@ static void begin(void *owner, void *argument) {
 
 /* ---- the threads ---- */
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct handshake_thread *thread = context;
-    signals_block_all();
-    prctl(PR_SET_NAME, "handshakes");
     for (bool is_ending = false; !is_ending;) {
         loop_run(thread->loop, LOOP_WAIT_FOREVER);
         is_ending = atomic_load(&thread->owner->is_ending);
@@ -130,11 +126,10 @@ static void *thread_main(void *context) {
     for (struct list *link; (link = list_pop_front(&thread->pending)) != NULL;) {
         end(LIST_ENTRY(link, struct handshake, link), false);
     }
-    return NULL;
 }
 
 /* Starts one more thread. False with errno. */
-static bool thread_start(struct handshakes *handshakes) {
+static bool add_thread(struct handshakes *handshakes) {
     struct handshake_thread *thread = &handshakes->threads[handshakes->thread_count];
     *thread = (struct handshake_thread){.owner = handshakes, .loop = loop_new()};
     if (thread->loop == NULL) {
@@ -142,7 +137,7 @@ static bool thread_start(struct handshakes *handshakes) {
     }
     inbox_init(&thread->arrivals, thread->loop, thread);
     list_init(&thread->pending);
-    int error = pthread_create(&thread->id, NULL, thread_main, thread);
+    int error = thread_start(&thread->thread, THREAD_HANDSHAKES, thread_main, thread);
     if (error != 0) {
         loop_free(thread->loop);
         errno = error;
@@ -157,7 +152,7 @@ struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms) {
     *handshakes = (struct handshakes){.tls = tls, .timeout_ms = timeout_ms};
     cpu_set_t allowed;
     int processors = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed) : 1;
-    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX && thread_start(handshakes); i++) {
+    for (int i = 0; i < processors && i < HANDSHAKES_THREADS_MAX && add_thread(handshakes); i++) {
     }
     if (handshakes->thread_count == 0) {
         memory_free(handshakes);
@@ -171,7 +166,7 @@ void handshakes_free(struct handshakes *handshakes) {
     for (uint32_t i = 0; i < handshakes->thread_count; i++) {
         struct handshake_thread *thread = &handshakes->threads[i];
         loop_wake(thread->loop);
-        pthread_join(thread->id, NULL);
+        thread_join(&thread->thread);
         loop_free(thread->loop);
     }
     memory_free(handshakes);

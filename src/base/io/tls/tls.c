@@ -1,6 +1,7 @@
 #include "base/io/tls/tls.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -8,7 +9,6 @@
 
 #include <dirent.h>
 #include <fnmatch.h>
-#include <pthread.h>
 #include <sys/stat.h>
 
 #define DAY_MS ((int64_t)SECONDS_PER_DAY * MS_PER_SECOND)
@@ -17,7 +17,7 @@
 
 struct tls {
     /* Held while files are read. It guards all fields, and is taken before `swapping`. */
-    pthread_mutex_t loading;
+    struct mutex loading;
     struct tls_options options; /* of the last tls_configure() that succeeded */
     struct buffer tried_stamps; /* of the files when they were last loaded, or refused */
     struct buffer seen_stamps;  /* of the files at the last check */
@@ -26,7 +26,7 @@ struct tls {
     int64_t retry_ms;  /* wall clock: when the refused files become valid; 0: they do not */
 
     /* `contexts` changes under both mutexes, so one of them is enough to read it. */
-    pthread_mutex_t swapping;
+    struct mutex swapping;
     struct tls_contexts contexts;
 };
 
@@ -38,8 +38,8 @@ static const char *const option_of_use[TLS_CERTIFICATE_USES] = {
 
 struct tls *tls_new(void) {
     struct tls *tls = memory_alloc_zeroed(sizeof(*tls));
-    pthread_mutex_init(&tls->loading, NULL);
-    pthread_mutex_init(&tls->swapping, NULL);
+    mutex_init(&tls->loading, MUTEX_TLS_LOADING);
+    mutex_init(&tls->swapping, MUTEX_TLS_SWAPPING);
     option_table_init(&tls_option_table, &tls->options);
     return tls;
 }
@@ -49,8 +49,8 @@ void tls_free(struct tls *tls) {
     option_table_clear(&tls_option_table, &tls->options);
     buffer_free(&tls->tried_stamps);
     buffer_free(&tls->seen_stamps);
-    pthread_mutex_destroy(&tls->swapping);
-    pthread_mutex_destroy(&tls->loading);
+    mutex_destroy(&tls->swapping);
+    mutex_destroy(&tls->loading);
     memory_free(tls);
 }
 
@@ -158,6 +158,7 @@ static void stamp_files(struct tls_options *options, struct buffer *stamps) {
 
 /* Loads new contexts and puts them in the place of the old ones. With the mutex `loading`. */
 static bool replace_contexts(struct tls *tls, struct attempt *attempt) {
+    ASSERT_HELD(&tls->loading);
     struct tls_contexts fresh;
     struct tls_contexts old = tls->contexts;
     if (!tls_contexts_load(&fresh, attempt->options, attempt->error) ||
@@ -165,9 +166,9 @@ static bool replace_contexts(struct tls *tls, struct attempt *attempt) {
         tls_contexts_free(&fresh);
         return false;
     }
-    pthread_mutex_lock(&tls->swapping);
+    mutex_lock(&tls->swapping);
     tls->contexts = fresh;
-    pthread_mutex_unlock(&tls->swapping);
+    mutex_unlock(&tls->swapping);
     tls_contexts_free(&old);
     warn_of_expiry(tls, attempt->wall_ms);
     return true;
@@ -178,7 +179,7 @@ bool tls_configure(struct tls *tls, const struct tls_options *options, struct bu
     struct tls_options copy;
     struct buffer stamps = BUFFER_EMPTY;
     tls_options_copy(&copy, options);
-    pthread_mutex_lock(&tls->loading);
+    mutex_lock(&tls->loading);
     stamp_files(&copy, &stamps); /* before they are read, so that no change is missed */
     struct attempt attempt = {.options = &copy, .wall_ms = clock_wall_ms(), .error = error};
     bool is_done = !tls_options_are_on(&copy) || replace_contexts(tls, &attempt);
@@ -189,7 +190,7 @@ bool tls_configure(struct tls *tls, const struct tls_options *options, struct bu
         buffer_clear(&tls->tried_stamps);
         buffer_append_span(&tls->tried_stamps, buffer_span(&stamps));
     }
-    pthread_mutex_unlock(&tls->loading);
+    mutex_unlock(&tls->loading);
     option_table_clear(&tls_option_table, &copy);
     buffer_free(&stamps);
     return is_done;
@@ -234,7 +235,7 @@ static void reload_if_changed(struct tls *tls, int64_t wall_ms) {
 }
 
 void tls_check_files(struct tls *tls, int64_t wall_ms) {
-    pthread_mutex_lock(&tls->loading);
+    mutex_lock(&tls->loading);
     if (tls_options_are_on(&tls->options)) {
         int64_t interval_ms = tls->options.auto_reload_interval * 1000;
         if (interval_ms != 0 && ++tls->checks * TLS_CHECK_MS >= interval_ms) {
@@ -244,15 +245,15 @@ void tls_check_files(struct tls *tls, int64_t wall_ms) {
             warn_of_expiry(tls, wall_ms);
         }
     }
-    pthread_mutex_unlock(&tls->loading);
+    mutex_unlock(&tls->loading);
 }
 
 /* ---- use ---- */
 
 void tls_begin(struct tls *tls, struct transport *transport, enum tls_side side) {
-    pthread_mutex_lock(&tls->swapping);
+    mutex_lock(&tls->swapping);
     tls_transport_begin(transport, &tls->contexts, side);
-    pthread_mutex_unlock(&tls->swapping);
+    mutex_unlock(&tls->swapping);
 }
 
 void tls_dial(struct tls *tls, struct transport *transport, const char *host) {
@@ -261,8 +262,8 @@ void tls_dial(struct tls *tls, struct transport *transport, const char *host) {
 }
 
 struct tls_certificate tls_certificate(struct tls *tls, enum tls_certificate_use use) {
-    pthread_mutex_lock(&tls->swapping);
+    mutex_lock(&tls->swapping);
     struct tls_certificate certificate = tls->contexts.certificates[use];
-    pthread_mutex_unlock(&tls->swapping);
+    mutex_unlock(&tls->swapping);
     return certificate;
 }

@@ -1,9 +1,8 @@
-#define _GNU_SOURCE 1
-
 #include "node/moves/migrate/migrate.h"
 
 #include "base/io/clock.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/memory.h"
 
 #include <string.h>
@@ -123,12 +122,12 @@ static void step_done(struct migrate_job *job, enum migrate_result result) {
     if (job->step == MIGRATE_FINISH && result == MIGRATE_DONE && job->home != NULL) {
         answer_finished(job);
     }
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     job->result = result;
     job->step_is_done = true;
     migrate->releases += job->step == MIGRATE_FINISH && result == MIGRATE_DONE;
     pthread_cond_broadcast(&migrate->changed);
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
 }
 
 static void post_run(struct worker *worker, struct post *post) {
@@ -183,11 +182,11 @@ enum migrate_result migrate_step(struct migrate_job *job, enum migrate_step step
     }
     job->step_is_done = false;
     step_begin(job);
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     while (!job->step_is_done) {
-        pthread_cond_wait(&migrate->changed, &migrate->mutex);
+        mutex_wait(&migrate->changed, &migrate->mutex);
     }
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     return job->result;
 }
 
@@ -195,20 +194,20 @@ enum migrate_result migrate_step(struct migrate_job *job, enum migrate_step step
 
 /* Until another job lets go of a key that this one wants. False: the server ends. */
 static bool wait_for_release(struct migrate *migrate, uint64_t releases) {
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     while (migrate->releases == releases && !atomic_load(&migrate->is_stopping)) {
-        pthread_cond_wait(&migrate->changed, &migrate->mutex);
+        mutex_wait(&migrate->changed, &migrate->mutex);
     }
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     return !atomic_load(&migrate->is_stopping);
 }
 
 enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step step) {
     struct migrate *migrate = job->migrate;
     for (;;) {
-        pthread_mutex_lock(&migrate->mutex);
+        mutex_lock(&migrate->mutex);
         uint64_t releases = migrate->releases;
-        pthread_mutex_unlock(&migrate->mutex);
+        mutex_unlock(&migrate->mutex);
         enum migrate_result result = migrate_step(job, step);
         if (result != MIGRATE_CLASH || job->worker != NULL ||
             !wait_for_release(migrate, releases)) {
@@ -220,13 +219,13 @@ enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step ste
 void migrate_finish(struct migrate_job *job) {
     struct migrate *migrate = job->migrate;
     while (migrate_step(job, MIGRATE_FINISH) == MIGRATE_PAUSED) {
-        pthread_mutex_lock(&migrate->mutex);
+        mutex_lock(&migrate->mutex);
         job->gives_up = atomic_load(&migrate->is_stopping);
         if (!job->gives_up) {
             clock_condition_wait(&migrate->changed, &migrate->mutex,
                                  clock_monotonic_us() + PAUSE_LOOK_MS * 1000);
         }
-        pthread_mutex_unlock(&migrate->mutex);
+        mutex_unlock(&migrate->mutex);
     }
 }
 
@@ -266,6 +265,7 @@ void migrate_run_here(struct migrate_job *job, struct worker *worker) {
 
 /* With the mutex. */
 static struct migrate_job *next_job(struct migrate *migrate) {
+    ASSERT_HELD(&migrate->mutex);
     struct list *link = list_pop_front(&migrate->queue);
     migrate->queue_count -= link != NULL;
     return link == NULL ? NULL : LIST_ENTRY(link, struct migrate_job, run_link);
@@ -273,9 +273,9 @@ static struct migrate_job *next_job(struct migrate *migrate) {
 
 static void wait_for_jobs(struct migrate *migrate) {
     migrate->idle_count++;
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     bool has_targets = migrate_targets_sweep(&migrate->targets, now_ms());
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     if (list_is_empty(&migrate->queue) && !atomic_load(&migrate->is_stopping)) {
         int64_t until_us = has_targets ? clock_monotonic_us() + SWEEP_MS * 1000 : INT64_MAX;
         clock_condition_wait(&migrate->changed, &migrate->mutex, until_us);
@@ -284,10 +284,9 @@ static void wait_for_jobs(struct migrate *migrate) {
 }
 
 /* A thread of the pool: runs one job after the other. */
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct migrate *migrate = context;
-    memory_allocate_apart();
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     for (;;) {
         struct migrate_job *job = next_job(migrate);
         if (job == NULL) {
@@ -297,23 +296,22 @@ static void *thread_main(void *context) {
             wait_for_jobs(migrate);
             continue;
         }
-        pthread_mutex_unlock(&migrate->mutex);
+        mutex_unlock(&migrate->mutex);
         run(job);
         migrate_job_return(job);
-        pthread_mutex_lock(&migrate->mutex);
+        mutex_lock(&migrate->mutex);
     }
-    pthread_mutex_unlock(&migrate->mutex);
-    return NULL;
+    mutex_unlock(&migrate->mutex);
 }
 
-/* With the mutex: one more, if there is none for this job. Signals are the main thread's. */
+/* With the mutex: one more, if there is none for this job. */
 static void start_thread(struct migrate *migrate) {
+    ASSERT_HELD(&migrate->mutex);
     if (migrate->threads_count == MIGRATE_THREADS_MAX) {
         return;
     }
-    pthread_t *thread = &migrate->threads[migrate->threads_count];
-    if (signals_start_thread(thread, thread_main, migrate) == 0) {
-        pthread_setname_np(*thread, "migrate");
+    struct thread *thread = &migrate->threads[migrate->threads_count];
+    if (thread_start(thread, THREAD_MIGRATE, thread_main, migrate) == 0) {
         migrate->threads_count++;
     }
 }
@@ -322,6 +320,7 @@ static void start_thread(struct migrate *migrate) {
 
 /* With the mutex. False: there is nobody to run it. */
 static bool queue_job(struct migrate *migrate, struct migrate_job *job) {
+    ASSERT_HELD(&migrate->mutex);
     if (atomic_load(&migrate->is_stopping)) {
         return false;
     }
@@ -342,9 +341,9 @@ void migrate_submit(struct migrate_job *job, struct worker *home) {
     struct migrate *migrate = job->migrate;
     job->home = home;
     atomic_fetch_add(&job->holders, 1);
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     bool is_queued = queue_job(migrate, job);
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     if (!is_queued) {
         buffer_append_string(&job->answer, "-IOERR error or timeout connecting to the client");
         answer_client(job);
@@ -358,9 +357,9 @@ void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
     job->sends_moments = true;
     job->slot = slot;
     job->owners = UINT64_C(1) << migrate->node->keyspace->owners[slot];
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     bool is_queued = queue_job(migrate, job);
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     if (!is_queued) {
         migrate_job_return(job);
     }
@@ -370,8 +369,7 @@ void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
 
 struct migrate *migrate_new(struct node *node) {
     struct migrate *migrate = memory_alloc_zeroed(sizeof(*migrate));
-    int failed = pthread_mutex_init(&migrate->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&migrate->mutex, MUTEX_MIGRATE);
     clock_condition_init(&migrate->changed);
     migrate->node = node;
     list_init(&migrate->queue);
@@ -382,12 +380,12 @@ struct migrate *migrate_new(struct node *node) {
 }
 
 void migrate_end(struct migrate *migrate) {
-    pthread_mutex_lock(&migrate->mutex);
+    mutex_lock(&migrate->mutex);
     atomic_store(&migrate->is_stopping, true);
     pthread_cond_broadcast(&migrate->changed);
-    pthread_mutex_unlock(&migrate->mutex);
+    mutex_unlock(&migrate->mutex);
     for (uint32_t i = 0; i < migrate->threads_count; i++) {
-        pthread_join(migrate->threads[i], NULL);
+        thread_join(&migrate->threads[i]);
     }
 }
 
@@ -395,6 +393,6 @@ void migrate_free(struct migrate *migrate) {
     migrate_targets_free(&migrate->targets);
     key_holds_free(migrate->node->key_holds);
     pthread_cond_destroy(&migrate->changed);
-    pthread_mutex_destroy(&migrate->mutex);
+    mutex_destroy(&migrate->mutex);
     memory_free(migrate);
 }

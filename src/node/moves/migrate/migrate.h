@@ -43,6 +43,8 @@
 #define TARN_MIGRATE_MIGRATE_H
 
 #include "base/buffer.h"
+#include "base/io/mutex.h"
+#include "base/io/thread.h"
 #include "node/moves/migrate/migrate_target.h"
 #include "node/worker/blocking.h"
 #include "node/worker/slots/key_holds.h"
@@ -151,11 +153,11 @@ struct migrate_job {
 
 struct migrate {
     struct node *node;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed; /* queue, steps and holds */
     struct list queue;
     uint32_t queue_count;
-    pthread_t threads[MIGRATE_THREADS_MAX];
+    struct thread threads[MIGRATE_THREADS_MAX];
     uint32_t threads_count;
     uint32_t idle_count;
     uint64_t releases; /* of held keys, so far */

@@ -1,6 +1,6 @@
 #include "node/moves/migrate/migrate_target.h"
 
-#include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -78,7 +78,7 @@ void migrate_target_close(struct migrate_target *target) {
 /* That is kept, or NULL. */
 static struct migrate_target *take_kept(struct migrate_targets *targets, const char *name) {
     struct migrate_target *found = NULL;
-    pthread_mutex_lock(&targets->mutex);
+    mutex_lock(&targets->mutex);
     LIST_FOR_EACH(link, &targets->idle) {
         struct migrate_target *target = LIST_ENTRY(link, struct migrate_target, link);
         if (strcmp(target->name, name) == 0) {
@@ -88,7 +88,7 @@ static struct migrate_target *take_kept(struct migrate_targets *targets, const c
             break;
         }
     }
-    pthread_mutex_unlock(&targets->mutex);
+    mutex_unlock(&targets->mutex);
     return found;
 }
 
@@ -164,10 +164,10 @@ static struct migrate_target *take_old(struct migrate_targets *targets, int64_t 
 
 bool migrate_targets_sweep(struct migrate_targets *targets, int64_t now_ms) {
     for (;;) {
-        pthread_mutex_lock(&targets->mutex);
+        mutex_lock(&targets->mutex);
         struct migrate_target *old = take_old(targets, now_ms);
         bool has_more = !list_is_empty(&targets->idle);
-        pthread_mutex_unlock(&targets->mutex);
+        mutex_unlock(&targets->mutex);
         if (old == NULL) {
             return has_more;
         }
@@ -182,16 +182,15 @@ void migrate_target_give(struct migrate_target *target, int64_t now_ms) {
         return;
     }
     target->used_ms = now_ms;
-    pthread_mutex_lock(&targets->mutex);
+    mutex_lock(&targets->mutex);
     list_push_back(&targets->idle, &target->link);
     targets->idle_count++;
-    pthread_mutex_unlock(&targets->mutex);
+    mutex_unlock(&targets->mutex);
     migrate_targets_sweep(targets, now_ms);
 }
 
 void migrate_targets_init(struct migrate_targets *targets, const atomic_bool *is_stopping) {
-    int failed = pthread_mutex_init(&targets->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&targets->mutex, MUTEX_MIGRATE_TARGETS);
     list_init(&targets->idle);
     targets->idle_count = 0;
     targets->is_stopping = is_stopping;
@@ -202,5 +201,5 @@ void migrate_targets_free(struct migrate_targets *targets) {
     for (struct list *link; (link = list_pop_front(&targets->idle)) != NULL;) {
         migrate_target_close(LIST_ENTRY(link, struct migrate_target, link));
     }
-    pthread_mutex_destroy(&targets->mutex);
+    mutex_destroy(&targets->mutex);
 }

@@ -8,10 +8,10 @@
 #define TARN_MIGRATE_MIGRATE_TARGET_H
 
 #include "base/io/exchange.h"
+#include "base/io/mutex.h"
 #include "base/io/tls/tls.h"
 #include "base/list.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,7 +23,7 @@
 #define MIGRATE_LINE_BYTES_MAX ((size_t)16 * 1024)
 
 struct migrate_targets {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct list idle; /* who was used last, last */
     uint32_t idle_count;
     atomic_uint count; /* of connections, in use or not */

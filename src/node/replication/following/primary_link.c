@@ -215,6 +215,7 @@ static void connect_if_ready(struct primary_link *link) {
 
 /* With the mutex. */
 static void step(struct primary_link *link) {
+    ASSERT_HELD(&link->replica->mutex);
     struct replica *replica = link->replica;
     struct applying *applying = node_state(&link->replicator->server->node)->applying;
     check_generation(link);
@@ -270,11 +271,11 @@ bool primary_link_wants_time(const struct primary_link *link) {
 
 void primary_link_step(struct primary_link *link) {
     struct replica *replica = link->replica;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     step(link);
     replica_give_signs(replica);
     bool is_in_stream = link->stage == LINK_STREAM;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     if (is_in_stream) {
         /* Before anything of the stream is read; whoever holds the workers still for it may want
          * the mutex. */
@@ -284,30 +285,30 @@ void primary_link_step(struct primary_link *link) {
 
 void primary_link_digest(struct primary_link *link, const struct message_digest *digest) {
     struct replica *replica = link->replica;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (link->stage == LINK_STREAM && following_step_counts(&link->step, replica->generation)) {
         follower_digest(link->follower, digest);
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 void primary_link_value(struct primary_link *link, const struct message_value *value) {
     struct replica *replica = link->replica;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (link->stage == LINK_STREAM && following_step_counts(&link->step, replica->generation)) {
         follower_value(link->follower, value);
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 void primary_link_kill(struct primary_link *link, uint64_t client_id) {
     struct replica *replica = link->replica;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (replica->client.id == client_id &&
         following_step_counts(&link->step, replica->generation)) {
         primary_link_fail(link, "%s", "a client killed it");
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 /* ---- lifecycle ---- */

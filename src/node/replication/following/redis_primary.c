@@ -58,18 +58,18 @@ struct redis_primary {
 static bool visit(struct redis_primary *redis, void (*run)(void *context), struct buffer *report) {
     redis->was_made = false;
     redis->report = report;
-    pthread_mutex_unlock(&redis->replica->mutex);
+    mutex_unlock(&redis->replica->mutex);
     stop_visit(redis->node, run, redis);
-    pthread_mutex_lock(&redis->replica->mutex);
+    mutex_lock(&redis->replica->mutex);
     return redis->was_made && redis->generation == redis->replica->generation;
 }
 
 /* False: another primary is to be followed, or none, and nothing is to be done. */
 static bool visit_begin(struct redis_primary *redis) {
     struct replica *replica = redis->replica;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     redis->was_made = replica->state != REPLICA_OFF && replica->generation == redis->generation;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return redis->was_made;
 }
 

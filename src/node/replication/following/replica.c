@@ -1,6 +1,7 @@
 #include "node/replication/following/replica.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/replication/replicator.h"
@@ -18,8 +19,7 @@
 void replica_init(struct replica *replica, struct server *server) {
     replica->server = server;
     atomic_init(&replica->signs, REPLICA_WHOLE);
-    int failed = pthread_mutex_init(&replica->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&replica->mutex, MUTEX_REPLICA);
 }
 
 static void identity_clear(struct replica_identity *words) {
@@ -38,7 +38,7 @@ void replica_configure(struct replica *replica) {
                            ? tls->port
                            : options_main_port(replica->server->options);
     int64_t port = options->replica_announce_port;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     identity_clear(&replica->identity);
     replica->identity = (struct replica_identity){
         .user = memory_copy_string(options->masteruser),
@@ -50,10 +50,11 @@ void replica_configure(struct replica *replica) {
         .has_tls = tls_options_are_on(tls),
         .wants_tls = tls->replication,
     };
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 bool replica_uses_tls(const struct replica *replica) {
+    ASSERT_HELD(&replica->mutex);
     return replica->identity.has_tls && replica->ports.tls != 0 &&
            (replica->identity.wants_tls || replica->ports.plain == 0);
 }
@@ -62,7 +63,7 @@ void replica_destroy(struct replica *replica) {
     memory_free(replica->slots);
     identity_clear(&replica->identity);
     saving_change_clear(&replica->change);
-    pthread_mutex_destroy(&replica->mutex);
+    mutex_destroy(&replica->mutex);
 }
 
 /* ---- roles: under a stop of all workers ---- */
@@ -89,6 +90,7 @@ static bool lacks_base(const struct replica *replica) {
 
 /* Of a node that is promoted. Under a stop, with the mutex. */
 static void guard_writes(struct replica *replica, bool is_promoted) {
+    ASSERT_HELD(&replica->mutex);
     ASSERT(node_is_stopped(&replica->server->node));
     struct server *server = replica->server;
     bool lacks = is_promoted && lacks_base(replica);
@@ -141,6 +143,7 @@ static void begin(struct replica *replica) {
 /* With the mutex: from now on that one is followed; "": nobody. */
 static void set_source(struct replica *replica, const char *host, struct replica_ports ports,
                        const struct raft_id *id) {
+    ASSERT_HELD(&replica->mutex);
     replica->primary = *id;
     replica->redis_stand.id[0] = '\0';
     replica->reason[0] = '\0';
@@ -192,47 +195,47 @@ void replica_follow(struct replica *replica, const char *host, uint16_t port) {
 void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
                          const struct raft_id *id) {
     ASSERT(node_is_stopped(&replica->server->node));
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     note_former(replica);
     if (is_primary(replica)) {
         begin(replica);
     }
     set_source(replica, host, ports, id);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     logger_set_role('S');
     applied_further(replica->server);
 }
 
 void replica_wait(struct replica *replica) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (is_primary(replica)) {
         begin(replica);
         replica->copy.is_complete = true; /* What there is, is all that it is to hold. */
     }
     set_source(replica, "", (struct replica_ports){0}, &RAFT_ID_NONE);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     logger_set_role('S');
     applied_further(replica->server);
 }
 
 void replica_lacks(struct replica *replica) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     replica->copy.is_complete = false;
     replica_give_signs(replica);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 void replica_hand_over(struct replica *replica, const char *host, uint16_t port) {
     replica_follow(replica, host, port);
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     replica->hand_over = HAND_OVER_ASKED;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 enum replica_hand_over replica_hand_over_answer(struct replica *replica) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     enum replica_hand_over answer = replica->hand_over;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return answer;
 }
 
@@ -303,6 +306,7 @@ static enum replica_copy_promotion next_of_promotion(const struct replica *repli
 
 /* With the mutex. */
 static void promote(struct replica *replica) {
+    ASSERT_HELD(&replica->mutex);
     struct server *server = replica->server;
     struct node *node = &server->node;
     const struct node_state *state = node_state(node);
@@ -339,29 +343,29 @@ static void promote(struct replica *replica) {
 }
 
 void replica_promote(struct replica *replica, bool has_others) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     replica->has_others = has_others;
     if (replica->state != REPLICA_OFF) {
         promote(replica);
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     applied_further(replica->server);
 }
 
 /* ---- questions ---- */
 
 bool replica_is_on(struct replica *replica) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     bool is_on = replica->state != REPLICA_OFF;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return is_on;
 }
 
 bool replica_is_whole(struct replica *replica) {
     struct applying *applying = node_state(&replica->server->node)->applying;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     bool answer = applying == NULL || is_whole(replica, applying_reap(applying));
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return answer;
 }
 
@@ -372,6 +376,7 @@ static bool stands_still(const struct replica *replica) {
 }
 
 void replica_give_signs(struct replica *replica) {
+    ASSERT_HELD(&replica->mutex);
     struct applying *applying = node_state(&replica->server->node)->applying;
     uint64_t applied = applying == NULL ? 0 : applying_reap(applying);
     unsigned signs = is_whole(replica, applied) ? (unsigned)REPLICA_WHOLE : 0;
@@ -384,9 +389,9 @@ unsigned replica_signs(const struct replica *replica) {
 }
 
 bool replica_is_itself(struct replica *replica, struct span nonce) {
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     bool is_itself = span_equal(span_of_string(replica->nonce), nonce);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return is_itself;
 }
 
@@ -396,10 +401,10 @@ int64_t replica_offset(struct replica *replica) {
     if ((state->log == NULL && !state->follows_redis) || !replica_is_whole(replica)) {
         return -1;
     }
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     int64_t offset = state->follows_redis ? (int64_t)replica->redis_stand.offset
                                           : (int64_t)oplog_end_position(state->log);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     return offset;
 }
 
@@ -430,10 +435,10 @@ static void take_base(struct replica *replica, int64_t now_ms) {
 
 static void settle_writes(void *context) {
     struct replica *replica = context;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     replica->has_writes_visit = false;
     guard_writes(replica, replica->state == REPLICA_OFF);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 /* The snapshot that a promoted node's writes wait for has ended. */
@@ -451,6 +456,7 @@ static void visit_writes(struct replica *replica) {
 }
 
 void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
+    ASSERT_HELD(&replica->mutex);
     struct node *node = &replica->server->node;
     if (!is_whole(replica, applied)) {
         return;
@@ -467,6 +473,7 @@ void replica_settle(struct replica *replica, uint64_t applied, int64_t now_ms) {
 
 void replica_progress(struct replica *replica, uint64_t applied,
                       struct follower_progress *progress) {
+    ASSERT_HELD(&replica->mutex);
     const struct node *node = &replica->server->node;
     const struct node_state *state = node_state(node);
     struct replica_copy_progress applying = progress_of(replica, applied);
@@ -496,16 +503,16 @@ static void count_divergence(struct replica *replica) {
 
 static void promote_late(void *context) {
     struct replica *replica = context;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     if (replica->promotes) {
         promote(replica);
     }
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 void replica_log_changed(struct replica *replica) {
     struct server *server = replica->server;
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     count_divergence(replica);
     /* Known also where the link has gone meanwhile. */
     slot_set_add_all(&replica->slots->missing, &replica->change.touched);
@@ -515,7 +522,7 @@ void replica_log_changed(struct replica *replica) {
     }
     bool promotes = replica->promotes;
     replica_give_signs(replica);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     if (promotes) {
         stop_visit(&server->node, promote_late, replica);
     }

@@ -18,6 +18,7 @@
 #ifndef TARN_REPLICATOR_REPLICA_H
 #define TARN_REPLICATOR_REPLICA_H
 
+#include "base/io/mutex.h"
 #include "core/cluster/raft/raft_id.h"
 #include "core/replication/follower.h"
 #include "core/replication/handshake.h"
@@ -27,8 +28,6 @@
 #include "node/snapshot/saving_change.h"
 #include "node/worker/connection/client_links.h"
 #include "node/worker/stop.h"
-
-#include <pthread.h>
 
 #define REPLICA_HOST_BYTES 256
 #define REPLICA_REASON_BYTES 256
@@ -90,7 +89,7 @@ struct replica_attempts {
 
 struct replica {
     struct server *server;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     atomic_uint signs;         /* of enum replica_sign */
     struct primary_link *link; /* the replicator's */
 

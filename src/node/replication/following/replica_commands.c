@@ -100,14 +100,14 @@ static void reply_as_replica(struct reply *reply, struct replica *replica) {
         [REPLICA_CONNECTED] = "connected",
     };
     int64_t offset = replica_offset(replica);
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     reply_array(reply, 5);
     reply_bulk_string(reply, "slave");
     reply_bulk_string(reply, replica->host);
     reply_integer(reply, replica->port);
     reply_bulk_string(reply, states[replica->state]);
     reply_integer(reply, offset);
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
 }
 
 static void reply_as_primary(struct reply *reply, struct server *server) {

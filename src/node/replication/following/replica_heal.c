@@ -25,10 +25,10 @@ struct copy_keeping {
 static void tell_kept(const struct copy_keeping *keeping, const char *name) {
     struct replica *replica = keeping->server->replica;
     char host[REPLICA_HOST_BYTES];
-    pthread_mutex_lock(&replica->mutex);
+    mutex_lock(&replica->mutex);
     memcpy(host, replica->host, sizeof(host));
     unsigned port = replica->port;
-    pthread_mutex_unlock(&replica->mutex);
+    mutex_unlock(&replica->mutex);
     char folder[PATH_MAX] = "."; /* The process is in `dir`. */
     if (getcwd(folder, sizeof(folder)) == NULL) {
         memcpy(folder, ".", 2);

@@ -64,12 +64,12 @@ static void setuser_command(struct session *session) {
     bool is_new = user == NULL;
     user = is_new ? user_new(name, setting.has_all_channels) : user;
     struct rule_error error;
-    pthread_mutex_lock(&session_server(session)->users_mutex);
+    mutex_lock(&session_server(session)->users_mutex);
     bool is_done = user_apply(user, &setting, session->args + 3, session->args_count - 3, &error);
     if (is_done && is_new) {
         users_put(users, user);
     }
-    pthread_mutex_unlock(&session_server(session)->users_mutex);
+    mutex_unlock(&session_server(session)->users_mutex);
     if (!is_done) {
         reply_rule_error(session->reply, &error, session->args + 3);
         if (is_new) {
@@ -93,7 +93,7 @@ static void deluser_command(struct session *session) {
         }
     }
     struct users removed = {.count = 0};
-    pthread_mutex_lock(&session_server(session)->users_mutex);
+    mutex_lock(&session_server(session)->users_mutex);
     for (uint32_t i = 2; i < session->args_count; i++) {
         struct user *user = users_find(users, session->args[i]);
         if (user != NULL) {
@@ -101,7 +101,7 @@ static void deluser_command(struct session *session) {
             users_put(&removed, user);
         }
     }
-    pthread_mutex_unlock(&session_server(session)->users_mutex);
+    mutex_unlock(&session_server(session)->users_mutex);
     login_review_all(session_node(session), session->connection);
     reply_integer(session->reply, (int64_t)removed.count);
     users_free(&removed);

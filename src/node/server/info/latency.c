@@ -1,19 +1,18 @@
 #include "node/server/info/latency.h"
 
-#include "base/assertion.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 
 #include <stdio.h>
 
 void latency_init(struct latency *latency) {
-    int failed = pthread_mutex_init(&latency->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&latency->mutex, MUTEX_LATENCY);
     latency->count = 0;
 }
 
 void latency_free(struct latency *latency) {
     latency_reset_all(latency);
-    pthread_mutex_destroy(&latency->mutex);
+    mutex_destroy(&latency->mutex);
 }
 
 /* The place of the event in the list, or its count. */
@@ -60,54 +59,54 @@ static void add_sample(struct latency_event *event, int64_t second, int64_t dura
 
 void latency_note(struct latency *latency, const char *event_name, int64_t second,
                   int64_t duration_ms) {
-    pthread_mutex_lock(&latency->mutex);
+    mutex_lock(&latency->mutex);
     struct latency_event *event = event_named(latency, event_name);
     if (event != NULL) {
         add_sample(event, second, duration_ms);
         event->max_ms = duration_ms > event->max_ms ? duration_ms : event->max_ms;
     }
-    pthread_mutex_unlock(&latency->mutex);
+    mutex_unlock(&latency->mutex);
 }
 
 bool latency_read_at(struct latency *latency, uint32_t number, struct latency_event *event) {
-    pthread_mutex_lock(&latency->mutex);
+    mutex_lock(&latency->mutex);
     bool is_there = number < latency->count;
     if (is_there) {
         *event = *latency->events[number];
     }
-    pthread_mutex_unlock(&latency->mutex);
+    mutex_unlock(&latency->mutex);
     return is_there;
 }
 
 bool latency_read(struct latency *latency, struct span name, struct latency_event *event) {
-    pthread_mutex_lock(&latency->mutex);
+    mutex_lock(&latency->mutex);
     uint32_t i = find(latency, name);
     bool is_there = i < latency->count;
     if (is_there) {
         *event = *latency->events[i];
     }
-    pthread_mutex_unlock(&latency->mutex);
+    mutex_unlock(&latency->mutex);
     return is_there;
 }
 
 bool latency_reset(struct latency *latency, struct span name) {
-    pthread_mutex_lock(&latency->mutex);
+    mutex_lock(&latency->mutex);
     uint32_t i = find(latency, name);
     bool is_there = i < latency->count;
     if (is_there) {
         memory_free(latency->events[i]);
         latency->events[i] = latency->events[--latency->count];
     }
-    pthread_mutex_unlock(&latency->mutex);
+    mutex_unlock(&latency->mutex);
     return is_there;
 }
 
 uint32_t latency_reset_all(struct latency *latency) {
-    pthread_mutex_lock(&latency->mutex);
+    mutex_lock(&latency->mutex);
     uint32_t count = latency->count;
     while (latency->count > 0) {
         memory_free(latency->events[--latency->count]);
     }
-    pthread_mutex_unlock(&latency->mutex);
+    mutex_unlock(&latency->mutex);
     return count;
 }

@@ -8,9 +8,9 @@
 #ifndef TARN_SERVER_LATENCY_H
 #define TARN_SERVER_LATENCY_H
 
+#include "base/io/mutex.h"
 #include "base/span.h"
 
-#include <pthread.h>
 #include <stdint.h>
 
 #define LATENCY_SAMPLES_MAX 160
@@ -31,7 +31,7 @@ struct latency_event {
 };
 
 struct latency {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct latency_event *events[LATENCY_EVENTS_MAX];
     uint32_t count;
 };

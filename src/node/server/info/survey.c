@@ -84,9 +84,9 @@ static void describe_cluster(struct survey *survey, struct cluster_seat *seat) {
     cluster_answers_append_info(seat, &survey->info);
     survey->map = map_borrow(seat->face.map);
     survey->myself = seat->face.myself;
-    pthread_mutex_lock(&seat->mutex);
+    mutex_lock(&seat->mutex);
     survey->peers = memory_copy(seat->peers, survey->map->nodes_count * sizeof(*seat->peers));
-    pthread_mutex_unlock(&seat->mutex);
+    mutex_unlock(&seat->mutex);
 }
 
 /* Adds what only a worker may read, because it changes under a stop. */

@@ -228,9 +228,9 @@ void source_slow_log_length(struct exposition *exposition) {
 
 void source_slow_log_last_id(struct exposition *exposition) {
     struct slow_log *log = &exposition->input->node->slow_log;
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     const int64_t next_id = log->lists[SLOW_DURATION].next_id;
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
     exposition_add_value(exposition, next_id == 0 ? 0 : (double)(next_id - 1));
 }
 

@@ -2,7 +2,8 @@
 
 #include "base/io/address_range.h"
 #include "base/io/clock.h"
-#include "base/io/signals.h"
+#include "base/io/mutex_ranks.h"
+#include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
@@ -13,7 +14,6 @@
 #include "node/snapshot/saving.h"
 
 #include <errno.h>
-#include <sys/prctl.h>
 
 struct web_listener {
     struct web *web;
@@ -24,13 +24,13 @@ struct web_listener {
 struct web {
     struct inbox inbox;
     struct server *server;
-    pthread_mutex_t control_mutex; /* held while the thread is ended or started */
-    pthread_mutex_t inbox_mutex;   /* of takes_messages */
+    struct mutex control_mutex; /* held while the thread is ended or started */
+    struct mutex inbox_mutex;   /* of takes_messages */
     bool takes_messages;
     bool has_ended;
     bool is_running;
     atomic_bool is_stopping;
-    pthread_t thread;
+    struct thread thread;
 
     /* The thread's, while it runs. */
     struct loop *loop; /* NULL until an option asks for HTTP; then the next three exist */
@@ -111,10 +111,8 @@ static uint64_t begin_survey(struct web *web) {
     return 0;
 }
 
-static void *thread_main(void *context) {
+static void thread_main(void *context) {
     struct web *web = context;
-    prctl(PR_SET_NAME, "web");
-    memory_allocate_apart();
     while (!atomic_load(&web->is_stopping)) {
         inbox_run(&web->inbox);
         if (surveyor_step(web->surveyor)) {
@@ -122,7 +120,6 @@ static void *thread_main(void *context) {
         }
         loop_run(web->loop, begin_survey(web));
     }
-    return NULL;
 }
 
 struct page *web_page(const struct web *web) {
@@ -144,19 +141,19 @@ void web_note_failed_login(const struct web *web, struct span user, const char *
 /* ---- from other threads ---- */
 
 bool web_send(struct web *web, inbox_function function, const void *argument, size_t size_bytes) {
-    pthread_mutex_lock(&web->inbox_mutex);
+    mutex_lock(&web->inbox_mutex);
     const bool is_taken = web->takes_messages;
     if (is_taken) {
         inbox_send(&web->inbox, function, argument, size_bytes);
     }
-    pthread_mutex_unlock(&web->inbox_mutex);
+    mutex_unlock(&web->inbox_mutex);
     return is_taken;
 }
 
 static void set_takes_messages(struct web *web, bool takes_messages) {
-    pthread_mutex_lock(&web->inbox_mutex);
+    mutex_lock(&web->inbox_mutex);
     web->takes_messages = takes_messages;
-    pthread_mutex_unlock(&web->inbox_mutex);
+    mutex_unlock(&web->inbox_mutex);
 }
 
 struct scrape {
@@ -265,7 +262,7 @@ static bool open_loop(struct web *web) {
 
 static bool start_thread(struct web *web) {
     atomic_store(&web->is_stopping, false);
-    const int error = signals_start_thread(&web->thread, thread_main, web);
+    const int error = thread_start(&web->thread, THREAD_WEB, thread_main, web);
     if (error != 0) {
         log_warning("Cannot start the thread for HTTP: %s", strerror(error));
     }
@@ -277,7 +274,7 @@ static void end_thread(struct web *web) {
     if (web->is_running) {
         atomic_store(&web->is_stopping, true);
         loop_wake(web->loop);
-        pthread_join(web->thread, NULL);
+        thread_join(&web->thread);
         web->is_running = false;
     }
 }
@@ -306,9 +303,9 @@ static bool configure(struct web *web, const struct options *options) {
 
 bool web_configure(struct web *web) {
     ASSERT(node_is_stopped(&web->server->node));
-    pthread_mutex_lock(&web->control_mutex);
+    mutex_lock(&web->control_mutex);
     const bool is_done = configure(web, web->server->options);
-    pthread_mutex_unlock(&web->control_mutex);
+    mutex_unlock(&web->control_mutex);
     return is_done;
 }
 
@@ -320,13 +317,13 @@ struct web *web_new(struct server *server) {
     struct web *web = memory_alloc_aligned(CACHE_LINE_BYTES, sizeof(*web));
     memset(web, 0, sizeof(*web));
     web->server = server;
-    pthread_mutex_init(&web->control_mutex, NULL);
-    pthread_mutex_init(&web->inbox_mutex, NULL);
+    mutex_init(&web->control_mutex, MUTEX_WEB_CONTROL);
+    mutex_init(&web->inbox_mutex, MUTEX_WEB_INBOX);
     return web;
 }
 
 void web_end(struct web *web) {
-    pthread_mutex_lock(&web->control_mutex);
+    mutex_lock(&web->control_mutex);
     if (web->loop != NULL && !web->has_ended) {
         end_thread(web);
         set_takes_messages(web, false);
@@ -338,7 +335,7 @@ void web_end(struct web *web) {
         surveyor_end(web->surveyor);
     }
     web->has_ended = true;
-    pthread_mutex_unlock(&web->control_mutex);
+    mutex_unlock(&web->control_mutex);
 }
 
 void web_free(struct web *web) {
@@ -347,7 +344,7 @@ void web_free(struct web *web) {
         loop_free(web->loop);
     }
     buffer_free(&web->bind);
-    pthread_mutex_destroy(&web->inbox_mutex);
-    pthread_mutex_destroy(&web->control_mutex);
+    mutex_destroy(&web->inbox_mutex);
+    mutex_destroy(&web->control_mutex);
     memory_free(web);
 }

@@ -27,17 +27,17 @@ void web_policy_free(struct web_policy *policy) {
 }
 
 bool web_is_open(struct server *server) {
-    pthread_mutex_lock(&server->users_mutex);
+    mutex_lock(&server->users_mutex);
     const bool needs_login = users_need_login(&node_state(&server->node)->users);
-    pthread_mutex_unlock(&server->users_mutex);
+    mutex_unlock(&server->users_mutex);
     return !needs_login;
 }
 
 struct user *web_copy_user(struct server *server, struct span name) {
-    pthread_mutex_lock(&server->users_mutex);
+    mutex_lock(&server->users_mutex);
     const struct user *user = users_find(&node_state(&server->node)->users, name);
     struct user *copy = user != NULL && user->is_enabled ? user_copy(user) : NULL;
-    pthread_mutex_unlock(&server->users_mutex);
+    mutex_unlock(&server->users_mutex);
     return copy;
 }
 

@@ -1,6 +1,7 @@
 #include "node/worker/access/denial_log.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/worker/connection/client_info.h"
@@ -28,6 +29,7 @@ static void free_entry(struct denial_entry *entry) {
 
 /* Takes ENTRY out of the log and frees it. With the mutex. */
 static void drop_entry(struct denial_log *log, struct denial_entry *entry) {
+    ASSERT_HELD(&log->mutex);
     list_remove(&entry->link);
     log->count--;
     free_entry(entry);
@@ -35,6 +37,7 @@ static void drop_entry(struct denial_log *log, struct denial_entry *entry) {
 
 /* Drops the oldest entries until COUNT are left at most. With the mutex. */
 static void trim(struct denial_log *log, int64_t count) {
+    ASSERT_HELD(&log->mutex);
     while (log->count > count) {
         drop_entry(log, LIST_ENTRY(log->entries.previous, struct denial_entry, link));
     }
@@ -42,13 +45,15 @@ static void trim(struct denial_log *log, int64_t count) {
 
 void denial_log_init(struct denial_log *log) {
     *log = (struct denial_log){.count = 0};
-    pthread_mutex_init(&log->mutex, NULL);
+    mutex_init(&log->mutex, MUTEX_DENIAL_LOG);
     list_init(&log->entries);
 }
 
 void denial_log_free(struct denial_log *log) {
+    mutex_lock(&log->mutex);
     trim(log, 0);
-    pthread_mutex_destroy(&log->mutex);
+    mutex_unlock(&log->mutex);
+    mutex_destroy(&log->mutex);
 }
 
 static const char *context_of(const struct connection *connection) {
@@ -75,6 +80,7 @@ static struct denial_entry *make_entry(const struct denial_note *note, const cha
 /* A recent entry about the same refusal as ENTRY, or NULL. With the mutex. */
 static struct denial_entry *find_equal(const struct denial_log *log,
                                        const struct denial_entry *entry) {
+    ASSERT_HELD(&log->mutex);
     struct list *link = log->entries.next;
     for (int i = 0; i < DENIAL_LOG_MERGED_ENTRIES && link != &log->entries; i++) {
         struct denial_entry *old = LIST_ENTRY(link, struct denial_entry, link);
@@ -92,7 +98,7 @@ static struct denial_entry *find_equal(const struct denial_log *log,
 /* Counts the refusal, and takes its entry into the log, which keeps COUNT_MAX entries. */
 static void add_entry(struct denial_log *log, struct denial_entry *entry, int64_t count_max) {
     atomic_fetch_add(&log->totals[entry->reason], 1);
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     struct denial_entry *old = find_equal(log, entry);
     entry->id = old == NULL ? log->next_id++ : old->id;
     if (old != NULL) {
@@ -103,7 +109,7 @@ static void add_entry(struct denial_log *log, struct denial_entry *entry, int64_
     list_push_front(&log->entries, &entry->link);
     log->count++;
     trim(log, count_max);
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
 }
 
 void denial_log_add(struct worker *worker, const struct connection *connection,
@@ -159,20 +165,20 @@ static void reply_entry(struct reply *reply, const struct denial_entry *entry, i
 }
 
 void denial_log_reply(struct denial_log *log, int64_t count, struct reply *reply) {
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     int64_t now_ms = clock_wall_ms();
     count = count < 0 ? 0 : count < log->count ? count : log->count;
     reply_array(reply, (size_t)count);
     for (struct list *link = log->entries.next; count-- > 0; link = link->next) {
         reply_entry(reply, LIST_ENTRY(link, struct denial_entry, link), now_ms);
     }
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
 }
 
 void denial_log_clear(struct denial_log *log) {
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     trim(log, 0);
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
 }
 
 void denial_log_reset_totals(struct denial_log *log) {

@@ -6,10 +6,10 @@
 #ifndef TARN_WORKER_DENIAL_LOG_H
 #define TARN_WORKER_DENIAL_LOG_H
 
+#include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/access/permit.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 /* An entry keeps so much of a key, a channel or a user's name. */
@@ -22,7 +22,7 @@ struct connection;
 struct worker;
 
 struct denial_log {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct list entries; /* newest first */
     int64_t count;
     int64_t next_id;

@@ -21,9 +21,9 @@ static void send_home(struct list *connections) {
 static void recall_from_stop(struct worker *worker) {
     struct stop *stop = &worker->node->stop;
     ASSERT(worker_is_alone(worker));
-    pthread_mutex_lock(&stop->mutex);
+    mutex_lock(&stop->mutex);
     send_home(&stop->waiting);
-    pthread_mutex_unlock(&stop->mutex);
+    mutex_unlock(&stop->mutex);
     if (oplog_batch_bytes(&worker->batch) == 0) { /* Else their replies may depend on the batch. */
         LIST_FOR_EACH(link, &worker->stopping) {
             gate_carry(worker, LIST_ENTRY(link, struct connection, run_link));

@@ -1,5 +1,6 @@
 #include "node/worker/hot/hot_keys.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/access/permit.h"
 #include "node/worker/hot/hot_tracking.h"
@@ -19,7 +20,7 @@ struct sampler {
 };
 
 struct hot_keys {
-    pthread_mutex_t mutex; /* of the next two */
+    struct mutex mutex; /* of the next two */
     struct top_keys *top;
     double total;
     struct sampler samplers[];
@@ -28,14 +29,14 @@ struct hot_keys {
 struct hot_keys *hot_keys_new(uint32_t worker_count) {
     struct hot_keys *hot =
         memory_alloc_zeroed(sizeof(*hot) + worker_count * sizeof(hot->samplers[0]));
-    pthread_mutex_init(&hot->mutex, NULL);
+    mutex_init(&hot->mutex, MUTEX_HOT_KEYS);
     hot->top = top_keys_new(HOT_KEYS_ROWS, HOT_KEYS_NAME_BYTES_MAX);
     return hot;
 }
 
 void hot_keys_free(struct hot_keys *hot) {
     top_keys_free(hot->top);
-    pthread_mutex_destroy(&hot->mutex);
+    mutex_destroy(&hot->mutex);
     memory_free(hot);
 }
 
@@ -87,14 +88,14 @@ static bool is_access(const struct hot_run *run) {
 
 static void add_sample(struct hot_keys *hot, uint32_t gap, const struct top_key *keys,
                        size_t count) {
-    pthread_mutex_lock(&hot->mutex);
+    mutex_lock(&hot->mutex);
     for (size_t i = 0; i < count; i++) {
         struct top_key key = keys[i];
         key.count *= gap;
         hot->total += key.count;
         top_keys_add(hot->top, &key);
     }
-    pthread_mutex_unlock(&hot->mutex);
+    mutex_unlock(&hot->mutex);
 }
 
 /* Returns the number of commands until the next sample. */
@@ -134,15 +135,15 @@ static uint8_t frequency_of(void *context, const struct call *call, struct span 
     const struct node *node = ((const struct worker *)context)->node;
     struct hot_keys *hot = node->hot_keys;
     const struct top_key key = key_of(node, call->database, name);
-    pthread_mutex_lock(&hot->mutex);
+    mutex_lock(&hot->mutex);
     const double count = top_keys_count(hot->top, &key);
-    pthread_mutex_unlock(&hot->mutex);
+    mutex_unlock(&hot->mutex);
     return (uint8_t)fmin(FREQUENCY_PER_DOUBLING * log2(1 + count), UINT8_MAX);
 }
 
 size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_MAX]) {
     struct top_key top[HOT_KEYS_LISTED_MAX];
-    pthread_mutex_lock(&hot->mutex);
+    mutex_lock(&hot->mutex);
     const size_t found = top_keys_list(hot->top, top, HOT_KEYS_LISTED_MAX);
     size_t count = 0;
     /* A count of HOT_KEYS_FADE_SECONDS is one command a second. */
@@ -158,7 +159,7 @@ size_t hot_keys_list(struct hot_keys *hot, struct hot_key keys[HOT_KEYS_LISTED_M
         };
         memcpy(keys[count].name, key->name.bytes, key->name.length);
     }
-    pthread_mutex_unlock(&hot->mutex);
+    mutex_unlock(&hot->mutex);
     return count;
 }
 
@@ -169,10 +170,10 @@ bool hot_key_is_readable(const struct hot_key *key, const struct user *user) {
 /* ---- time ---- */
 
 static void scale(struct hot_keys *hot, double factor) {
-    pthread_mutex_lock(&hot->mutex);
+    mutex_lock(&hot->mutex);
     top_keys_scale(hot->top, factor);
     hot->total *= factor;
-    pthread_mutex_unlock(&hot->mutex);
+    mutex_unlock(&hot->mutex);
 }
 
 void hot_keys_forget(struct hot_keys *hot) {

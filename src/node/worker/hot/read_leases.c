@@ -1,5 +1,6 @@
 #include "node/worker/hot/read_leases.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/connection/quorum_gate.h"
 
@@ -13,18 +14,18 @@ struct read_leases *read_leases_new(struct node *node, const struct machine_cloc
     atomic_init(&leases->map_index, UINT64_MAX);
     atomic_init(&leases->first_end_ms, UINT64_MAX);
     atomic_init(&leases->term, 1);
-    pthread_mutex_init(&leases->mutex, NULL);
+    mutex_init(&leases->mutex, MUTEX_READ_LEASES);
     return leases;
 }
 
 void read_leases_free(struct read_leases *leases) {
-    pthread_mutex_destroy(&leases->mutex);
+    mutex_destroy(&leases->mutex);
     memory_free(leases);
 }
 
 /* Takes the mutex, and returns the time. */
 static uint64_t lock(struct read_leases *leases) {
-    pthread_mutex_lock(&leases->mutex);
+    mutex_lock(&leases->mutex);
     return (uint64_t)machine_clock_ms(leases->clock);
 }
 
@@ -38,6 +39,7 @@ static uint32_t count_holders(const struct read_leases *leases, uint64_t now_ms)
 
 /* With the mutex: shows the grantor's limits, and wakes the workers that wait for them. */
 static void show_limits(struct read_leases *leases, uint64_t now_ms) {
+    ASSERT_HELD(&leases->mutex);
     const struct lease_limits limits = lease_grantor_limits(&leases->grantor, now_ms);
     bool has_changed = atomic_exchange(&leases->watermark, limits.watermark) != limits.watermark;
     has_changed |= atomic_exchange(&leases->map_index, limits.map_index) != limits.map_index;
@@ -54,6 +56,7 @@ static void show_limits(struct read_leases *leases, uint64_t now_ms) {
 
 /* With the mutex. */
 static void end_term(struct read_leases *leases) {
+    ASSERT_HELD(&leases->mutex);
     leases->holder = (struct lease_holder){.ask.time_ms = 0};
     atomic_store(&leases->until_ms, 0);
     atomic_store(&leases->told_watermark, 0);
@@ -76,7 +79,7 @@ void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
         end_term(leases);
     }
     show_limits(leases, now_ms);
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     for (uint32_t i = 0; is_on && !was_on && i < node->worker_count; i++) {
         if (node->workers[i] != NULL) {
             worker_configure(node->workers[i]);
@@ -93,7 +96,7 @@ void read_leases_follow_quorum(const struct node *node) {
     if (leases != NULL) {
         lock(leases);
         leases->quorum = quorum_gate_members(node);
-        pthread_mutex_unlock(&leases->mutex);
+        mutex_unlock(&leases->mutex);
     }
 }
 
@@ -109,7 +112,7 @@ void read_leases_follow_log(const struct node *node) {
     leases->quorum = quorum_gate_members(node);
     lease_grantor_void(&leases->grantor, now_ms);
     show_limits(leases, now_ms);
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
 }
 
 /* ---- the primary ---- */
@@ -118,7 +121,7 @@ void read_leases_lead(struct read_leases *leases, const struct lease *lease) {
     const uint64_t now_ms = lock(leases);
     lease_grantor_lead(&leases->grantor, lease->until_ms, lease->number, now_ms);
     show_limits(leases, now_ms);
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
 }
 
 void read_leases_expire(const struct node *node) {
@@ -126,7 +129,7 @@ void read_leases_expire(const struct node *node) {
     const uint64_t end_ms = leases == NULL ? UINT64_MAX : atomic_load(&leases->first_end_ms);
     if (end_ms != UINT64_MAX && (uint64_t)machine_clock_ms(leases->clock) >= end_ms) {
         show_limits(leases, lock(leases));
-        pthread_mutex_unlock(&leases->mutex);
+        mutex_unlock(&leases->mutex);
     }
 }
 
@@ -148,12 +151,13 @@ bool read_leases_know_map(const struct node *node) {
     struct read_leases *leases = read_leases_of(node);
     show_limits(leases, lock(leases));
     const bool is_known = atomic_load(&leases->map_index) >= leases->grantor.map_index;
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     return is_known;
 }
 
 /* With the mutex. */
 static uint64_t watermark_to_tell(const struct read_leases *leases, const struct oplog *log) {
+    ASSERT_HELD(&leases->mutex);
     const struct quorum *quorum = &leases->node->quorum;
     const bool is_synced = leases->log_gates && oplog_syncs_always(log);
     const uint64_t own = leases->log_gates ? oplog_safe_position(log) : oplog_end_position(log);
@@ -171,7 +175,7 @@ uint64_t read_leases_watermark_to_tell(const struct node *node, const struct opl
     lock(leases);
     const uint64_t watermark =
         log != NULL && log == leases->log ? watermark_to_tell(leases, log) : 0;
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     return watermark;
 }
 
@@ -193,7 +197,7 @@ bool read_leases_grant(const struct node *node, uint32_t link, const struct oplo
         *grant = lease_grantor_grant(&leases->grantor, link, oplog_end_position(log));
         grant->watermark = grant->time_ms == 0 ? 0 : watermark_to_tell(leases, log);
     }
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     return is_of_log;
 }
 
@@ -203,13 +207,13 @@ void read_leases_link_ended(const struct node *node, uint32_t link) {
         const uint64_t now_ms = lock(leases);
         lease_grantor_leave(&leases->grantor, link, now_ms);
         show_limits(leases, now_ms);
-        pthread_mutex_unlock(&leases->mutex);
+        mutex_unlock(&leases->mutex);
     }
 }
 
 uint32_t read_leases_granted(struct read_leases *leases) {
     const uint32_t count = count_holders(leases, lock(leases));
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     return count;
 }
 
@@ -236,7 +240,7 @@ bool read_leases_hold(const struct node *node, const unsigned char *primary_id,
                lease_holder_ask(holder, leases->grantor.map_index, now_ms);
         *ask = holder->ask;
     }
-    pthread_mutex_unlock(&leases->mutex);
+    mutex_unlock(&leases->mutex);
     return asks;
 }
 
@@ -245,6 +249,6 @@ void read_leases_drop(const struct node *node) {
     if (leases != NULL) {
         lock(leases);
         end_term(leases);
-        pthread_mutex_unlock(&leases->mutex);
+        mutex_unlock(&leases->mutex);
     }
 }

@@ -11,6 +11,7 @@
 #ifndef TARN_WORKER_READ_LEASES_H
 #define TARN_WORKER_READ_LEASES_H
 
+#include "base/io/mutex.h"
 #include "core/replication/read_lease.h"
 #include "node/worker/cluster.h"
 
@@ -30,7 +31,7 @@ struct read_leases {
     atomic_uint_least64_t told_watermark;
     atomic_uint_least64_t term; /* grows when a link ends: positions of two terms do not compare */
 
-    pthread_mutex_t mutex; /* of all that follows, and of writes to the above */
+    struct mutex mutex; /* of all that follows, and of writes to the above */
     struct lease_grantor grantor;
     struct lease_holder holder;
     unsigned char primary_id[MAP_ID_BYTES]; /* of this node's shard, as the workers' map has it */

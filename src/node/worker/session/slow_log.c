@@ -1,6 +1,7 @@
 #include "node/worker/session/slow_log.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 #include "node/worker/pubsub/monitor.h"
@@ -16,8 +17,7 @@ struct slow_entry {
 };
 
 void slow_log_init(struct slow_log *log) {
-    int failed = pthread_mutex_init(&log->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&log->mutex, MUTEX_SLOW_LOG);
     for (int kind = 0; kind < SLOW_KINDS; kind++) {
         log->lists[kind] = (struct slow_list){.count = 0};
         list_init(&log->lists[kind].entries);
@@ -37,7 +37,7 @@ void slow_log_free(struct slow_log *log) {
     for (int kind = 0; kind < SLOW_KINDS; kind++) {
         trim(&log->lists[kind], 0);
     }
-    pthread_mutex_destroy(&log->mutex);
+    mutex_destroy(&log->mutex);
 }
 
 static void write_argument(struct reply *reply, struct span argument) {
@@ -105,18 +105,18 @@ void slow_log_note(struct node *node, const struct connection *connection,
     struct slow_list *list = &node->slow_log.lists[cost.kind];
     struct slow_entry *entry = slow_entry_new(connection, command, redacted);
     entry->amount = cost.amount;
-    pthread_mutex_lock(&node->slow_log.mutex);
+    mutex_lock(&node->slow_log.mutex);
     entry->id = list->next_id++;
     list_push_front(&list->entries, &entry->link);
     list->count++;
     trim(list, limits[cost.kind].count_max);
-    pthread_mutex_unlock(&node->slow_log.mutex);
+    mutex_unlock(&node->slow_log.mutex);
 }
 
 int64_t slow_log_count(struct slow_log *log, enum slow_kind kind) {
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     int64_t count = log->lists[kind].count;
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
     return count;
 }
 
@@ -144,7 +144,7 @@ static struct span take_bulk(struct span *rest) {
 void slow_log_visit(struct slow_log *log, uint32_t count_max,
                     void (*visit)(void *context, const struct slow_command *command),
                     void *context) {
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     const struct list *entries = &log->lists[SLOW_DURATION].entries;
     struct list *link = entries->next;
     for (uint32_t count = 0; count < count_max && link != entries; count++, link = link->next) {
@@ -160,7 +160,7 @@ void slow_log_visit(struct slow_log *log, uint32_t count_max,
         command.client_name = take_bulk(&rest);
         visit(context, &command);
     }
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
 }
 
 /* ---- SLOWLOG, COMMANDLOG ---- */
@@ -193,7 +193,7 @@ static void get_command(struct session *session) {
         return;
     }
     const struct slow_list *list = &log->lists[kind];
-    pthread_mutex_lock(&log->mutex);
+    mutex_lock(&log->mutex);
     if (count == -1 || count > list->count) {
         count = list->count;
     }
@@ -209,7 +209,7 @@ static void get_command(struct session *session) {
         reply_integer(session->reply, entry->amount);
         buffer_append(&session->reply->buffer, entry->rest, entry->length);
     }
-    pthread_mutex_unlock(&log->mutex);
+    mutex_unlock(&log->mutex);
 }
 
 static void slowlog_get_command(struct session *session) {
@@ -231,9 +231,9 @@ static void reset_command(struct session *session) {
     struct slow_log *log = &session_node(session)->slow_log;
     enum slow_kind kind;
     if (parse_kind(session, &kind)) {
-        pthread_mutex_lock(&log->mutex);
+        mutex_lock(&log->mutex);
         trim(&log->lists[kind], 0);
-        pthread_mutex_unlock(&log->mutex);
+        mutex_unlock(&log->mutex);
         reply_ok(session->reply);
     }
 }

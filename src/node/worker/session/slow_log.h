@@ -9,10 +9,10 @@
 #ifndef TARN_WORKER_SLOW_LOG_H
 #define TARN_WORKER_SLOW_LOG_H
 
+#include "base/io/mutex.h"
 #include "base/list.h"
 #include "core/commands/command.h"
 
-#include <pthread.h>
 #include <stdint.h>
 
 #define SLOW_LOG_ARGUMENTS_MAX 32
@@ -26,7 +26,7 @@ struct queued_command;
 enum slow_kind { SLOW_DURATION, SLOW_LARGE_REQUEST, SLOW_LARGE_REPLY, SLOW_KINDS };
 
 struct slow_log {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     struct slow_list {
         struct list entries; /* newest first */
         int64_t count;

@@ -1,6 +1,7 @@
 #include "node/worker/slots/applying.h"
 
 #include "base/bytes.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/replay.h"
@@ -59,7 +60,7 @@ struct applying {
     atomic_bool is_visiting;
     _Atomic(const struct trackers *) trackers; /* the node's, or NULL */
     atomic_bool has_events;                    /* keyspace events are switched on */
-    pthread_mutex_t handing_over;              /* a part goes into all its lanes, or into none */
+    struct mutex handing_over;                 /* a part goes into all its lanes, or into none */
     atomic_uint_least64_t released; /* the number of the last part that is in all its lanes */
     atomic_uint_least64_t frontier;
 
@@ -72,7 +73,7 @@ struct applying {
     uint64_t position;    /* up to which all is applied */
     uint64_t handed_over; /* position behind the last frame in a lane; with handing_over */
 
-    pthread_mutex_t mutex; /* of what failed */
+    struct mutex mutex; /* of what failed */
     struct slot_set suspects;
     struct buffer report;
     atomic_bool has_failed;
@@ -142,8 +143,8 @@ struct applying *applying_new(struct node *node, void (*progress)(void *context)
     applying->visit.context = applying;
     copy_listeners(applying, node->workers[0]);
     list_init(&applying->parts);
-    pthread_mutex_init(&applying->handing_over, NULL);
-    pthread_mutex_init(&applying->mutex, NULL);
+    mutex_init(&applying->handing_over, MUTEX_HANDING_OVER);
+    mutex_init(&applying->mutex, MUTEX_APPLYING);
     applying->lanes = memory_alloc_zeroed(node->worker_count * sizeof(struct lane));
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct lane *lane = &applying->lanes[i];
@@ -179,8 +180,8 @@ void applying_free(struct applying *applying) {
         part_free(applying->open);
     }
     buffer_free(&applying->report);
-    pthread_mutex_destroy(&applying->handing_over);
-    pthread_mutex_destroy(&applying->mutex);
+    mutex_destroy(&applying->handing_over);
+    mutex_destroy(&applying->mutex);
     memory_free(applying);
 }
 
@@ -216,7 +217,7 @@ static void hand_over(struct applying *applying, struct part *part) {
     applying->bytes += part->bytes.length;
     uint64_t workers = part->workers;
     uint64_t woken = part->is_joint ? 1 : workers;
-    pthread_mutex_lock(&applying->handing_over);
+    mutex_lock(&applying->handing_over);
     if (part->kind == PART_FRAMES) {
         applying->handed_over = part->end;
     }
@@ -226,7 +227,7 @@ static void hand_over(struct applying *applying, struct part *part) {
         }
     }
     atomic_store_explicit(&applying->released, applying->parts_handed_over, memory_order_release);
-    pthread_mutex_unlock(&applying->handing_over);
+    mutex_unlock(&applying->handing_over);
     for (; woken != 0; woken &= woken - 1) {
         worker_ask_chores(applying->node->workers[locks_first(woken)]);
     }
@@ -405,13 +406,13 @@ uint64_t applying_reap(struct applying *applying) {
 
 static void suspect(struct applying *applying, const struct slot_set *slots,
                     const struct buffer *report) {
-    pthread_mutex_lock(&applying->mutex);
+    mutex_lock(&applying->mutex);
     slot_set_add_all(&applying->suspects, slots);
     if (applying->report.length == 0) {
         buffer_append_span(&applying->report, buffer_span(report));
     }
     atomic_store(&applying->has_failed, true);
-    pthread_mutex_unlock(&applying->mutex);
+    mutex_unlock(&applying->mutex);
 }
 
 static void suspect_frame(const struct lane *lane, struct span content, struct slot_set *slots) {
@@ -457,13 +458,13 @@ bool applying_take_failure(struct applying *applying, struct slot_set *suspects,
     if (!atomic_load(&applying->has_failed)) {
         return false;
     }
-    pthread_mutex_lock(&applying->mutex);
+    mutex_lock(&applying->mutex);
     slot_set_add_all(suspects, &applying->suspects);
     slot_set_clear(&applying->suspects);
     buffer_append_span(report, buffer_span(&applying->report));
     buffer_clear(&applying->report);
     atomic_store(&applying->has_failed, false);
-    pthread_mutex_unlock(&applying->mutex);
+    mutex_unlock(&applying->mutex);
     return true;
 }
 
@@ -799,13 +800,13 @@ void applying_step(struct worker *worker) {
 uint64_t applying_drain(struct node *node) {
     ASSERT(node_is_stopped(node));
     struct applying *applying = node_state(node)->applying;
-    pthread_mutex_lock(&applying->handing_over);
+    mutex_lock(&applying->handing_over);
     drain(applying, NULL, SIZE_MAX);
     uint64_t position = applying->handed_over;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         applying->lanes[i].position = position;
     }
-    pthread_mutex_unlock(&applying->handing_over);
+    mutex_unlock(&applying->handing_over);
     return position;
 }
 

@@ -1,5 +1,6 @@
 #include "node/worker/slots/cutting.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/connection/connection.h"
 #include "node/worker/gate.h"
@@ -25,6 +26,7 @@ static uint64_t position_of(void *context) {
 
 /* With the mutex: until it is let go, nobody frees what was told of. */
 static void tell(struct cutting *cutting) {
+    ASSERT_HELD(&cutting->mutex);
     if (cutting->is_waiting) {
         pthread_cond_signal(&cutting->changed);
     }
@@ -37,12 +39,12 @@ static void chunk_is_full(void *context, struct image_chunk *chunk) {
     const struct worker *worker = context;
     struct cutting *cutting = worker_store_state(worker)->cutting;
     size_t bytes = image_chunk_bytes(chunk);
-    pthread_mutex_lock(&cutting->mutex);
+    mutex_lock(&cutting->mutex);
     atomic_fetch_add(&cutting->queued, bytes);
     count_memory(cutting->node, image_chunk_memory_bytes(chunk));
     list_push_back(&cutting->chunks, &chunk->link);
     tell(cutting);
-    pthread_mutex_unlock(&cutting->mutex);
+    mutex_unlock(&cutting->mutex);
 }
 
 /* Wakes the workers whose writes wait for room in an image. */
@@ -69,10 +71,10 @@ static void slot_is_done(void *context, uint16_t slot, uint64_t position, uint64
 }
 
 static void part_is_done(struct cutting *cutting) {
-    pthread_mutex_lock(&cutting->mutex);
+    mutex_lock(&cutting->mutex);
     cutting->working--;
     tell(cutting);
-    pthread_mutex_unlock(&cutting->mutex);
+    mutex_unlock(&cutting->mutex);
 }
 
 /* Says what the worker's cut keeps. */
@@ -272,8 +274,8 @@ bool cutting_holds(struct worker *worker, const struct connection *connection,
 /* ---- the other side ---- */
 
 void cutting_turn_init(struct cutting_turn *turn) {
-    int failed = pthread_mutex_init(&turn->mutex, NULL);
-    failed |= pthread_cond_init(&turn->changed, NULL);
+    mutex_init(&turn->mutex, MUTEX_CUTTING_TURN);
+    int failed = pthread_cond_init(&turn->changed, NULL);
     ASSERT(failed == 0);
     turn->is_taken = false;
     turn->waiting = 0;
@@ -281,34 +283,34 @@ void cutting_turn_init(struct cutting_turn *turn) {
 
 void cutting_turn_destroy(struct cutting_turn *turn) {
     ASSERT(!turn->is_taken);
-    pthread_mutex_destroy(&turn->mutex);
+    mutex_destroy(&turn->mutex);
     pthread_cond_destroy(&turn->changed);
 }
 
 void cutting_turn_take(struct cutting_turn *turn) {
-    pthread_mutex_lock(&turn->mutex);
+    mutex_lock(&turn->mutex);
     turn->waiting++;
     while (turn->is_taken) {
-        pthread_cond_wait(&turn->changed, &turn->mutex);
+        mutex_wait(&turn->changed, &turn->mutex);
     }
     turn->waiting--;
     turn->is_taken = true;
-    pthread_mutex_unlock(&turn->mutex);
+    mutex_unlock(&turn->mutex);
 }
 
 bool cutting_turn_try(struct cutting_turn *turn) {
-    pthread_mutex_lock(&turn->mutex);
+    mutex_lock(&turn->mutex);
     bool is_free = !turn->is_taken && turn->waiting == 0;
     turn->is_taken = turn->is_taken || is_free;
-    pthread_mutex_unlock(&turn->mutex);
+    mutex_unlock(&turn->mutex);
     return is_free;
 }
 
 void cutting_turn_give(struct cutting_turn *turn) {
-    pthread_mutex_lock(&turn->mutex);
+    mutex_lock(&turn->mutex);
     turn->is_taken = false;
     pthread_cond_signal(&turn->changed);
-    pthread_mutex_unlock(&turn->mutex);
+    mutex_unlock(&turn->mutex);
 }
 
 static struct cutting *cutting_new(const struct cutting_plan *plan) {
@@ -322,7 +324,7 @@ static struct cutting *cutting_new(const struct cutting_plan *plan) {
         cutting->plan.slots = &cutting->slots_wanted;
     }
     list_init(&cutting->chunks);
-    pthread_mutex_init(&cutting->mutex, NULL);
+    mutex_init(&cutting->mutex, MUTEX_CUTTING);
     pthread_cond_init(&cutting->changed, NULL);
     return cutting;
 }
@@ -389,22 +391,22 @@ struct cutting *cutting_start(const struct cutting_plan *plan) {
 }
 
 struct image_chunk *cutting_take(struct cutting *cutting) {
-    pthread_mutex_lock(&cutting->mutex);
+    mutex_lock(&cutting->mutex);
     cutting->is_waiting = true;
     while (list_is_empty(&cutting->chunks) && cutting->working > 0) {
-        pthread_cond_wait(&cutting->changed, &cutting->mutex);
+        mutex_wait(&cutting->changed, &cutting->mutex);
     }
     cutting->is_waiting = false;
     struct list *link = list_pop_front(&cutting->chunks);
-    pthread_mutex_unlock(&cutting->mutex);
+    mutex_unlock(&cutting->mutex);
     return link == NULL ? NULL : LIST_ENTRY(link, struct image_chunk, link);
 }
 
 struct image_chunk *cutting_try_take(struct cutting *cutting, bool *is_done) {
-    pthread_mutex_lock(&cutting->mutex);
+    mutex_lock(&cutting->mutex);
     struct list *link = list_pop_front(&cutting->chunks);
     *is_done = link == NULL && cutting->working == 0;
-    pthread_mutex_unlock(&cutting->mutex);
+    mutex_unlock(&cutting->mutex);
     return link == NULL ? NULL : LIST_ENTRY(link, struct image_chunk, link);
 }
 
@@ -459,7 +461,7 @@ void cutting_free(struct cutting *cutting) {
         cutting_chunk_free(cutting->node, chunk);
     }
     memory_free(cutting->posts);
-    pthread_mutex_destroy(&cutting->mutex);
+    mutex_destroy(&cutting->mutex);
     pthread_cond_destroy(&cutting->changed);
     uncount_memory(cutting->node, sizeof(*cutting));
     memory_free(cutting);

@@ -23,6 +23,7 @@
 #ifndef TARN_WORKER_CUTTING_H
 #define TARN_WORKER_CUTTING_H
 
+#include "base/io/mutex.h"
 #include "core/store/image/cut.h"
 #include "node/worker/worker.h"
 
@@ -59,7 +60,7 @@ struct cutting {
     struct node *node;
     struct slot_set slots_wanted; /* what the plan's slots are */
     struct cutting_post *posts;   /* of cutting_start() */
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     struct list chunks;   /* with the mutex */
     uint32_t working;     /* workers that have slots left; with the mutex */

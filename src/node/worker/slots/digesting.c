@@ -1,5 +1,6 @@
 #include "node/worker/slots/digesting.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "core/store/image/slot_digest.h"
@@ -9,7 +10,7 @@
 struct part {
     struct slot_digest *digest; /* half done, or NULL */
     struct message_digest message;
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex; /* of what follows */
     struct digest_request requests[DIGESTING_REQUESTS_MAX];
     uint32_t first;
     uint32_t count;
@@ -30,7 +31,7 @@ struct digesting *digesting_new(struct node *node, digesting_done *done, void *c
     digesting->context = context;
     digesting->parts = memory_alloc_zeroed(node->worker_count * sizeof(struct part));
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        pthread_mutex_init(&digesting->parts[i].mutex, NULL);
+        mutex_init(&digesting->parts[i].mutex, MUTEX_DIGESTING);
     }
     return digesting;
 }
@@ -41,7 +42,7 @@ void digesting_free(struct digesting *digesting) {
     }
     for (uint32_t i = 0; i < digesting->node->worker_count; i++) {
         slot_digest_free(digesting->parts[i].digest);
-        pthread_mutex_destroy(&digesting->parts[i].mutex);
+        mutex_destroy(&digesting->parts[i].mutex);
     }
     memory_free(digesting->parts);
     memory_free(digesting);
@@ -58,24 +59,24 @@ bool digesting_ask(struct digesting *digesting, const struct digest_request *req
     const struct node *node = digesting->node;
     uint32_t index = node->keyspace->owners[request->slot];
     struct part *part = &digesting->parts[index];
-    pthread_mutex_lock(&part->mutex);
+    mutex_lock(&part->mutex);
     bool has_room = part->count < DIGESTING_REQUESTS_MAX;
     if (has_room) {
         part->requests[(part->first + part->count++) % DIGESTING_REQUESTS_MAX] = *request;
         atomic_store(&part->is_asked, true);
     }
-    pthread_mutex_unlock(&part->mutex);
+    mutex_unlock(&part->mutex);
     worker_ask_chores(node->workers[index]);
     return has_room;
 }
 
 static struct digest_request request_take(struct part *part) {
-    pthread_mutex_lock(&part->mutex);
+    mutex_lock(&part->mutex);
     ASSERT(part->count > 0);
     struct digest_request request = part->requests[part->first];
     part->first = (part->first + 1) % DIGESTING_REQUESTS_MAX;
     atomic_store(&part->is_asked, --part->count > 0);
-    pthread_mutex_unlock(&part->mutex);
+    mutex_unlock(&part->mutex);
     return request;
 }
 

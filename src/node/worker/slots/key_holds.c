@@ -1,5 +1,6 @@
 #include "node/worker/slots/key_holds.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/cluster.h"
 #include "node/worker/session/transactions.h"
@@ -9,8 +10,7 @@
 
 struct key_holds *key_holds_new(void) {
     struct key_holds *holds = memory_alloc_zeroed(sizeof(*holds));
-    int failed = pthread_mutex_init(&holds->mutex, NULL);
-    ASSERT(failed == 0);
+    mutex_init(&holds->mutex, MUTEX_KEY_HOLDS);
     for (size_t i = 0; i < KEY_HOLDS_BUCKETS; i++) {
         list_init(&holds->buckets[i]);
     }
@@ -19,12 +19,13 @@ struct key_holds *key_holds_new(void) {
 
 void key_holds_free(struct key_holds *holds) {
     ASSERT(atomic_load(&holds->count) == 0);
-    pthread_mutex_destroy(&holds->mutex);
+    mutex_destroy(&holds->mutex);
     memory_free(holds);
 }
 
 /* With the mutex. */
 static struct key_hold *find(struct key_holds *holds, uint64_t hash, struct span key) {
+    ASSERT_HELD(&holds->mutex);
     LIST_FOR_EACH(link, &holds->buckets[hash % KEY_HOLDS_BUCKETS]) {
         struct key_hold *hold = LIST_ENTRY(link, struct key_hold, link);
         if (hold->hash == hash && span_equal(hold->key, key)) {
@@ -44,25 +45,25 @@ bool key_holds_add(struct node *node, struct key_hold *hold) {
     struct key_holds *holds = node->key_holds;
     list_init(&hold->link);
     hold->hash = hash_of(node, hold->key);
-    pthread_mutex_lock(&holds->mutex);
+    mutex_lock(&holds->mutex);
     const struct key_hold *found = find(holds, hold->hash, hold->key);
     bool is_ours = found == NULL || found->owner == hold->owner;
     if (found == NULL) {
         list_push_back(&holds->buckets[hold->hash % KEY_HOLDS_BUCKETS], &hold->link);
         atomic_fetch_add(&holds->count, 1);
     }
-    pthread_mutex_unlock(&holds->mutex);
+    mutex_unlock(&holds->mutex);
     return is_ours;
 }
 
 void key_holds_remove(struct node *node, struct key_hold *hold) {
     struct key_holds *holds = node->key_holds;
-    pthread_mutex_lock(&holds->mutex);
+    mutex_lock(&holds->mutex);
     if (list_is_linked(&hold->link)) {
         list_remove(&hold->link);
         atomic_fetch_sub(&holds->count, 1);
     }
-    pthread_mutex_unlock(&holds->mutex);
+    mutex_unlock(&holds->mutex);
 }
 
 void key_holds_wake(struct node *node) {
@@ -77,12 +78,12 @@ static bool has_any(const struct node *node, const struct span *args, const uint
                     int count) {
     struct key_holds *holds = node->key_holds;
     bool is_held = false;
-    pthread_mutex_lock(&holds->mutex);
+    mutex_lock(&holds->mutex);
     for (int i = 0; i < count && !is_held; i++) {
         struct span key = args[indexes[i]];
         is_held = find(holds, hash_of(node, key), key) != NULL;
     }
-    pthread_mutex_unlock(&holds->mutex);
+    mutex_unlock(&holds->mutex);
     return is_held;
 }
 
@@ -94,7 +95,7 @@ static bool has_served(const struct node *node) {
         return key_holds_any(node);
     }
     bool is_held = false;
-    pthread_mutex_lock(&holds->mutex);
+    mutex_lock(&holds->mutex);
     for (size_t i = 0; i < KEY_HOLDS_BUCKETS && !is_held; i++) {
         LIST_FOR_EACH(link, &holds->buckets[i]) {
             uint16_t slot = slot_of_key(LIST_ENTRY(link, struct key_hold, link)->key);
@@ -102,7 +103,7 @@ static bool has_served(const struct node *node) {
                        cluster->map->slots[slot].importer == cluster->myself;
         }
     }
-    pthread_mutex_unlock(&holds->mutex);
+    mutex_unlock(&holds->mutex);
     return is_held;
 }
 

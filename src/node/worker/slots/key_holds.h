@@ -13,6 +13,7 @@
 #ifndef TARN_WORKER_KEY_HOLDS_H
 #define TARN_WORKER_KEY_HOLDS_H
 
+#include "base/io/mutex.h"
 #include "base/list.h"
 #include "node/worker/node.h"
 
@@ -29,7 +30,7 @@ struct key_hold {
 };
 
 struct key_holds {
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     atomic_size_t count;
     struct list buckets[KEY_HOLDS_BUCKETS];
 };

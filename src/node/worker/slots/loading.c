@@ -1,6 +1,7 @@
 #include "node/worker/slots/loading.h"
 
 #include "base/io/clock.h"
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/execute/snapshot_load.h"
 #include "node/worker/notes.h"
@@ -40,7 +41,7 @@ struct loading *loading_begin(const struct loading_plan *plan) {
     loading->plan = *plan;
     loading->working = node->worker_count;
     loading->started_us = clock_monotonic_us();
-    pthread_mutex_init(&loading->mutex, NULL);
+    mutex_init(&loading->mutex, MUTEX_LOADING);
     clock_condition_init(&loading->changed);
     node_state_writable(node)->loading = loading;
     loading_announce(node);
@@ -60,19 +61,19 @@ struct loading *loading_begin(const struct loading_plan *plan) {
 
 bool loading_wait(struct loading *loading, int64_t timeout_ms) {
     int64_t until_us = clock_monotonic_us() + timeout_ms * 1000;
-    pthread_mutex_lock(&loading->mutex);
+    mutex_lock(&loading->mutex);
     while (loading->working > 0 && !atomic_load(&loading->has_failed) &&
            clock_condition_wait(&loading->changed, &loading->mutex, until_us)) {
     }
     bool is_done = loading->working == 0 || atomic_load(&loading->has_failed);
-    pthread_mutex_unlock(&loading->mutex);
+    mutex_unlock(&loading->mutex);
     return is_done;
 }
 
 void loading_end(struct loading *loading) {
     node_state_writable(loading->plan.node)->loading = NULL;
     buffer_free(&loading->report);
-    pthread_mutex_destroy(&loading->mutex);
+    mutex_destroy(&loading->mutex);
     pthread_cond_destroy(&loading->changed);
     memory_free(loading);
 }
@@ -93,14 +94,14 @@ void loading_forget(struct worker *worker) {
 static void finish(struct worker *worker, bool has_failed) {
     struct loader *loader = worker_store_state(worker)->loader;
     struct loading *loading = loader->loading;
-    pthread_mutex_lock(&loading->mutex);
+    mutex_lock(&loading->mutex);
     if (has_failed && !atomic_exchange(&loading->has_failed, true)) {
         buffer_append_span(&loading->report, buffer_span(&loader->report));
         loading->is_unreadable = loader->load.is_unreadable;
     }
     loading->working--;
     pthread_cond_broadcast(&loading->changed);
-    pthread_mutex_unlock(&loading->mutex);
+    mutex_unlock(&loading->mutex);
     loading_forget(worker);
 }
 

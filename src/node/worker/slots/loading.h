@@ -10,6 +10,7 @@
 #ifndef TARN_WORKER_LOADING_H
 #define TARN_WORKER_LOADING_H
 
+#include "base/io/mutex.h"
 #include "core/oplog/reader.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "node/worker/worker.h"
@@ -29,7 +30,7 @@ struct loading_plan {
 
 struct loading {
     struct loading_plan plan;
-    pthread_mutex_t mutex;
+    struct mutex mutex;
     pthread_cond_t changed;
     uint32_t working;     /* workers that are not done; with the mutex */
     struct buffer report; /* why it failed, of the first that did; with the mutex */

@@ -1,5 +1,6 @@
 #include "node/worker/slots/move_work.h"
 
+#include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
 #include "node/worker/cluster.h"
@@ -58,7 +59,7 @@ struct move_work {
     atomic_bool is_over;       /* stopped or failed */
     uint64_t positions[SLOTS]; /* of digests; each is written by its slot's lane */
 
-    pthread_mutex_t mutex; /* of what follows */
+    struct mutex mutex; /* of what follows */
     struct part *first;
     struct part *last;
     uint32_t digests_count;
@@ -73,13 +74,13 @@ enum outcome { PART_DONE, PART_GOES_ON, PART_RESTS };
 static enum outcome fail(struct move_work *work, bool is_final, const char *what,
                          const char *detail) {
     struct move_work_progress *progress = &work->progress;
-    pthread_mutex_lock(&work->mutex);
+    mutex_lock(&work->mutex);
     if (!progress->has_failed) {
         progress->has_failed = true;
         progress->is_final = is_final;
         snprintf(progress->error, sizeof(progress->error), "%s%s", what, detail);
     }
-    pthread_mutex_unlock(&work->mutex);
+    mutex_unlock(&work->mutex);
     atomic_store(&work->is_over, true);
     work->plan.progress(work->plan.context);
     return PART_RESTS;
@@ -253,10 +254,10 @@ static bool begin_digest(struct lane *lane, uint16_t slot, uint64_t seed) {
 }
 
 static void add_digest(struct move_work *work, uint64_t sum) {
-    pthread_mutex_lock(&work->mutex);
+    mutex_lock(&work->mutex);
     work->progress.digest += sum;
     work->progress.has_digest = ++work->digests_count == work->slots_count;
-    pthread_mutex_unlock(&work->mutex);
+    mutex_unlock(&work->mutex);
 }
 
 /* Later parts wait, since the digest of the next slot must not see their effects. */
@@ -301,9 +302,9 @@ static enum outcome take_part(struct lane *lane, const struct part *part) {
 }
 
 static struct part *part_of(struct lane *lane) {
-    pthread_mutex_lock(&lane->work->mutex);
+    mutex_lock(&lane->work->mutex);
     struct part *part = lane->part;
-    pthread_mutex_unlock(&lane->work->mutex);
+    mutex_unlock(&lane->work->mutex);
     return part;
 }
 
@@ -316,7 +317,7 @@ static void leave_part(struct lane *lane, struct part *part) {
         notes_write_slots(work->plan.node);
     }
     lane->is_inside = false;
-    pthread_mutex_lock(&work->mutex);
+    mutex_lock(&work->mutex);
     lane->part = part->next;
     const bool is_last = --part->lanes == 0;
     if (is_last) {
@@ -324,7 +325,7 @@ static void leave_part(struct lane *lane, struct part *part) {
         work->progress.done_bytes += part->counted_bytes;
         work->checks_count -= part->counted_bytes == 0;
     }
-    pthread_mutex_unlock(&work->mutex);
+    mutex_unlock(&work->mutex);
     if (is_last) {
         memory_free(part);
         work->plan.progress(work->plan.context);
@@ -378,7 +379,7 @@ struct move_work *move_work_new(const struct move_work_plan *plan) {
     work->slots = *plan->slots;
     work->slots_count = slot_set_count(plan->slots);
     work->lanes = memory_alloc_zeroed(node->worker_count * sizeof(*work->lanes));
-    pthread_mutex_init(&work->mutex, NULL);
+    mutex_init(&work->mutex, MUTEX_MOVE_WORK);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         const struct store *store = node->keyspace->stores[i]; /* Its slots are constant. */
         if (slot_set_next(plan->slots, store->slot_first) < store->slot_first + store->slot_count) {
@@ -403,7 +404,7 @@ static void add_part(struct move_work *work, struct part *part) {
         return;
     }
     part->lanes = work->lanes_count;
-    pthread_mutex_lock(&work->mutex);
+    mutex_lock(&work->mutex);
     *(work->first == NULL ? &work->first : &work->last->next) = part;
     work->last = part;
     work->checks_count += part->counted_bytes == 0;
@@ -412,7 +413,7 @@ static void add_part(struct move_work *work, struct part *part) {
             work->lanes[i].part = part;
         }
     }
-    pthread_mutex_unlock(&work->mutex);
+    mutex_unlock(&work->mutex);
     move_work_wake(work);
 }
 
@@ -457,11 +458,11 @@ void move_work_check(struct move_work *work) {
 }
 
 void move_work_read(struct move_work *work, struct move_work_progress *progress) {
-    pthread_mutex_lock(&work->mutex);
+    mutex_lock(&work->mutex);
     *progress = work->progress;
     progress->is_done = work->first == NULL;
     progress->has_checked = work->checks_count == 0;
-    pthread_mutex_unlock(&work->mutex);
+    mutex_unlock(&work->mutex);
 }
 
 uint64_t move_work_digest_position(const struct move_work *work, uint16_t slot) {
@@ -491,7 +492,7 @@ void move_work_free(struct move_work *work) {
     for (uint32_t i = 0; i < work->lanes_count; i++) {
         buffer_free(&work->lanes[i].key);
     }
-    pthread_mutex_destroy(&work->mutex);
+    mutex_destroy(&work->mutex);
     memory_free(work->lanes);
     memory_free(work);
 }

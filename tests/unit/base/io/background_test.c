@@ -33,7 +33,7 @@ static void wait_for_permission(void *context) {
 }
 
 START_TEST(jobs_run_in_the_order_of_submission) {
-    struct background *background = background_new("test");
+    struct background *background = background_new();
     ck_assert_ptr_nonnull(background);
     struct record record = {.count = 0};
     struct numbered numbered[JOBS];
@@ -50,7 +50,7 @@ START_TEST(jobs_run_in_the_order_of_submission) {
 END_TEST
 
 START_TEST(pending_counts_what_has_not_finished) {
-    struct background *background = background_new("test");
+    struct background *background = background_new();
     sem_t permission;
     sem_init(&permission, 0, 0);
     ck_assert_uint_eq(background_pending(background), 0);
@@ -68,7 +68,7 @@ START_TEST(pending_counts_what_has_not_finished) {
 END_TEST
 
 START_TEST(free_runs_all_that_was_submitted) {
-    struct background *background = background_new("test");
+    struct background *background = background_new();
     struct record record = {.count = 0};
     struct numbered numbered = {.record = &record};
     sem_t permission;
@@ -98,7 +98,7 @@ static void submit_next(void *context) {
 }
 
 START_TEST(a_job_may_submit_further_jobs_even_while_the_thread_is_ending) {
-    struct chain chain = {.background = background_new("test"), .left = 100};
+    struct chain chain = {.background = background_new(), .left = 100};
     background_submit(chain.background, submit_next, &chain);
     background_free(chain.background);
     ck_assert_int_eq(chain.left, 0);
@@ -109,12 +109,12 @@ static void read_thread(void *context) {
     sigset_t *blocked = context;
     char name[16];
     pthread_getname_np(pthread_self(), name, sizeof(name));
-    ck_assert_str_eq(name, "tarn-background");
+    ck_assert_str_eq(name, "background");
     pthread_sigmask(SIG_BLOCK, NULL, blocked);
 }
 
 START_TEST(the_thread_has_its_name_and_gets_no_signal) {
-    struct background *background = background_new("tarn-background");
+    struct background *background = background_new();
     sigset_t blocked;
     background_submit(background, read_thread, &blocked);
     background_free(background);
@@ -145,7 +145,7 @@ static void *submit_many(void *argument) {
 
 START_TEST(jobs_of_several_threads_all_run) {
     atomic_int count = 0;
-    struct submitter submitter = {.background = background_new("test"), .count = &count};
+    struct submitter submitter = {.background = background_new(), .count = &count};
     pthread_t threads[3];
     for (int i = 0; i < 3; i++) {
         pthread_create(&threads[i], NULL, submit_many, &submitter);

@@ -1,5 +1,7 @@
 #include "base/io/clock.h"
 
+#include "base/io/mutex_ranks.h"
+
 #include "tests/unit/unit.h"
 #include "tests/unit/wall_clock.h"
 
@@ -47,16 +49,17 @@ END_TEST
 
 /* Whoever waits by the wall clock here waits for an hour: the kernel's has been set back. */
 START_TEST(a_timed_wait_ends_in_time_though_the_wall_clock_is_set_back) {
-    pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    struct mutex mutex;
+    mutex_init(&mutex, MUTEX_OPLOG);
     pthread_cond_t condition;
     clock_condition_init(&condition);
     atomic_store(&wall_clock_ahead_s, WALL_CLOCK_HOUR);
-    pthread_mutex_lock(&mutex);
+    mutex_lock(&mutex);
     int64_t until_us = clock_monotonic_us() + 10000;
     while (clock_condition_wait(&condition, &mutex, until_us)) {
     }
     ck_assert_int_ge(clock_monotonic_us(), until_us);
-    pthread_mutex_unlock(&mutex);
+    mutex_unlock(&mutex);
     pthread_cond_destroy(&condition);
 }
 END_TEST

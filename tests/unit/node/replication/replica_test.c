@@ -3,6 +3,7 @@
 #include "node/replication/following/replica.h"
 
 #include "base/io/memory_disk.h"
+#include "base/io/mutex_ranks.h"
 #include "core/commands/effect_codec.h"
 #include "core/store/value.h"
 #include "node/config/parts.h"
@@ -143,11 +144,15 @@ START_TEST(a_copied_node_reports_nothing_written_before_its_snapshot) {
     node_state_writable(node)->log_gates = true;
     struct follower_progress progress;
     bench->replica.copy.needs_base = true;
+    mutex_lock(&bench->replica.mutex);
     replica_progress(&bench->replica, 0, &progress);
+    mutex_unlock(&bench->replica.mutex);
     ck_assert_uint_eq(progress.written, 0);
     ck_assert_uint_eq(progress.synced, 0);
     bench->replica.copy.needs_base = false;
+    mutex_lock(&bench->replica.mutex);
     replica_progress(&bench->replica, 0, &progress);
+    mutex_unlock(&bench->replica.mutex);
     ck_assert_uint_eq(progress.written, oplog_end_position(node_state(node)->log));
     bench_free(bench);
 }
@@ -184,7 +189,7 @@ START_TEST(a_snapshot_under_way_is_given_up_when_slots_are_copied_anew) {
     static struct replicator replicator; /* Its inbox wants its own place in memory. */
     struct bench *bench = bench_new();
     struct saving *saving = memory_alloc_zeroed(sizeof(*saving));
-    pthread_mutex_init(&saving->mutex, NULL);
+    mutex_init(&saving->mutex, MUTEX_SAVING);
     atomic_store(&bench->server.saving, saving);
     replicator.server = &bench->server;
     replicator.loop = loop_new();
@@ -201,7 +206,7 @@ START_TEST(a_snapshot_under_way_is_given_up_when_slots_are_copied_anew) {
     moves_free(replicator.moves);
     loop_free(replicator.loop);
     bench->server.replicator = NULL;
-    pthread_mutex_destroy(&saving->mutex);
+    mutex_destroy(&saving->mutex);
     memory_free(saving);
     bench_free(bench);
 }

@@ -1,0 +1,87 @@
+#include "base/io/thread.h"
+
+#include "base/assertion.h"
+#include "base/io/signals.h"
+#include "base/memory.h"
+
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+
+#define THREAD_NAME_BYTES 16 /* the kernel's limit, with the terminator */
+#define THREAD_NICENESS 10
+
+#define THREAD_ROW(kind, name, traits, owns, waits_for) [THREAD_##kind] = {(name), (traits)},
+static const struct {
+    char name[THREAD_NAME_BYTES];
+    unsigned traits;
+} rows[] = {THREAD_KINDS(THREAD_ROW)};
+
+static bool has_trait(enum thread_kind kind, unsigned traits) {
+    return (rows[kind].traits & traits) != 0;
+}
+
+static void set_name(const struct thread *thread) {
+    const char *name = rows[thread->kind].name;
+    char numbered[2 * THREAD_NAME_BYTES];
+    if (has_trait(thread->kind, THREAD_NUMBERED)) {
+        (void)snprintf(numbered, sizeof(numbered), "%s-%u", name, thread->number);
+        name = numbered;
+    }
+    prctl(PR_SET_NAME, name);
+}
+
+/* The first function of every thread. */
+static void *thread_main(void *argument) {
+    const struct thread *thread = argument;
+    set_name(thread);
+    if (!has_trait(thread->kind, THREAD_KEEPS_MASK | THREAD_BLOCKS_CRASHES)) {
+        signals_block_all();
+    }
+    if (has_trait(thread->kind, THREAD_APART)) {
+        memory_allocate_apart();
+    }
+    if (has_trait(thread->kind, THREAD_NICE)) {
+        (void)setpriority(PRIO_PROCESS, 0, THREAD_NICENESS); /* On Linux: this thread alone. */
+    }
+    thread->run(thread->context);
+    return NULL;
+}
+
+/* A new thread inherits the signal mask of its starter. So the starter blocks all signals for the
+ * moment, and no signal reaches the new thread before that thread has set its own mask. */
+static int create_with_mask(pthread_t *id, struct thread *thread) {
+    sigset_t added;
+    sigset_t before;
+    sigfillset(&added);
+    if (has_trait(thread->kind, THREAD_KEEPS_MASK)) {
+        sigemptyset(&added);
+    }
+    pthread_sigmask(SIG_BLOCK, &added, &before);
+    const int error = pthread_create(id, NULL, thread_main, thread);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return error;
+}
+
+int thread_start(struct thread *thread, enum thread_kind kind, void (*run)(void *context),
+                 void *context) {
+    thread->kind = kind;
+    thread->run = run;
+    thread->context = context;
+    if (!has_trait(kind, THREAD_DETACHED)) {
+        return create_with_mask(&thread->id, thread);
+    }
+    pthread_t id; /* The new thread may free its struct at once. */
+    const int error = create_with_mask(&id, thread);
+    if (error == 0) {
+        pthread_detach(id);
+    }
+    return error;
+}
+
+void thread_join(struct thread *thread) {
+    ASSERT(!has_trait(thread->kind, THREAD_DETACHED));
+    pthread_join(thread->id, NULL);
+}
