@@ -708,6 +708,8 @@ START_TEST(a_primary_without_a_lease) {
     server_pause(&nodes[2]);
     server_pause(&nodes[1]);
     tell(&nodes[0], "CONFIG SET cluster-node-timeout 100");
+    /* A client is disconnected if the lease ends between its command and the reply. */
+    node_expect_soon(&nodes[0], "cluster_state:fail", "CLUSTER INFO");
     prove_in_cluster(&nodes[0], table,
                      (struct state){.probe = "FLUSHDB x", .reply = "-CLUSTERDOWN"});
     tell(&nodes[0], "CONFIG SET cluster-allow-reads-when-down yes");
