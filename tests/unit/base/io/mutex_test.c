@@ -128,8 +128,8 @@ static void wait_briefly_with_early(struct mutexes *mutexes) {
 }
 
 START_TEST(a_wait_aborts_while_a_later_mutex_is_held) {
-    expect_abort(wait_with_early, "MUTEX_SAVING may be taken while MUTEX_OPLOG is held");
     expect_abort(wait_briefly_with_early, "MUTEX_SAVING may be taken while MUTEX_OPLOG is held");
+    expect_abort(wait_with_early, "MUTEX_SAVING may be taken while MUTEX_OPLOG is held");
 }
 END_TEST
 
