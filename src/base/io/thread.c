@@ -19,8 +19,8 @@ static const struct {
     unsigned traits;
 } rows[] = {THREAD_KINDS(THREAD_ROW)};
 
-static bool has_trait(enum thread_kind kind, unsigned traits) {
-    return (rows[kind].traits & traits) != 0;
+static bool has_trait(enum thread_kind kind, enum thread_trait trait) {
+    return (rows[kind].traits & trait) != 0;
 }
 
 static void set_name(const struct thread *thread) {
@@ -37,7 +37,7 @@ static void set_name(const struct thread *thread) {
 static void *thread_main(void *argument) {
     const struct thread *thread = argument;
     set_name(thread);
-    if (!has_trait(thread->kind, THREAD_KEEPS_MASK | THREAD_BLOCKS_CRASHES)) {
+    if (!has_trait(thread->kind, THREAD_KEEPS_MASK)) {
         signals_block_all();
     }
     if (has_trait(thread->kind, THREAD_APART)) {

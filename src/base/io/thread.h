@@ -16,10 +16,6 @@
  *  5. The replicator joins the thread of Redis files, which waits for the saving thread. That is at
  *     the end of the server only, and a flag ends that wait first.
  *  6. A MIGRATE job waits for keys that others hold, but holds no key meanwhile.
- *
- * One wait can close a circle. DEBUG RELOAD finishes the image that is being cut, inside its stop.
- * If that image is for a replica and overflows its queue, the worker waits for the replicator, and
- * the replicator may be waiting for a stop.
  */
 #ifndef TARN_IO_THREAD_H
 #define TARN_IO_THREAD_H
@@ -29,12 +25,11 @@
 /* How a kind differs from the plain thread, which blocks all signals but those of a crash. */
 enum thread_trait {
     THREAD_PLAIN = 0,
-    THREAD_APART = 1 << 0,          /* allocates in the arena of memory_allocate_apart() */
-    THREAD_NICE = 1 << 1,           /* has a low priority, so that requests run first */
-    THREAD_DETACHED = 1 << 2,       /* nobody joins it */
-    THREAD_NUMBERED = 1 << 3,       /* its name ends with "-" and the number in its struct thread */
-    THREAD_KEEPS_MASK = 1 << 4,     /* blocks the signals that its starter blocks, and no others */
-    THREAD_BLOCKS_CRASHES = 1 << 5, /* blocks all signals: a fault in it gives no crash report */
+    THREAD_APART = 1 << 0,      /* allocates in the arena of memory_allocate_apart() */
+    THREAD_NICE = 1 << 1,       /* has a low priority, so that requests run first */
+    THREAD_DETACHED = 1 << 2,   /* nobody joins it */
+    THREAD_NUMBERED = 1 << 3,   /* its name ends with "-" and the number in its struct thread */
+    THREAD_KEEPS_MASK = 1 << 4, /* blocks the signals that its starter blocks, and no others */
 };
 
 /* A row: the kind, the name that top and gdb show, the traits, what the thread owns, and whom it
@@ -44,7 +39,7 @@ enum thread_trait {
     ROW(UNDO, "undo", THREAD_APART | THREAD_NICE,                                                  \
         "one undo job: its files, and the past values that it rebuilds",                           \
         "saving, workers, log-writer, the client that fetches a file")                             \
-    ROW(MIGRATE, "migrate", THREAD_APART | THREAD_BLOCKS_CRASHES,                                  \
+    ROW(MIGRATE, "migrate", THREAD_APART,                                                          \
         "one MIGRATE at a time, with its connection and the keys that it holds",                   \
         "workers, the target, the holder of a key (6)")                                            \
     ROW(IMPORT, "import", THREAD_PLAIN,                                                            \
@@ -71,7 +66,7 @@ enum thread_trait {
     ROW(WORKER, "worker", THREAD_NUMBERED | THREAD_KEEPS_MASK,                                     \
         "its connections; a store, while it has the lock; the whole node, in a stop",              \
         "web, log-writer, log-syncer, other workers (1), import (2), undo (3)")                    \
-    ROW(WEB, "web", THREAD_APART | THREAD_BLOCKS_CRASHES,                                          \
+    ROW(WEB, "web", THREAD_APART,                                                                  \
         "the HTTP listeners and connections, the figures of metrics and of the page",              \
         "nobody")                                                                                  \
     ROW(HANDSHAKES, "handshakes", THREAD_PLAIN,                                                    \
@@ -89,10 +84,10 @@ enum thread_trait {
     ROW(LOG_SYNCER, "log-syncer", THREAD_PLAIN,                                                    \
         "the syncing of one log",                                                                  \
         "the disk")                                                                                \
-    ROW(BACKGROUND, "background", THREAD_BLOCKS_CRASHES,                                           \
+    ROW(BACKGROUND, "background", THREAD_PLAIN,                                                    \
         "large values that are being freed, and other submitted jobs",                             \
         "the disk")                                                                                \
-    ROW(LOOKUP, "lookup", THREAD_DETACHED | THREAD_BLOCKS_CRASHES,                                 \
+    ROW(LOOKUP, "lookup", THREAD_DETACHED,                                                         \
         "one lookup of a host name, or one attempt to connect",                                    \
         "the name server, the peer")
 /* clang-format on */

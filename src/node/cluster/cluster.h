@@ -8,8 +8,8 @@
  *   (it is answered) <------ cluster_answer() <----------------------- its outcome
  *
  *  1. The map that the workers see changes under a stop of all of them, before whoever asked for
- *     the change is answered. The thread waits for no stop: the heartbeats go on while a worker is
- *     busy.
+ *     the change is answered. The thread does not wait for that stop, so heartbeats go on while a
+ *     worker is busy. The thread waits for a stop only when the node gives up its lease.
  *  2. What one question asks for is one entry of the group's log: all of it takes place or none.
  *     EXEC with several CLUSTER commands is one question (cluster_plan_queue()).
  *  3. A question is planned against a published map, and not before the one before it is answered,
