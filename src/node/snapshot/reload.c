@@ -42,14 +42,15 @@ static void finish_other_cut(const struct worker *worker) {
     }
 }
 
-/* The saving thread takes the chunks meanwhile, or gives the image up. */
+/* Completes the image that is being cut. The saving thread takes the chunks of a snapshot
+ * meanwhile, or gives the snapshot up. The chunks for a replica or a move stay in memory. */
 static void finish_image(struct node *node) {
     digesting_give_up(node);
     append_all(node); /* An image must not have what stands behind its position. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
         finish_other_cut(node->workers[i]);
         while (worker_store_state(node->workers[i])->cut != NULL) {
-            cutting_step(node->workers[i]);
+            cutting_step_in_stop(node->workers[i]);
             if (node->workers[i]->cut_waits) {
                 pause_a_moment();
             }

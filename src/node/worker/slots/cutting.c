@@ -115,11 +115,9 @@ static size_t step_bytes(struct worker *worker) {
     return bytes < CUTTING_STEP_BYTES_MIN ? CUTTING_STEP_BYTES_MIN : bytes;
 }
 
-void cutting_step(struct worker *worker) {
+/* Cuts a piece of the worker's part of the image, unless MINDS_QUEUE and the queue is full. */
+static void step(struct worker *worker, bool minds_queue) {
     struct store_state *state = worker_store_state(worker);
-    if (LIKELY(state->cut == NULL)) {
-        return;
-    }
     const struct cut *open = worker_store(worker)->open_cut;
     if (open != NULL && open != state->cut) {
         return; /* A store has one open cut, and a move's digest is half done. */
@@ -134,7 +132,7 @@ void cutting_step(struct worker *worker) {
                             ? CUTTING_HOLD_BYTES
                             : CUTTING_QUEUE_BYTES_MAX;
     worker->cut_waits = false;
-    if (atomic_load(&cutting->queued) >= queued_max) {
+    if (minds_queue && atomic_load(&cutting->queued) >= queued_max) {
         worker->cut_waits = true;
         atomic_store(&worker->awaits_room, true);
         /* Room may have come in between. */
@@ -157,6 +155,17 @@ void cutting_step(struct worker *worker) {
     } else if (state->cut_kept != 0) {
         say_kept(worker, cut_held_bytes(state->cut));
     }
+}
+
+void cutting_step(struct worker *worker) {
+    if (UNLIKELY(worker_store_state(worker)->cut != NULL)) {
+        step(worker, true);
+    }
+}
+
+void cutting_step_in_stop(struct worker *worker) {
+    ASSERT(node_is_stopped(worker->node));
+    step(worker, worker_store_state(worker)->cutting->plan.bytes_max == 0);
 }
 
 /* ---- writes that wait ---- */

@@ -422,6 +422,24 @@ START_TEST(an_image_may_end_behind_the_slot_with_which_it_is_large_enough) {
 }
 END_TEST
 
+/* Nobody takes a chunk, as when the replicator waits for a stop. */
+START_TEST(a_stop_finishes_a_bounded_image_though_the_queue_is_full) {
+    struct cut_node node;
+    fill(&node, "{x}");
+    struct cutting *cutting = cutting_start(
+        &(struct cutting_plan){.node = &node.logged.workers->node, .bytes_max = VALUE_BYTES});
+    settle(&node);
+    ck_assert(node.worker->cut_waits);
+    while (worker_store_state(node.worker)->cut != NULL) {
+        cutting_step_in_stop(node.worker);
+        ck_assert(!node.worker->cut_waits);
+    }
+    ck_assert_uint_ge(take_all(&node, cutting), KEYS * VALUE_BYTES);
+    cutting_free(cutting);
+    logged_free(&node.logged);
+}
+END_TEST
+
 START_TEST(an_image_that_ends_leaves_the_next_one_alone) {
     struct cut_node node;
     begin(&node, "key:");
@@ -465,6 +483,7 @@ int main(void) {
         an_image_may_end_with_chunks_that_nobody_took,
         an_image_of_some_slots_holds_no_others,
         an_image_may_end_behind_the_slot_with_which_it_is_large_enough,
+        a_stop_finishes_a_bounded_image_though_the_queue_is_full,
         an_image_that_ends_leaves_the_next_one_alone,
         whose_turn_it_is_keeps_it_from_others,
     };
