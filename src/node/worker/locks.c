@@ -1,9 +1,9 @@
 #define _GNU_SOURCE 1
 
 #include "node/worker/locks.h"
-#include "node/worker/admission.h"
 
 #include "base/io/clock.h"
+#include "node/worker/admission.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/serving.h"
@@ -28,11 +28,12 @@ static void pause_processor(void) {
 }
 
 void locks_begin_thread(struct worker *worker) {
-    worker->locks.thread = (uintptr_t)pthread_self();
+    atomic_store_explicit(&worker->locks.thread, (uintptr_t)pthread_self(), memory_order_relaxed);
 }
 
 bool locks_is_own_thread(const struct worker *worker) {
-    return worker->locks.thread == (uintptr_t)pthread_self();
+    return atomic_load_explicit(&worker->locks.thread, memory_order_relaxed) ==
+           (uintptr_t)pthread_self();
 }
 
 void locks_begin_tick(struct worker *worker) {

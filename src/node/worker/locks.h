@@ -44,13 +44,13 @@ struct worker;
 /* A worker's locks. Sets of stores are bits, by the index of their workers. */
 struct locks {
     uint64_t usable;
-    uint64_t taken;    /* the usable stores that it has locked */
-    bool is_contended; /* it has asked for a lock in this tick, or was asked */
-    bool has_reserved; /* its own store */
-    bool still_waits;  /* for its own store: that was busy in this tick */
-    uint64_t borrowed; /* how often it has locked another worker's store */
-    uint64_t busy;     /* how often a store that it needed was locked */
-    uintptr_t thread;  /* the worker's, once it runs: locks_is_held() */
+    uint64_t taken;          /* the usable stores that it has locked */
+    bool is_contended;       /* it has asked for a lock in this tick, or was asked */
+    bool has_reserved;       /* its own store */
+    bool still_waits;        /* for its own store: that was busy in this tick */
+    uint64_t borrowed;       /* how often it has locked another worker's store */
+    uint64_t busy;           /* how often a store that it needed was locked */
+    atomic_uintptr_t thread; /* the worker's, once it runs: locks_is_held() */
     _Alignas(CACHE_LINE_BYTES) atomic_bool is_asked; /* another worker waits for one of `taken` */
     atomic_int processor;                            /* on which its tick began */
     atomic_int_least64_t long_since_ms; /* when a command began that may take long; 0: none runs */
