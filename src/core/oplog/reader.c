@@ -176,8 +176,8 @@ static void report_problem(struct oplog_reader *reader, const struct problem *pr
     buffer_format(report, " (%s). ", verdict);
 }
 
-/* Where the file's content ends, the zeros at its end left out; from `offset` on. Negative
- * errno. */
+/* The offset behind the file's last byte that is not zero, but at least OFFSET; or a negative
+ * errno. A crash leaves megabytes of reserved room, so a whole piece is tested for zeros first. */
 static int64_t content_end(struct oplog_reader *reader, uint64_t offset) {
     uint64_t end = offset;
     for (;;) {
@@ -186,7 +186,8 @@ static int64_t content_end(struct oplog_reader *reader, uint64_t offset) {
         if (count <= 0) {
             return count < 0 ? count : (int64_t)end;
         }
-        for (int64_t i = count; i > 0; i--) {
+        const bool is_empty = bytes[0] == 0 && memcmp(bytes, bytes + 1, (size_t)count - 1) == 0;
+        for (int64_t i = count; !is_empty && i > 0; i--) {
             if (bytes[i - 1] != 0) {
                 end = offset + (uint64_t)i;
                 break;
