@@ -41,6 +41,7 @@ static bool is_element(struct span name, struct span stamped) {
 
 /* A field without an expiry has the digest that it has in a plain hash. */
 static struct span compared(struct span name, struct span value,
+                            // NOLINTNEXTLINE(readability-non-const-parameter): the row's signature
                             char scratch[ELEMENT_SCRATCH_BYTES]) {
     (void)name;
     (void)scratch;

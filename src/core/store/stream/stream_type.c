@@ -381,6 +381,7 @@ static struct table *table(const struct entry *entry) {
 /* The part of an element's value that is equal on all nodes: replicas do not learn when a consumer
  * asks for entries and gets none, and a payload numbers the releases anew. */
 static struct span compared(struct span name, struct span value,
+                            // NOLINTNEXTLINE(readability-non-const-parameter): the row's signature
                             char scratch[ELEMENT_SCRATCH_BYTES]) {
     (void)scratch;
     struct span rest = value;
