@@ -549,9 +549,9 @@ __attribute__((noinline)) static void note_queue_reply(const struct worker *work
 }
 
 /* Notes what the command's reply has to wait for, as far as its row tells: the table "When a reply
- * may leave" in node/worker/README.md. */
-static inline void note_reply(const struct worker *worker, struct connection *connection,
-                              const struct command *row) {
+ * may leave" in node/worker/README.md. A call would cost each GET a hundredth. */
+__attribute__((always_inline)) static inline void
+note_reply(const struct worker *worker, struct connection *connection, const struct command *row) {
     if (serves_under_lease(worker) && cluster_needs_lease(row) &&
         LIKELY(!cluster_reads_without_lease(worker, row))) {
         connection->flags |= CONNECTION_SERVED;
