@@ -57,6 +57,8 @@ LDADD = $(LAYERS) $(CHECK_LIBS) $(HIREDIS_LIBS) $(SYSTEM_LIBS)
 
 unit_tests =
 integration_tests =
+# The simulations take longest, so they start first.
+include tests/simulation/tests.am
 include tests/unit/base/tests.am
 include tests/unit/base/structures/tests.am
 include tests/unit/base/protocol/tests.am
@@ -83,7 +85,6 @@ include tests/unit/node/moves/tests.am
 include tests/unit/node/replication/tests.am
 include tests/unit/node/cluster/tests.am
 include tests/unit/node/server/tests.am
-include tests/simulation/tests.am
 include tests/history/tests.am
 include tests/crash/tests.am
 include tests/integration/tests.am

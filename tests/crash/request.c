@@ -76,9 +76,11 @@ struct model_text step_item(const struct step *step, uint32_t i) {
         return text;
     }
     int more = item % 8 == 0 ? (int)(item * 337 % 12000) : 0;
-    text.length = (size_t)snprintf(NULL, 0, "item:%u%*s", item, more, "");
-    text.bytes = malloc(text.length + 1);
-    snprintf(text.bytes, text.length + 1, "item:%u%*s", item, more, "");
+    text.bytes = malloc(MODEL_NAME_BYTES + (size_t)more);
+    text.length = (size_t)snprintf(text.bytes, MODEL_NAME_BYTES, "item:%u", item);
+    memset(text.bytes + text.length, ' ', (size_t)more);
+    text.length += (size_t)more;
+    text.bytes[text.length] = '\0';
     return text;
 }
 

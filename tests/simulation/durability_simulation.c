@@ -33,7 +33,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SEEDS_DEFAULT (150 / SEEDS_PART)
+#define SEEDS_DEFAULT (SEEDS_PART == 1 ? 150 : 6)
 #define LIVES_MAX 3
 #define STEPS_MAX 500
 #define WORKERS_MAX 4

@@ -34,7 +34,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SEEDS_DEFAULT (800 / SEEDS_PART)
+#define SEEDS_DEFAULT (SEEDS_PART == 1 ? 800 : 40)
 #define STEPS 700
 #define DATABASES 2
 #define SECRET UINT64_C(0x7461726e)

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 
+#include "tests/simulation/seeds.h"
 #include "tests/unit/unit.h"
 
 /* Check makes a note of every ck_assert(): too slow for what runs a million times. */
@@ -166,7 +167,7 @@ static void exercise(struct fixture *fixture, uint32_t changes) {
 }
 
 START_TEST(table_agrees_with_a_list_while_it_is_flat) {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(20); seed++) {
         struct fixture fixture;
         fixture_open(&fixture, seed % 2 == 0 ? 30 : 600, seed);
         exercise(&fixture, fixture.size * 8);
@@ -402,7 +403,7 @@ END_TEST
 
 START_TEST(table_scan_meets_all_that_stays_while_the_table_grows_and_shrinks) {
     enum { SIZE = 8000, STAYING = 400 };
-    for (uint64_t seed = 1; seed <= 30; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(30); seed++) {
         struct fixture fixture;
         fixture_open(&fixture, SIZE, seed);
         for (uint32_t i = 0; i < STAYING; i++) {
@@ -441,7 +442,7 @@ END_TEST
 /* Half of those that stay have places near the end, so a few buckets have them all. */
 START_TEST(table_scan_in_pieces_meets_all_that_stays_once) {
     enum { SIZE = 8000, STAYING = 800, IN_PIECE_MAX = TABLE_PIECE_ELEMENTS };
-    for (uint64_t seed = 1; seed <= 30; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(30); seed++) {
         struct fixture fixture;
         fixture_open(&fixture, SIZE, seed);
         for (uint32_t i = 0; i < STAYING; i++) {

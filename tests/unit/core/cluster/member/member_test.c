@@ -2,6 +2,7 @@
  * test makes (tests/simulation/cluster_world.h). */
 #include "core/cluster/member/member_bus.h"
 #include "core/cluster/member/member_file.h"
+#include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 
 #include <stdio.h>
@@ -134,7 +135,7 @@ static const unsigned char *shown_primary(const struct node *at) {
 
 /* Else its clients would be sent back and forth. */
 START_TEST(a_primary_that_made_way_names_its_successor_once_that_knows_of_it) {
-    for (world_seed = 100; world_seed < 120; world_seed++) {
+    for (world_seed = 100; world_seed < 100 + SEEDS_OF(20); world_seed++) {
         form_shard(3, 1);
         const struct node *primary = &world->nodes[0];
         const struct node *successor = &world->nodes[1];
@@ -172,7 +173,7 @@ static void form_slow_shard(uint64_t seed) {
 
 /* It asks the old primary again until it hears that it is the new one. */
 START_TEST(a_replica_that_hears_late_that_it_took_over_answers_no_error) {
-    for (uint64_t seed = 1; seed <= 100; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(100); seed++) {
         form_slow_shard(seed);
         struct node *node = &world->nodes[2];
         member_fail_over(node->member, TICKET, MEMBER_HAND_OVER, world_clock(node));
@@ -184,7 +185,7 @@ END_TEST
 
 /* Others may hear of its epoch after it has asked them for a lease. */
 START_TEST(a_new_primary_gets_its_lease_before_the_next_heartbeat) {
-    for (uint64_t seed = 1; seed <= 100; seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(100); seed++) {
         form_slow_shard(seed);
         for (size_t i = 0; i < 3; i++) {
             configure(&world->nodes[i], 60000, false);
