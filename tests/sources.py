@@ -31,6 +31,7 @@ INTEGRATION = {
     "core/moves": "move_commands move_faults move_data",
     "core/undo": "undo log_past undo_checker",
     "node/worker": "connection client waiting pubsub quorum takeover",
+    "node/worker/access": "acl acl_files acl_reach",
     "node/config": "config administration",
     "node/scripts": "scripts script_workers",
     "node/snapshot": "persistence crash power durability snapshot shutdown disk full_disk folder rdb backup",

@@ -108,8 +108,8 @@ static void form_shard(const struct server *nodes) {
 
 /* Makes the names and their folder. False: the test cannot run here. */
 static bool names_make(struct named *named, enum naming naming) {
-    if (server_is_sanitized()) {
-        unit_skip("sanitizers want to be loaded first");
+    if (!server_takes_preloads()) {
+        unit_skip("the address sanitizer wants to be loaded first");
         return false;
     }
     *named = (struct named){.naming = naming, .network = 1};

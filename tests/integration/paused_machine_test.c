@@ -89,8 +89,8 @@ static void expect_no_answer(redisContext *client) {
 }
 
 START_TEST(a_primary_that_was_paused_with_its_clocks_answers_no_stale_read_and_takes_no_write) {
-    if (server_is_sanitized()) {
-        unit_skip("sanitizers want to be loaded first");
+    if (!server_takes_preloads()) {
+        unit_skip("the address sanitizer wants to be loaded first");
         return;
     }
     struct server nodes[NODES];

@@ -7,10 +7,9 @@
 #include "tests/crash/storm.h"
 #include "tests/power/power.h"
 
-/* A sanitizer's library wants to be loaded before all others, which the recorder would be. */
-#define HAS_RECORDER (!server_is_sanitized())
+#include <limits.h>
 
-#define ROUNDS 10
+#define ROUNDS (server_is_sanitized() ? 3 : 10)
 #define SYNC_US 5000
 /* So long that a reply which does not wait for a sync is far ahead of it. */
 #define SLOW_SYNC_US 100000
@@ -21,14 +20,10 @@ struct machine {
     uint32_t sync_us;
 };
 
-/* Beside the server: the build made it. */
+/* The build of this test made the recorder, and the test runs in that build's folder. */
 static const char *recorder(void) {
-    static char path[1024];
-    const char *program = getenv("TARN_SERVER");
-    const char *slash = program == NULL ? NULL : strrchr(program, '/');
-    ck_assert_msg(slash != NULL, "TARN_SERVER does not name a server");
-    snprintf(path, sizeof(path), "%.*s/tests/power/recorder.so", (int)(slash - program), program);
-    ck_assert_msg(access(path, R_OK) == 0, "%s is missing", path);
+    static char path[PATH_MAX];
+    ck_assert_msg(realpath("tests/power/recorder.so", path) != NULL, "the recorder is missing");
     return path;
 }
 
@@ -253,10 +248,10 @@ int main(void) {
         {"cluster", a_node_remembers_what_its_cluster_agreed_on, 3},
     };
     Suite *suite = suite_create("power");
-    for (size_t i = 0; HAS_RECORDER && i < UNIT_COUNT(tests); i++) {
+    for (size_t i = 0; server_takes_preloads() && i < UNIT_COUNT(tests); i++) {
         TCase *cases = tcase_create(tests[i].name);
         tcase_set_timeout(cases, UNIT_TIMEOUT_SECONDS);
-        tcase_add_loop_test(cases, tests[i].test, 0, tests[i].seeds);
+        tcase_add_loop_test(cases, tests[i].test, 0, SERVER_SHARE(tests[i].seeds));
         suite_add_tcase(suite, cases);
     }
     return unit_run(suite);

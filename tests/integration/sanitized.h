@@ -8,30 +8,37 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Reads the names in the program that TARN_SERVER names, and looks for a sanitizer's first
- * function. The names of dynamic symbols stand near the program's start. */
-static inline bool server_names_sanitizer(void) {
-    char bytes[256 * 1024] = "";
+/* Whether the program that TARN_SERVER names has a symbol of this name. The names of dynamic
+ * symbols stand within the program's first few hundred kilobytes. */
+static inline bool server_has_symbol(const char *symbol) {
+    const size_t bytes_max = (size_t)512 * 1024;
     const char *path = getenv("TARN_SERVER");
     FILE *file = path == NULL ? NULL : fopen(path, "rb");
     if (file == NULL) {
         return false;
     }
-    const size_t length = fread(bytes, 1, sizeof(bytes) - 1, file);
+    char *bytes = calloc(1, bytes_max + 1);
+    const size_t length = fread(bytes, 1, bytes_max, file);
     (void)fclose(file);
-    for (const char *name = bytes; name < bytes + length; name += strlen(name) + 1) {
-        if (strcmp(name, "__asan_init") == 0 || strcmp(name, "__tsan_init") == 0) {
-            return true;
-        }
+    const char *name = bytes;
+    while (name < bytes + length && (name[0] != symbol[0] || strcmp(name, symbol) != 0)) {
+        name += strlen(name) + 1;
     }
-    return false;
+    const bool is_found = name < bytes + length;
+    free(bytes);
+    return is_found;
 }
 
-/* The same answer, from one look at the file. Tests ask in loops, and in several threads. */
+/* Whether LD_PRELOAD works. The address sanitizer's library wants to be loaded first. */
+static inline bool server_takes_preloads(void) {
+    return !server_has_symbol("__asan_init");
+}
+
+/* The file is read once, because tests ask in loops, and in several threads. */
 static inline bool server_is_sanitized(void) {
     static _Thread_local int answer = -1;
     if (answer < 0) {
-        answer = server_names_sanitizer();
+        answer = server_has_symbol("__asan_init") || server_has_symbol("__tsan_init");
     }
     return answer;
 }

@@ -549,7 +549,7 @@ __attribute__((noinline)) static void note_queue_reply(const struct worker *work
 }
 
 /* Notes what the command's reply has to wait for, as far as its row tells: the table "When a reply
- * may leave" in node/worker/README.md. A call would cost each GET a hundredth. */
+ * may leave" in node/worker/README.md. Inline, because a call adds 1 % to each GET. */
 __attribute__((always_inline)) static inline void
 note_reply(const struct worker *worker, struct connection *connection, const struct command *row) {
     if (serves_under_lease(worker) && cluster_needs_lease(row) &&

@@ -9,7 +9,7 @@
  *  6. Figures of a slot: for the thread that has locked the slot's store (locks.h). node_slot()
  *     asserts the lock in test builds.
  *
- * tests/layers refuses the fields named private_* outside of this header and node.c.
+ * tests/layers refuses the node's private_* fields outside of this header and node.c.
  */
 #ifndef TARN_WORKER_NODE_H
 #define TARN_WORKER_NODE_H

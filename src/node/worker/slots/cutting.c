@@ -115,7 +115,7 @@ static size_t step_bytes(struct worker *worker) {
     return bytes < CUTTING_STEP_BYTES_MIN ? CUTTING_STEP_BYTES_MIN : bytes;
 }
 
-/* Cuts a piece of the worker's part of the image, unless MINDS_QUEUE and the queue is full. */
+/* Cuts a piece of the worker's part of the image. With MINDS_QUEUE, a full queue prevents that. */
 static void step(struct worker *worker, bool minds_queue) {
     struct store_state *state = worker_store_state(worker);
     const struct cut *open = worker_store(worker)->open_cut;

@@ -107,7 +107,8 @@ void cutting_free(struct cutting *cutting);
 /* A worker's part. */
 void cutting_step(struct worker *worker);
 /* The same for a stop that lasts until the worker's cut is done. An image with bytes_max goes on
- * though the queue is full, because its taker may be waiting for the next stop. */
+ * though the queue is full, because its taker may be waiting for the next stop. This is the one
+ * exception to "Memory" above: the image's bytes_max and the size of one slot bound the queue. */
 void cutting_step_in_stop(struct worker *worker);
 static inline bool cutting_has_work(const struct worker *worker) {
     return worker_store_state(worker)->cut != NULL && !worker->cut_waits;
