@@ -169,6 +169,21 @@ static uint64_t sent_bytes(const struct replicator *replicator) {
                                 memory_order_relaxed);
 }
 
+/* Closes all links, and stops the timers. */
+static void close_links(struct replicator *replicator) {
+    loop_timer_stop(replicator->loop, &replicator->rest);
+    moves_end(replicator->moves);
+    replica_links_free(replicator->replica_links);
+    replicator->replica_links = NULL;
+    primary_link_free(replicator->primary_link);
+    replicator->primary_link = NULL;
+    anti_entropy_free(replicator->anti_entropy);
+    replicator->anti_entropy = NULL;
+    if (replicator->watches_time) {
+        loop_timer_stop(replicator->loop, &replicator->timer);
+    }
+}
+
 static void thread_main(void *context) {
     struct replicator *replicator = context;
     bool has_more = true; /* Whom to follow may have been said before. */
@@ -193,17 +208,7 @@ static void thread_main(void *context) {
             rest(replicator);
         }
     }
-    loop_timer_stop(replicator->loop, &replicator->rest);
-    moves_end(replicator->moves);
-    replica_links_free(replicator->replica_links);
-    replicator->replica_links = NULL;
-    primary_link_free(replicator->primary_link);
-    replicator->primary_link = NULL;
-    anti_entropy_free(replicator->anti_entropy);
-    replicator->anti_entropy = NULL;
-    if (replicator->watches_time) {
-        loop_timer_stop(replicator->loop, &replicator->timer);
-    }
+    close_links(replicator);
 }
 
 /* ---- lifecycle ---- */
@@ -223,18 +228,13 @@ struct replicator *replicator_new(struct server *server) {
     replicator->primary_link = primary_link_new(replicator);
     replicator->anti_entropy = anti_entropy_new(replicator);
     replicator->moves = moves_new(replicator);
-    int error = thread_start(&replicator->thread, THREAD_REPLICATOR, thread_main, replicator);
-    if (error != 0) {
-        replica_links_free(replicator->replica_links);
-        primary_link_free(replicator->primary_link);
-        anti_entropy_free(replicator->anti_entropy);
-        moves_free(replicator->moves);
-        loop_free(replicator->loop);
-        memory_free(replicator);
-        errno = error;
-        return NULL;
-    }
     return replicator;
+}
+
+int replicator_start(struct replicator *replicator) {
+    const int error = thread_start(&replicator->thread, THREAD_REPLICATOR, thread_main, replicator);
+    replicator->has_thread = error == 0;
+    return error;
 }
 
 static void stop_running(void *context) {
@@ -246,8 +246,13 @@ void replicator_end(struct replicator *replicator) {
     if (replicator->is_stopping) {
         return;
     }
-    replicator_call(replicator, stop_running, replicator);
-    thread_join(&replicator->thread);
+    if (replicator->has_thread) {
+        replicator_call(replicator, stop_running, replicator);
+        thread_join(&replicator->thread);
+    } else {
+        stop_running(replicator);
+        close_links(replicator);
+    }
 }
 
 void replicator_free(struct replicator *replicator) {

@@ -1,9 +1,9 @@
 /* Replicator: the thread on which all replication links of this node run, in an event loop of its
  * own. No worker waits for it, nor for a link.
  *
- * Lifecycle: replicator_new() starts it before the workers load, so that whoever opens a log finds
- * it; replicator_end() closes all links and ends the thread, after saving_end() and while the
- * workers still run; replicator_free().
+ * Lifecycle: replicator_new(); replicator_start() once the node's constants are set, and before the
+ * workers load, so that whoever opens a log finds the thread; replicator_end() closes all links and
+ * ends the thread, after saving_end() and while the workers still run; replicator_free().
  * Thread: any thread may send to its inbox; all else is the replicator's own.
  *
  * It may wait for a short stop of the workers (stop_visit()), never for the saving thread, which
@@ -35,6 +35,7 @@ struct replicator {
     struct server *server;
     struct loop *loop;
     struct thread thread;
+    bool has_thread;
     struct loop_timer timer;
     bool watches_time;                    /* the timer runs */
     struct loop_timer rest;               /* its end, while it runs */
@@ -51,6 +52,8 @@ struct replicator {
 
 /* NULL: errno says why not. */
 struct replicator *replicator_new(struct server *server);
+/* Starts the thread. Returns 0 or an error number. */
+int replicator_start(struct replicator *replicator);
 void replicator_end(struct replicator *replicator); /* A second time it does nothing. */
 void replicator_free(struct replicator *replicator);
 

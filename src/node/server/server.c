@@ -415,13 +415,23 @@ static int start_workers(struct node *node) {
     return 0;
 }
 
-static int start_replicator(struct server *server) {
+/* The cluster needs the replicator, and the replicator's thread reads what the cluster sets in the
+ * node. So that thread starts last. Returns 0 or an exit code. */
+static int open_replicator_and_cluster(struct server *server) {
     server->replicator = replicator_new(server);
-    if (server->replicator == NULL) {
-        log_warning("Cannot start the replication thread: %s", strerror(errno));
-        return EX_OSERR;
+    int error = errno;
+    if (server->replicator != NULL) {
+        const int code = cluster_open(server);
+        if (code != 0) {
+            return code;
+        }
+        error = replicator_start(server->replicator);
+        if (error == 0) {
+            return 0;
+        }
     }
-    return 0;
+    log_warning("Cannot start the replication thread: %s", strerror(error));
+    return EX_OSERR;
 }
 
 /* Workers offer links until they end, and the log tells of its growth until it is closed. */
@@ -486,8 +496,7 @@ static int open_all(struct server *server) {
         return code;
     }
     server->pid_file = process_write_pid_file(options);
-    code = start_replicator(server);
-    code = code != 0 ? code : cluster_open(server);
+    code = open_replicator_and_cluster(server);
     if (server->seat != NULL) {
         server->seat->receive_page = page_receive;
     }
