@@ -18,7 +18,7 @@ NOT_SOURCES = ("node_modules", "__pycache__", "corpus")
 SUFFIXES = {".c": "c", ".h": "c", ".py": "python", ".sh": "shell", ".init": "shell", ".postinst": "shell",
             ".prerm": "shell", ".postrm": "shell"}
 
-# The integration tests that try what a folder of src/ does inside the server. The innermost folder counts.
+# The integration tests that try what a folder of src/ does inside the server. Its subfolders get them, too.
 INTEGRATION = {
     "base/io": "crash power disk",
     "base/io/tls": "tls tls_goodbye tls_peers tls_links",
@@ -141,5 +141,5 @@ def tests_for(path: str) -> list[str]:
     users = [program for program, files in programs().items() if header in files and not is_integration(program)]
     subjects = (f"{name}_", f"{Path(path).parent.name}_")
     named = [program for program in programs() if is_integration(program) and Path(program).name.startswith(subjects)]
-    words = next((INTEGRATION[folder] for folder in folders if folder in INTEGRATION), "").split()
+    words = " ".join(INTEGRATION.get(folder, "") for folder in folders).split()
     return list(dict.fromkeys(own + named + users + near + [f"tests/integration/{word}_test" for word in words]))
