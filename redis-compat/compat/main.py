@@ -5,6 +5,7 @@ import concurrent.futures
 import fnmatch
 import multiprocessing
 import os
+import re
 import sys
 import time
 import traceback
@@ -20,6 +21,8 @@ from .server import REDIS_SERVER, Pair, Server, StartError, reference_is, refere
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 FAILURES_SHOWN_DEFAULT = 40
 PAIR_FAILURES_MAX = 5
+SEES_CLIENTS = re.compile("CLIENT (LIST|KILL)", re.IGNORECASE)
+CLIENTS_GONE_SECONDS_MAX = 2
 PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking")
 RANDOM_SEEDS = (1, 2, 3, 4)
 RANDOM_STEPS = 6000
@@ -159,7 +162,7 @@ class ScriptRun:
                 self.pair = Pair(self.program(), self.variant.workers)
             pair = self.pair
             for server in pair.sides:
-                server_empty(server)
+                server_empty(server, any(SEES_CLIENTS.search(step.text) for step in case.steps))
         try:
             return self.steps_run(case, pair)
         finally:
@@ -198,10 +201,16 @@ def bytes_of(value):
     return value if isinstance(value, bytes) else value.encode()
 
 
-def server_empty(server):
+def server_empty(server, awaits_clients):
+    """Deletes all keys. A case that looks at clients also waits until those of the last case are gone:
+    each worker notices the end of its connections by itself."""
     try:
         connection = Connection(server.port)
         connection.command("FLUSHALL")
+        deadline = time.monotonic() + CLIENTS_GONE_SECONDS_MAX
+        while (awaits_clients and connection.command("CLIENT", "LIST").raw.count(b" laddr=") > 1 and
+               time.monotonic() < deadline):
+            time.sleep(0.005)
         connection.end()
     except (OSError, Timeout, Closed, FramingError):
         pass
