@@ -15,7 +15,7 @@
 #define SECONDS_PER_HOUR 3600
 #define SECONDS_PER_DAY 86400
 
-/* Fields that different threads write are aligned to it, and a prefetch brings this much. */
+/* Fields that different threads write are aligned to a cache line. A prefetch loads one line. */
 #define CACHE_LINE_BYTES 64
 
 #endif

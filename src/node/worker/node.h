@@ -181,8 +181,8 @@ struct node {
     /* With a cluster: asks for all that the queue's commands with RULE_CHANGES_MAP want, and
      * answers what EXEC waits for before it runs. The worker is woken when that is there. */
     struct blocked *(*plan_queue)(struct worker *worker, struct connection *connection);
-    /* Called after FLUSHALL. Answers the wait for the snapshot that the reply needs, or NULL. May
-     * be NULL. */
+    /* Called after FLUSHALL. Returns the wait for a snapshot if the reply needs one, else NULL.
+     * The function pointer may be NULL, too. */
     struct blocked *(*save_after_flush)(struct connection *connection);
     /* With a cluster: PUBLISH, or SPUBLISH, tells the other nodes. */
     void (*publish)(struct worker *worker, bool is_sharded, struct span channel, struct span text);
@@ -281,8 +281,8 @@ static inline void node_slot_prefetch(const struct node *node, uint16_t slot) {
 /* The checksum of the fields of rule 1, as they are now. */
 uint64_t node_constants_checksum(const struct node *node);
 
-/* What happens to the data is another node's business: clients may not change it, nothing expires
- * by itself. */
+/* Whether this node is a replica, of Tarn or of a redis-server. Then clients may not change the
+ * data, and the node expires no keys by itself. */
 static inline bool node_is_led(const struct node *node) {
     return node_state(node)->is_replica || node_state(node)->follows_redis;
 }
@@ -298,7 +298,7 @@ static inline uint64_t node_all_workers(const struct node *node) {
 }
 _Static_assert(KEYSPACE_STORES_MAX == 64, "sets of workers are 64 bits");
 
-/* The log must not grow now: what wants to write to it is refused, or waits. */
+/* Whether the log has reached its limit. Writes are then refused, or they wait. */
 static inline bool node_log_is_at_max(const struct node *node) {
     uint64_t max = atomic_load_explicit(&node->log_end_max, memory_order_relaxed);
     return max != 0 && node_state(node)->log != NULL &&
@@ -326,7 +326,7 @@ static inline bool node_is_over_memory(const struct node *node) {
 /* The memory outside the stores' heaps is measured again after this time. Measuring takes some tens
  * of microseconds. */
 #define NODE_MEMORY_KEPT_US 2000
-/* It is measured earlier if the workers have freed so much since. */
+/* The memory is measured earlier once the workers have freed this many bytes. */
 #define NODE_MEMORY_FREED_BYTES ((int64_t)32 * 1024)
 
 /* Bytes of the log that are in memory because they are not on disk yet, or will be used again. */

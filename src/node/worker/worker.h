@@ -86,7 +86,7 @@ struct post {
     void (*run)(struct worker *worker, struct post *post);
 };
 
-/* What a worker keeps for its store. Only the worker's own thread, or the holder of the stop,
+/* The worker's state for its store. Only the worker's own thread, or the holder of the stop,
  * begins and ends a loader or a cut. */
 struct store_state {
     struct store *replica_names; /* NULL until there are any: replica_expiry.h */

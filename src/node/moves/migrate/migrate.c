@@ -304,7 +304,7 @@ static void thread_main(void *context) {
     mutex_unlock(&migrate->mutex);
 }
 
-/* With the mutex: one more, if there is none for this job. */
+/* Starts one more thread, unless MIGRATE_THREADS_MAX run already. The caller holds the mutex. */
 static void start_thread(struct migrate *migrate) {
     ASSERT_HELD(&migrate->mutex);
     if (migrate->threads_count == MIGRATE_THREADS_MAX) {
