@@ -12,6 +12,7 @@
  *                 effects, elements of images and payloads
  *   4      0.2.0  moves of slots: their changes of the map, effects and messages; read leases
  *   5      0.2.0  broken links: relayed messages of the bus; reserves of a shard in the map
+ *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -27,7 +28,8 @@ enum {
     FEATURES_STREAMS_8_8 = 3,
     FEATURES_MOVES = 4,
     FEATURES_LINKS = 5,
-    FEATURES_KNOWN = FEATURES_LINKS, /* by this version */
+    FEATURES_ONE_SERVER = 6,
+    FEATURES_KNOWN = FEATURES_ONE_SERVER, /* by this version */
 };
 
 #endif

@@ -11,6 +11,8 @@
 #include <stdint.h>
 
 #define SLOTS 16384
+/* In a cluster, the owner of this slot has the databases that are not spread over the slots. */
+#define SLOT_ANCHOR (SLOTS - 1)
 
 static inline uint16_t slot_of_key(struct span key) {
     const char *open = memchr(key.bytes, '{', key.length);

@@ -16,6 +16,7 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
     struct map *before = cluster->map;
     cluster->map = map_borrow(map);
     cluster->myself = myself;
+    cluster->spread_databases = 1;
     cluster->is_primary = map_primary_of(map, myself) == myself;
     struct slot_set whole = {.bits = {0}};
     map_add_whole_slots(map, map->nodes[myself].shard, &whole);

@@ -22,6 +22,7 @@ struct cluster {
     uint16_t myself;       /* in it */
     bool is_primary;       /* of its shard, as the map has it */
     uint32_t quorum;       /* of the cluster's promise: replies wait for so many members at least */
+    uint32_t spread_databases; /* cluster-databases. Each other database lies whole on one shard */
     struct slot_set plain; /* slots that it serves to anybody while state.is_ok: see
                               cluster_serves() */
     struct slot_set whole; /* slots of its shard that are not on their way: keyspace.h */
@@ -46,6 +47,17 @@ struct cluster {
     struct slot_set importing;            /* by hand, at the last look */
     atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
 };
+
+/* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */
+static inline bool cluster_keeps_whole(const struct cluster *cluster, uint32_t database) {
+    return database >= cluster->spread_databases;
+}
+
+/* The slot whose owner has the keys of this database and slot. */
+static inline uint16_t cluster_owning_slot(const struct cluster *cluster, uint32_t database,
+                                           uint16_t slot) {
+    return cluster_keeps_whole(cluster, database) ? SLOT_ANCHOR : slot;
+}
 
 /* Whether the command needs the lease where the node is a primary. */
 static inline bool cluster_needs_lease(const struct command *command) {

@@ -131,6 +131,14 @@ enum connection_flag {
 /* Its commands run in one go, so none of them can wait. */
 #define CONNECTION_IN_GROUP ((unsigned)(CONNECTION_IN_EXEC | CONNECTION_IN_SCRIPT))
 
+/* What a node of a cluster is to a client. The port that the client has chosen decides. */
+enum client_face {
+    FACE_OWN,        /* `port`, `tls-port`, the unix socket: the node as it is */
+    FACE_STANDALONE, /* one standalone primary that has every key */
+    FACE_SENTINEL,   /* a Sentinel that watches that primary */
+    FACE_TUNNEL,     /* the client of another node's standalone port, at the owner of its keys */
+};
+
 /* CLIENT MAINT_NOTIFICATIONS: whether the client wants the pushes, and which address in MOVING. */
 enum maintenance_wish {
     MAINTENANCE_OFF,
@@ -168,6 +176,7 @@ struct connection {
     struct subscriptions *subscriptions; /* NULL until the first; see pubsub.h */
     unsigned flags;
     uint32_t database;
+    enum client_face face; /* never changes */
     struct reply reply;
     const struct command_entry *last_command;
     const struct user *user; /* login.h */
@@ -313,6 +322,12 @@ static inline size_t connection_output_bytes(const struct connection *connection
 static inline struct span *request_args(const struct connection *connection,
                                         const struct request *request) {
     return connection->requests->spans + request->args_at;
+}
+
+/* Whether the client takes the cluster for one server. Such a client may use every database, and
+ * keys of several slots in one request. */
+static inline bool connection_sees_one_server(const struct connection *connection) {
+    return connection->face == FACE_STANDALONE || connection->face == FACE_TUNNEL;
 }
 
 static inline bool connection_in_multi(const struct connection *connection) {
