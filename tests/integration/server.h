@@ -47,6 +47,8 @@
 struct server {
     pid_t pid;
     int port;
+    int standalone_port; /* 0: none, as for the next. See faces.h */
+    int sentinel_port;
     char folder[UNIT_FOLDER_BYTES];
 };
 
@@ -207,6 +209,11 @@ static inline void server_spawn(struct server *server, const char *option, va_li
              "--port %d --dir %s --logfile %s/server.log --unixsocket %s/socket", server->port,
              server->folder, server->folder, server->folder);
     server_add_words(arguments, &count, text);
+    if (server->standalone_port != 0) {
+        snprintf(text, sizeof(text), "--cluster-standalone-port %d --sentinel-port %d",
+                 server->standalone_port, server->sentinel_port);
+        server_add_words(arguments, &count, text);
+    }
     for (const char *next = option; next != NULL; next = va_arg(more, const char *)) {
         server_add_words(arguments, &count, next);
     }

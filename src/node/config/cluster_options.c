@@ -88,6 +88,20 @@ static bool settle_zone(const struct option *row, void *place, struct buffer *er
     return true;
 }
 
+/* The name is one word of Sentinel's events and of a line of INFO. */
+static bool settle_sentinel_name(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    char *const *name = place;
+    bool is_valid = **name != '\0';
+    for (const char *byte = *name; *byte != '\0'; byte++) {
+        is_valid = is_valid && *byte > ' ' && *byte <= '~' && *byte != ',';
+    }
+    if (!is_valid) {
+        buffer_append_string(error, "It must be one word of ASCII characters, without a comma");
+    }
+    return is_valid;
+}
+
 static bool settle_secret(const struct option *row, void *place, struct buffer *error) {
     (void)row;
     char *const *secret = place;
@@ -130,6 +144,15 @@ static const struct option rows[] = {
     PORT("cluster-port", port, OPTION_IMMUTABLE,
          "Port for the other nodes; 0 is 10000 above port. It is 10000 above tls-port if the node "
          "starts with tls-cluster, or with port 0."),
+    PORT("cluster-standalone-port", standalone_port, OPTION_IMMUTABLE,
+         "Port for clients that do not know clusters; 0 is none. There the node acts as one "
+         "standalone primary that has all keys."),
+    PORT("sentinel-port", sentinel_port, OPTION_IMMUTABLE,
+         "Port at which the node answers as a Sentinel; 0 is none. The node sends clients to the "
+         "cluster-standalone-port of a primary."),
+    {ROW("sentinel-name", sentinel_name, 0, "mymaster",
+         "Name under which clients ask the Sentinel port for the primary. Set it on all nodes."),
+     .type = OPTION_STRING, .settle = settle_sentinel_name},
     {ROW("cluster-secret", secret, OPTION_SENSITIVE, "",
          "What the nodes of a cluster prove to each other that they know. Links that are there "
          "stay "

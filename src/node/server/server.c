@@ -9,6 +9,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/config/client_ports.h"
 #include "node/config/process.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/replication/failover.h"
@@ -252,9 +253,9 @@ static void mark_socket(int fd, uint32_t mark) {
 }
 
 /* Opens a port at each address of `bind`; 0 is none. False: the log says why. */
-static bool listen_at(struct server *server, int64_t port, bool is_tls) {
+static bool listen_at(struct server *server, struct client_port port) {
     const struct server_options *options = &server->options->server;
-    if (port == 0) {
+    if (port.number == 0) {
         return true;
     }
     struct buffer bind = BUFFER_EMPTY;
@@ -263,31 +264,45 @@ static bool listen_at(struct server *server, int64_t port, bool is_tls) {
     int count = network_listen_tcp(
         &(struct network_listen_options){
             .bind = bind.bytes,
-            .port = (uint16_t)port,
+            .port = (uint16_t)port.number,
             .backlog = (int)options->tcp_backlog,
         },
         fds);
     buffer_free(&bind);
     if (count < 0) {
-        log_warning("Failed listening on port %lld (%s)", (long long)port, is_tls ? "tls" : "tcp");
+        log_warning("Failed listening on port %lld (%s)", (long long)port.number,
+                    port.face != FACE_OWN ? port.option
+                    : port.is_tls         ? "tls"
+                                          : "tcp");
         return false;
     }
     for (int i = 0; options->socket_mark_id != 0 && i < count; i++) {
         mark_socket(fds[i], (uint32_t)options->socket_mark_id);
     }
-    if (!is_tls) {
-        worker_listen(server->node.workers[0], fds, (size_t)count, -1);
-    } else if (!listeners_add_tls(server->node.workers[0], fds, (size_t)count)) {
+    if (!port.is_tls) {
+        listeners_add_plain(server->node.workers[0], port.face, fds, (size_t)count);
+    } else if (!listeners_add_tls(server->node.workers[0], port.face, fds, (size_t)count)) {
         log_warning("Cannot start a thread for TLS handshakes: %s", strerror(errno));
         return false;
     }
     return true;
 }
 
+/* Checks the options of the standalone and Sentinel ports. False: the log says what is wrong. */
+static bool check_client_ports(const struct options *options) {
+    struct buffer error = BUFFER_EMPTY;
+    bool is_valid = client_ports_check(options, cluster_bus_port(options), &error);
+    server_log_lines(LOG_WARNING, &error);
+    buffer_free(&error);
+    return is_valid;
+}
+
 bool server_listen_tcp(struct server *server) {
     ASSERT(node_is_stopped(&server->node));
-    bool is_done = listen_at(server, server->options->server.port, false) &&
-                   listen_at(server, server->options->tls.port, true);
+    bool is_done = true;
+    for (size_t i = 0; is_done && i < CLIENT_PORTS_COUNT; i++) {
+        is_done = listen_at(server, client_port_at(server->options, i));
+    }
     if (!is_done) {
         worker_listen_stop_tcp(server->node.workers[0]);
     }
@@ -478,7 +493,8 @@ static int load_users(struct server *server) {
  * could notice, should it be another server's. */
 static int open_all(struct server *server) {
     const struct server_options *options = &server->options->server;
-    int code = load_tls(server) ? load_users(server) : EX_CONFIG;
+    int code =
+        check_client_ports(server->options) && load_tls(server) ? load_users(server) : EX_CONFIG;
     code = code != 0 ? code : persistence_claim(server);
     code = code != 0 ? code : listen_all(server);
     if (code != 0) {

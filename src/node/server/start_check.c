@@ -4,6 +4,7 @@
 #include "base/io/tls/tls_contexts.h"
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
+#include "node/config/client_ports.h"
 #include "node/config/config_users.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving.h"
@@ -170,6 +171,7 @@ bool start_check(const struct config *config, const struct options *options, str
     folders_check(&options->server, error);
     paths_check(&options->server, notes, error);
     network_check(options, error);
+    client_ports_check(options, cluster_bus_port(options), error);
     tls_check(&options->tls, error);
     cluster_check(options, notes, error);
     return error->length == 0;

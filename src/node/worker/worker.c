@@ -33,7 +33,7 @@
 
 /* ---- connections come and go ---- */
 
-void worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
+struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix) {
     int fd = transport->fd;
     struct connection *connection = connection_new(worker, transport, is_unix);
     if (!is_unix) {
@@ -46,6 +46,7 @@ void worker_adopt(struct worker *worker, struct transport *transport, bool is_un
         certificate_login(connection);
     }
     connection_watch(connection);
+    return connection;
 }
 
 static void close_stage(struct worker *worker) {

@@ -313,8 +313,9 @@ static inline bool worker_has_no_writes_left(const struct worker *worker) {
            worker->work.written_bytes + worker->work.written_block_bytes >= TICK_WRITE_BYTES_MAX;
 }
 
-/* Takes an accepted client in: at home on this worker, whose thread calls it. */
-void worker_adopt(struct worker *worker, struct transport *transport, bool is_unix);
+/* Takes an accepted client in: at home on this worker, whose thread calls it. Returns the
+ * client's connection, which has read nothing yet. */
+struct connection *worker_adopt(struct worker *worker, struct transport *transport, bool is_unix);
 
 /* Keys whose time has come are hidden, not deleted; but for a command that writes, which runs here
  * if the replica may be written to. */

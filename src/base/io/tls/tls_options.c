@@ -25,11 +25,21 @@ static const struct option_word user_words[] = {
     { ROW(name, field, normal, help), .type = OPTION_BOOL }
 #define INTEGER(name, field, normal, most, help)                                                   \
     { ROW(name, field, normal, help), .type = OPTION_INTEGER, .max = (most) }
+#define FIXED_PORT(name, field, help)                                                              \
+    {                                                                                              \
+        ROW(name, field, "0", help), .type = OPTION_INTEGER, .max = UINT16_MAX,                    \
+                                     .flags = OPTION_IMMUTABLE                                     \
+    }
 
 static const struct option rows[] = {
     {.name = NULL, .help = "TLS"},
     INTEGER("tls-port", port, "0", UINT16_MAX,
             "Port for clients that speak TLS; 0 is none. With port 0, only these get in."),
+    FIXED_PORT("cluster-standalone-tls-port", standalone_port,
+               "As cluster-standalone-port, for clients that speak TLS; 0 is none."),
+    FIXED_PORT("sentinel-tls-port", sentinel_port,
+               "As sentinel-port, for clients that speak TLS; 0 is none. These clients are sent to "
+               "cluster-standalone-tls-port."),
     STRING("tls-cert-file", server.cert_file, OPTION_NAMES_FILE,
            "The server's certificate in PEM form, followed by its intermediate certificates."),
     STRING("tls-key-file", server.key_file, OPTION_NAMES_FILE, "Private key of tls-cert-file."),

@@ -10,13 +10,15 @@ struct adoption {
     struct post post;
     struct transport transport;
     bool is_unix;
+    enum client_face face;
     struct worker *target;
     const char *refusal; /* what a TLS client is told after its handshake; NULL: it is let in */
 };
 
+/* Makes the connection of a new client, on the thread of its home. */
 static void adopt(struct worker *worker, struct post *post) {
     struct adoption *adoption = (struct adoption *)post;
-    worker_adopt(worker, &adoption->transport, adoption->is_unix);
+    worker_adopt(worker, &adoption->transport, adoption->is_unix)->face = adoption->face;
     memory_free(adoption);
 }
 
@@ -68,7 +70,9 @@ static void send_home(struct adoption *adoption, struct transport *transport) {
 }
 
 /* Lets a new client without TLS in, or refuses it. */
-static void welcome(struct listeners *listeners, int fd, bool is_unix) {
+static void welcome(const struct listener *listener, int fd) {
+    struct listeners *listeners = listener->owner;
+    const bool is_unix = listener->kind == LISTENER_UNIX;
     struct node *node = listeners->worker->node;
     struct transport transport;
     transport_open(&transport, fd);
@@ -80,11 +84,11 @@ static void welcome(struct listeners *listeners, int fd, bool is_unix) {
     struct worker *target = admit(listeners);
     /* While a script runs long, its thread is that of all workers. */
     if (target == listeners->worker || node_state(node)->busy_error != NULL) {
-        worker_adopt(target, &transport, is_unix);
+        worker_adopt(target, &transport, is_unix)->face = listener->face;
         return;
     }
     struct adoption *adoption = memory_alloc(sizeof(*adoption));
-    *adoption = (struct adoption){.is_unix = is_unix, .target = target};
+    *adoption = (struct adoption){.is_unix = is_unix, .face = listener->face, .target = target};
     send_home(adoption, &transport);
 }
 
@@ -105,7 +109,8 @@ static void handshake_has_ended(void *context, struct transport *transport) {
 }
 
 /* Begins the handshake with a new client of the TLS port. */
-static void welcome_tls(struct listeners *listeners, int fd) {
+static void welcome_tls(const struct listener *listener, int fd) {
+    struct listeners *listeners = listener->owner;
     struct node *node = listeners->worker->node;
     const char *refusal = refusal_of(node, fd, false);
     if (refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
@@ -116,6 +121,7 @@ static void welcome_tls(struct listeners *listeners, int fd) {
     struct adoption *adoption = memory_alloc(sizeof(*adoption));
     *adoption = (struct adoption){
         .target = refusal == NULL ? admit(listeners) : listeners->worker,
+        .face = listener->face,
         .refusal = refusal,
     };
     handshakes_add(listeners->handshakes, fd, handshake_has_ended, adoption);
@@ -142,7 +148,8 @@ void listeners_resume(struct listeners *listeners) {
 static void acceptable(void *context, unsigned events) {
     struct listener *listener = context;
     /* A flood at one of them does not shut the others. */
-    const uint32_t share = TICK_ACCEPTS_MAX / listener->owner->count;
+    const uint32_t count = listener->owner->count;
+    const uint32_t share = count < TICK_ACCEPTS_MAX ? TICK_ACCEPTS_MAX / count : 1;
     (void)events;
     for (uint32_t i = 0; i < share; i++) {
         int fd = -1;
@@ -150,9 +157,9 @@ static void acceptable(void *context, unsigned events) {
         case NETWORK_ACCEPTED:
             listener->owner->worker->work.accepts++;
             if (listener->kind == LISTENER_TLS) {
-                welcome_tls(listener->owner, fd);
+                welcome_tls(listener, fd);
             } else {
-                welcome(listener->owner, fd, listener->kind == LISTENER_UNIX);
+                welcome(listener, fd);
             }
             break;
         case NETWORK_ACCEPT_NONE:
@@ -166,12 +173,15 @@ static void acceptable(void *context, unsigned events) {
     }
 }
 
-static void add(enum listener_kind kind, struct listeners *listeners, int fd) {
+/* Begins to accept at the socket. */
+static void add(enum listener_kind kind, enum client_face face, struct listeners *listeners,
+                int fd) {
     ASSERT(listeners->count < LISTENERS_MAX);
     struct listener *listener = &listeners->items[listeners->count++];
     listener->owner = listeners;
     listener->fd = fd;
     listener->kind = kind;
+    listener->face = face;
     loop_watch_start(listeners->worker->loop, &listener->watch, fd, LOOP_READ, acceptable,
                      listener);
 }
@@ -182,14 +192,22 @@ void worker_listen(struct worker *worker, const int *fds, size_t count, int unix
         worker->listeners->worker = worker;
     }
     for (size_t i = 0; i < count; i++) {
-        add(LISTENER_TCP, worker->listeners, fds[i]);
+        add(LISTENER_TCP, FACE_OWN, worker->listeners, fds[i]);
     }
     if (unix_fd >= 0) {
-        add(LISTENER_UNIX, worker->listeners, unix_fd);
+        add(LISTENER_UNIX, FACE_OWN, worker->listeners, unix_fd);
     }
 }
 
-bool listeners_add_tls(struct worker *worker, const int *fds, size_t count) {
+void listeners_add_plain(struct worker *worker, enum client_face face, const int *fds,
+                         size_t count) {
+    worker_listen(worker, NULL, 0, -1);
+    for (size_t i = 0; i < count; i++) {
+        add(LISTENER_TCP, face, worker->listeners, fds[i]);
+    }
+}
+
+bool listeners_add_tls(struct worker *worker, enum client_face face, const int *fds, size_t count) {
     worker_listen(worker, NULL, 0, -1);
     struct listeners *listeners = worker->listeners;
     if (listeners->handshakes == NULL) {
@@ -197,7 +215,7 @@ bool listeners_add_tls(struct worker *worker, const int *fds, size_t count) {
     }
     for (size_t i = 0; i < count; i++) {
         if (listeners->handshakes != NULL) {
-            add(LISTENER_TLS, listeners, fds[i]);
+            add(LISTENER_TLS, face, listeners, fds[i]);
         } else {
             network_close(fds[i]);
         }
@@ -230,7 +248,7 @@ void worker_listen_stop_tcp(struct worker *worker) {
     listeners->count = 0;
     listeners->is_paused = false;
     for (uint32_t i = 0; i < unix_count; i++) {
-        add(LISTENER_UNIX, listeners, unix_fds[i]);
+        add(LISTENER_UNIX, FACE_OWN, listeners, unix_fds[i]);
     }
 }
 

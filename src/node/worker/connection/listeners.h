@@ -1,6 +1,7 @@
 /* Listeners: worker 0 accepts, and spreads the connections over the workers in turn. The
- * listeners share TICK_ACCEPTS_MAX evenly. A client of the TLS port first goes through
- * base/io/tls/handshakes.h, and counts against maxclients meanwhile.
+ * listeners share TICK_ACCEPTS_MAX evenly, and each may accept at least one client in a tick. A
+ * client of the TLS port first goes through base/io/tls/handshakes.h, and counts against maxclients
+ * meanwhile.
  */
 #ifndef TARN_WORKER_LISTENERS_H
 #define TARN_WORKER_LISTENERS_H
@@ -8,8 +9,8 @@
 #include "base/io/network.h"
 #include "node/worker/worker.h"
 
-/* Each address with a plain and a TLS port, and the unix socket. */
-#define LISTENERS_MAX (2 * NETWORK_LISTENERS_MAX + 1)
+/* Each address with a plain and a TLS port for each of three faces, and the unix socket. */
+#define LISTENERS_MAX (6 * NETWORK_LISTENERS_MAX + 1)
 #define LISTENERS_HANDSHAKE_MS 30000
 /* A TLS client that is refused hears why only while there are fewer handshakes than this, since it
  * takes a descriptor beyond those of maxclients. */
@@ -17,13 +18,12 @@
 
 enum listener_kind { LISTENER_TCP, LISTENER_TLS, LISTENER_UNIX };
 
-_Static_assert(LISTENERS_MAX <= TICK_ACCEPTS_MAX, "each accepts one in a tick");
-
 struct listener {
     struct listeners *owner;
     struct loop_watch watch;
     int fd;
     enum listener_kind kind;
+    enum client_face face; /* of the connections that are accepted here */
 };
 
 struct listeners {
@@ -35,9 +35,13 @@ struct listeners {
     bool is_paused; /* out of descriptors: goes on with the next period */
 };
 
-/* As worker_listen(), for TLS. False with errno: the sockets are closed, because no thread for
- * handshakes can be started. */
-bool listeners_add_tls(struct worker *worker, const int *fds, size_t count);
+/* Takes TCP sockets whose clients get this face. Otherwise as worker_listen(). */
+void listeners_add_plain(struct worker *worker, enum client_face face, const int *fds,
+                         size_t count);
+
+/* As listeners_add_plain(), for TLS. False with errno: the sockets are closed, because no thread
+ * for handshakes can be started. */
+bool listeners_add_tls(struct worker *worker, enum client_face face, const int *fds, size_t count);
 
 /* Accepts again after a pause. */
 void listeners_resume(struct listeners *listeners);

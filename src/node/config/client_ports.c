@@ -1,0 +1,63 @@
+#include "node/config/client_ports.h"
+
+struct client_port client_port_at(const struct options *options, size_t index) {
+    const struct client_port ports[CLIENT_PORTS_COUNT] = {
+        {"port", options->server.port, FACE_OWN, false},
+        {"tls-port", options->tls.port, FACE_OWN, true},
+        {"cluster-standalone-port", options->cluster.standalone_port, FACE_STANDALONE, false},
+        {"cluster-standalone-tls-port", options->tls.standalone_port, FACE_STANDALONE, true},
+        {"sentinel-port", options->cluster.sentinel_port, FACE_SENTINEL, false},
+        {"sentinel-tls-port", options->tls.sentinel_port, FACE_SENTINEL, true},
+    };
+    ASSERT(index < CLIENT_PORTS_COUNT);
+    return ports[index];
+}
+
+/* Returns the name of another option that has the same number as the row at `index`, or NULL. Of
+ * two equal rows, only the later row finds the other. */
+static const char *rival_of(const struct options *options, size_t index, int64_t bus_port) {
+    const int64_t number = client_port_at(options, index).number;
+    for (size_t i = 0; i < index; i++) {
+        const struct client_port other = client_port_at(options, i);
+        if (other.number == number) {
+            return other.option;
+        }
+    }
+    if (number == options->server.metrics_port) {
+        return "metrics-port";
+    }
+    return number == bus_port ? "cluster-port" : NULL;
+}
+
+/* Appends a line to `error` if the open standalone or Sentinel port at `index` cannot work. */
+static void check_one(const struct options *options, size_t index, int64_t bus_port,
+                      struct buffer *error) {
+    const struct client_port port = client_port_at(options, index);
+    const char *rival = rival_of(options, index, bus_port);
+    const bool has_standalone_port =
+        options->cluster.standalone_port != 0 || options->tls.standalone_port != 0;
+    if (!options->cluster.enabled) {
+        buffer_format(error, "%s needs cluster-enabled yes\n", port.option);
+    } else if (rival != NULL) {
+        buffer_format(error, "%s: %lld is the %s, too\n", port.option, (long long)port.number,
+                      rival);
+    } else if (port.is_tls && options->tls.server.cert_file[0] == '\0') {
+        buffer_format(error, "%s needs tls-cert-file and tls-key-file\n", port.option);
+    } else if (!has_standalone_port) {
+        buffer_format(error,
+                      "%s needs cluster-standalone-port or cluster-standalone-tls-port: a Sentinel "
+                      "sends its clients there\n",
+                      port.option);
+    }
+}
+
+bool client_ports_check(const struct options *options, int64_t bus_port, struct buffer *error) {
+    const size_t length_before = error->length;
+    for (size_t i = 0; i < CLIENT_PORTS_COUNT; i++) {
+        const struct client_port port = client_port_at(options, i);
+        if (port.face != FACE_OWN && port.number != 0) {
+            check_one(options, i, bus_port, error);
+        }
+    }
+    return error->length == length_before;
+}
