@@ -66,6 +66,23 @@ static void facts_read(const struct cluster_seat *seat, struct map_facts *facts)
     snprintf(facts->zone, sizeof(facts->zone), "%s", options->availability_zone);
 }
 
+/* A port that is not open is not announced. */
+static uint16_t open_port_of(int64_t announced, int64_t own) {
+    return own == 0 ? 0 : port_of(announced, own);
+}
+
+struct map_ports cluster_announced_ports(const struct options *options) {
+    const struct cluster_options *cluster = &options->cluster;
+    return (struct map_ports){
+        .standalone = open_port_of(cluster->announce_standalone_port, cluster->standalone_port),
+        .standalone_tls =
+            open_port_of(cluster->announce_standalone_tls_port, options->tls.standalone_port),
+        .sentinel = open_port_of(cluster->announce_sentinel_port, cluster->sentinel_port),
+        .sentinel_tls =
+            open_port_of(cluster->announce_sentinel_tls_port, options->tls.sentinel_port),
+    };
+}
+
 static uint16_t small(int64_t number) {
     return (uint16_t)(number > UINT16_MAX ? UINT16_MAX : number);
 }
@@ -109,7 +126,8 @@ void cluster_settings_read(const struct cluster_seat *seat, struct cluster_setti
                    .no_failover = options->replica_no_failover,
                    .migrates_replicas = options->allow_replica_migration,
                    .migration_barrier = small(options->migration_barrier),
-                   .balance = balance_read(options)},
+                   .balance = balance_read(options),
+                   .ports = cluster_announced_ports(seat->server->options)},
     };
     facts_read(seat, &settings->facts);
     links_read(seat->server->options, &settings->links);

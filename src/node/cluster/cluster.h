@@ -175,6 +175,8 @@ struct cluster_seat {
 
 /* The port that other nodes speak on; above UINT16_MAX there is none. */
 int64_t cluster_bus_port(const struct options *options);
+/* The standalone and Sentinel ports that this node tells other nodes and clients of. */
+struct map_ports cluster_announced_ports(const struct options *options);
 
 /* Reads or draws the node's name and opens the part. 0 or an exit code of sysexits(3), the log says
  * why. */

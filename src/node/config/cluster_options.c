@@ -173,6 +173,16 @@ static const struct option rows[] = {
          "TLS port that a node gives of itself."),
     PORT("cluster-announce-bus-port", announce_bus_port, 0,
          "Bus port that a node gives of itself."),
+    PORT(
+        "cluster-announce-standalone-port", announce_standalone_port, 0,
+        "Port that Sentinel ports name in place of this node's cluster-standalone-port, behind NAT "
+        "or in a container. 0 is the port itself, as for the next three."),
+    PORT("cluster-announce-standalone-tls-port", announce_standalone_tls_port, 0,
+         "Port that is named in place of this node's cluster-standalone-tls-port."),
+    PORT("cluster-announce-sentinel-port", announce_sentinel_port, 0,
+         "Port that is named in place of this node's sentinel-port."),
+    PORT("cluster-announce-sentinel-tls-port", announce_sentinel_tls_port, 0,
+         "Port that is named in place of this node's sentinel-tls-port."),
     STRING(
         "cluster-announce-hostname", announce_hostname, settle_host_name,
         "Host name that a node gives of itself. Other nodes look for it there if it is silent at "

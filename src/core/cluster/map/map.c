@@ -283,6 +283,13 @@ void map_facts_write(const struct map_facts *facts, struct buffer *out) {
     put_u16(out, facts->bus_port);
 }
 
+void map_ports_write(const struct map_ports *ports, struct buffer *out) {
+    put_u16(out, ports->standalone);
+    put_u16(out, ports->standalone_tls);
+    put_u16(out, ports->sentinel);
+    put_u16(out, ports->sentinel_tls);
+}
+
 static void write_slots(const struct map *map, struct buffer *out) {
     uint32_t end;
     for (uint32_t slot = 0; slot < SLOTS; slot = end) {
@@ -370,6 +377,11 @@ bool map_facts_read(struct span *bytes, struct map_facts *facts) {
            take_text(bytes, facts->human_name, sizeof(facts->human_name)) &&
            take_text(bytes, facts->zone, sizeof(facts->zone)) && take_u16(bytes, &facts->port) &&
            take_u16(bytes, &facts->tls_port) && take_u16(bytes, &facts->bus_port);
+}
+
+bool map_ports_read(struct span *bytes, struct map_ports *ports) {
+    return take_u16(bytes, &ports->standalone) && take_u16(bytes, &ports->standalone_tls) &&
+           take_u16(bytes, &ports->sentinel) && take_u16(bytes, &ports->sentinel_tls);
 }
 
 static bool read_nodes(struct map *map, struct span *bytes) {

@@ -67,9 +67,24 @@ static inline uint16_t map_facts_port(const struct map_facts *facts, bool wants_
     return (wants_tls && facts->tls_port != 0) || facts->port == 0 ? facts->tls_port : facts->port;
 }
 
+/* The further ports that a node announces for clients. 0: the node has no such port. These ports
+ * are not part of the facts, because versions before FEATURES_ONE_SERVER must read the facts. */
+struct map_ports {
+    uint16_t standalone;
+    uint16_t standalone_tls;
+    uint16_t sentinel;
+    uint16_t sentinel_tls;
+};
+
+/* Whether the node has at least one of the further ports. */
+static inline bool map_ports_any(const struct map_ports *ports) {
+    return (ports->standalone | ports->standalone_tls | ports->sentinel | ports->sentinel_tls) != 0;
+}
+
 struct map_node {
     unsigned char id[MAP_ID_BYTES];
     struct map_facts facts;
+    struct map_ports ports; /* map_write() leaves them out: the group's state has them */
     uint16_t shard;
     bool is_in_sync;  /* may become primary without losing what was acknowledged */
     bool is_reserve;  /* not in sync, but counts in an election that the in-sync set cannot hold */
@@ -219,6 +234,11 @@ struct map *map_read(struct span bytes);
 void map_facts_write(const struct map_facts *facts, struct buffer *out);
 /* Takes them from the front. False: they are none. */
 bool map_facts_read(struct span *bytes, struct map_facts *facts);
+
+/* Ports: the four numbers in the order of struct map_ports, 2 bytes each. */
+void map_ports_write(const struct map_ports *ports, struct buffer *out);
+/* Takes the ports from the front of the bytes. Returns false if the bytes are too few. */
+bool map_ports_read(struct span *bytes, struct map_ports *ports);
 
 /* Asserts the invariants. */
 void map_check(const struct map *map);

@@ -16,9 +16,10 @@ enum field {
     FIELD_FACTS = 32,
     FIELD_SLOTS = 64,
     FIELD_MOVE = 128,
+    FIELD_PORTS = 256,
 };
 
-static const unsigned char fields_of[] = {
+static const uint16_t fields_of[] = {
     [MAP_NODE_ADD] = FIELD_NODE | FIELD_PEER | FIELD_FACTS,
     [MAP_NODE_FACTS] = FIELD_NODE | FIELD_FACTS,
     [MAP_NODE_REMOVE] = FIELD_NODE,
@@ -43,6 +44,7 @@ static const unsigned char fields_of[] = {
     [MAP_MOVE_FAIL] = FIELD_MOVE,
     [MAP_MOVE_CANCEL] = FIELD_MOVE,
     [MAP_RESERVE] = FIELD_NODE | FIELD_EPOCH,
+    [MAP_NODE_PORTS] = FIELD_NODE | FIELD_PORTS,
 };
 
 #define KINDS (sizeof(fields_of) / sizeof(fields_of[0]))
@@ -97,6 +99,9 @@ void map_change_write(const struct map_change *change, struct buffer *out) {
     }
     if ((fields & FIELD_MOVE) != 0) {
         put_move(out, &change->move);
+    }
+    if ((fields & FIELD_PORTS) != 0) {
+        map_ports_write(&change->ports, out);
     }
     out->bytes[start] = (char)change->kind;
     bytes_store_u32(out->bytes + start + 1, (uint32_t)(out->length - start - HEAD_BYTES));
@@ -153,8 +158,9 @@ static bool read_fields(struct span body, unsigned fields, struct map_change *ch
     }
     return ((fields & FIELD_FACTS) == 0 || map_facts_read(&body, &change->facts)) &&
            ((fields & FIELD_SLOTS) == 0 || take(&body, change->slots.bits, SLOT_SET_BYTES)) &&
-           ((fields & FIELD_MOVE) == 0 || take_move(&body, &change->move)) && body.length == 0 &&
-           change->slot < SLOTS;
+           ((fields & FIELD_MOVE) == 0 || take_move(&body, &change->move)) &&
+           ((fields & FIELD_PORTS) == 0 || map_ports_read(&body, &change->ports)) &&
+           body.length == 0 && change->slot < SLOTS;
 }
 
 bool map_change_read(struct span *entry, struct map_change *change) {
@@ -324,6 +330,15 @@ static bool apply_node_facts(struct application *apply) {
         return refuse_unknown(apply, apply->change->node);
     }
     apply->map->nodes[apply->node].facts = apply->change->facts;
+    return true;
+}
+
+/* Sets the standalone and Sentinel ports of a node. */
+static bool apply_node_ports(struct application *apply) {
+    if (apply->node == MAP_NOBODY) {
+        return refuse_unknown(apply, apply->change->node);
+    }
+    apply->map->nodes[apply->node].ports = apply->change->ports;
     return true;
 }
 
@@ -837,6 +852,7 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_MOVE_BEGIN] = apply_move,         [MAP_MOVE_COMMIT] = apply_move_commit,
     [MAP_MOVE_RETRY] = apply_move,         [MAP_MOVE_FAIL] = apply_move,
     [MAP_MOVE_CANCEL] = apply_move,        [MAP_RESERVE] = apply_reserve,
+    [MAP_NODE_PORTS] = apply_node_ports,
 };
 
 static bool has_gaps(const struct map *map) {

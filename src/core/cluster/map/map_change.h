@@ -15,6 +15,7 @@
  *   slots  2048  a bit each: slot_set.h
  *   move   ...   id 20, time 8, attempt 8, source's epoch 8, target's epoch 8, bytes 8, hold 8,
  *                rate 8, error (length 1 before it): struct map_move_change
+ *   ports  8     map_ports_write()
  *
  *   KIND  NAME          FIELDS
  *   1     node_add      node, peer (its new shard's id), facts
@@ -45,9 +46,11 @@
  *   36    move_cancel   move
  *   40    reserve       node, epoch (as above): a member leaves the in-sync set, and stays
  *                       electable. A primary does so when the same entry replaces it
+ *   50    node_ports    node, ports: its standalone and Sentinel ports
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
- * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS.
+ * from 32 on need the level FEATURES_MOVES, those from 40 on FEATURES_LINKS, those from 48 on
+ * FEATURES_ONE_SERVER.
  */
 #ifndef TARN_MAP_MAP_CHANGE_H
 #define TARN_MAP_MAP_CHANGE_H
@@ -82,6 +85,7 @@ enum map_change_kind {
     MAP_MOVE_FAIL = 35,
     MAP_MOVE_CANCEL = 36,
     MAP_RESERVE = 40,
+    MAP_NODE_PORTS = 50,
 };
 
 struct map_change {
@@ -94,6 +98,7 @@ struct map_change {
     struct map_facts facts;
     struct slot_set slots;
     struct map_move_change move;
+    struct map_ports ports;
 };
 
 void map_change_write(const struct map_change *change, struct buffer *out);

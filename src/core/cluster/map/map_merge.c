@@ -39,11 +39,16 @@ static void take_out(struct merge *merge, bool primaries) {
     }
 }
 
+/* Adds a node of the other map, as the primary of a new shard. */
 static void add_node(struct merge *merge, uint16_t node, const unsigned char shard[MAP_ID_BYTES]) {
     struct map_change *change = begin(merge, MAP_NODE_ADD, node);
     memcpy(change->peer, shard, MAP_ID_BYTES);
     change->facts = merge->other->nodes[node].facts;
     end(merge);
+    if (map_ports_any(&merge->other->nodes[node].ports)) {
+        begin(merge, MAP_NODE_PORTS, node)->ports = merge->other->nodes[node].ports;
+        end(merge);
+    }
     if (merge->other->nodes[node].has_failed) {
         begin(merge, MAP_NODE_HEALTH, node)->flag = true;
         end(merge);

@@ -156,6 +156,7 @@ struct member_settings {
     bool migrates_replicas;   /* cluster-allow-replica-migration */
     uint16_t migration_barrier;
     struct balance_settings balance;
+    struct map_ports ports; /* as this node announces them */
 };
 
 struct member_plan {

@@ -1,5 +1,6 @@
 #include "base/memory.h"
 #include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
 
 /* Heartbeats until the next node of the map looks for failed nodes with new addresses. */
 #define LOOK_BEATS UINT64_C(10)
@@ -54,6 +55,29 @@ static void own_settle(struct member *member, const struct map_node *me) {
     }
 }
 
+/* Brings this node's standalone and Sentinel ports into the map, once all nodes can read them. A
+ * node that is alone does not raise the level, so it can still join nodes of an earlier version. */
+static void ports_settle(struct member *member, const struct map_node *me) {
+    const struct map_ports *ports = &member->plan.settings.ports;
+    if (member->is_facts_proposed || memcmp(&me->ports, ports, sizeof(*ports)) == 0) {
+        return;
+    }
+    if (member->state.features < FEATURES_ONE_SERVER) {
+        if (member->state.map->nodes_count > 1) {
+            member_features_propose(member, FEATURES_ONE_SERVER);
+        }
+        return;
+    }
+    struct buffer changes = BUFFER_EMPTY;
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    change->kind = MAP_NODE_PORTS;
+    change->ports = *ports;
+    memcpy(change->node, me->id, MAP_ID_BYTES);
+    map_change_write(change, &changes);
+    memory_free(change);
+    propose(member, &changes);
+}
+
 /* ---- others ---- */
 
 /* A node and the leader that both came back with new addresses do not find each other, so the node
@@ -82,6 +106,7 @@ void member_facts_settle(struct member *member) {
         return;
     }
     own_settle(member, &map->nodes[me]);
+    ports_settle(member, &map->nodes[me]);
     bool is_turn = member->beats % (LOOK_BEATS * map->nodes_count) == LOOK_BEATS * me;
     for (uint16_t i = 0; is_turn && i < map->nodes_count && !member->is_facts_proposed; i++) {
         if (i != me) {

@@ -221,13 +221,27 @@ static bool refuse(struct buffer *report, const char *error) {
     return false;
 }
 
-/* Applies changes of the map. A move begins only after the group has agreed on its level. */
+/* Whether any node of the map has a standalone or Sentinel port. */
+static bool has_ports(const struct map *map) {
+    bool has_any = false;
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        has_any |= map_ports_any(&map->nodes[i].ports);
+    }
+    return has_any;
+}
+
+/* Applies changes of the map. A move or a port comes into the map only after the group has agreed
+ * on its level. */
 static bool apply_changes(struct member_state *state, uint64_t index,
                           const struct member_entry *entry, struct buffer *report) {
     struct map *next = map_change_apply(state->map, index, entry->changes, report);
     if (next != NULL && next->moves_count > 0 && state->features < FEATURES_MOVES) {
         map_return(next);
         return refuse(report, MEMBER_MOVES_NOT_AGREED);
+    }
+    if (next != NULL && state->features < FEATURES_ONE_SERVER && has_ports(next)) {
+        map_return(next);
+        return refuse(report, MEMBER_PORTS_NOT_AGREED);
     }
     return map_set(state, next);
 }
@@ -374,6 +388,10 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
     if (state->features >= FEATURES_MOVES) {
         moves_write(state->map, out);
     }
+    for (uint16_t i = 0; state->features >= FEATURES_ONE_SERVER && i < state->map->nodes_count;
+         i++) {
+        map_ports_write(&state->map->nodes[i].ports, out);
+    }
 }
 
 static void take_merge(struct fields *fields, struct member_merge *merge) {
@@ -415,6 +433,13 @@ static void take_absorbed(struct fields *fields, struct member_state *state) {
     state->absorbed_count = count;
 }
 
+/* Reads the standalone and Sentinel ports of each node of the map. */
+static void take_ports(struct fields *fields, struct map *map) {
+    for (uint16_t i = 0; i < map->nodes_count && !fields->is_bad; i++) {
+        fields->is_bad = !map_ports_read(&fields->rest, &map->nodes[i].ports);
+    }
+}
+
 bool member_state_read(struct member_state *state, struct span bytes) {
     struct fields fields = {.rest = bytes};
     struct member_state reading = MEMBER_STATE_EMPTY;
@@ -432,6 +457,9 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     }
     if (reading.map != NULL && reading.features >= FEATURES_MOVES) {
         moves_read(reading.map, &fields);
+    }
+    if (reading.map != NULL && reading.features >= FEATURES_ONE_SERVER) {
+        take_ports(&fields, reading.map);
     }
     if (reading.map == NULL || !fields_end(&fields)) {
         member_state_free(&reading);

@@ -27,7 +27,8 @@
  * (is there one 1, number 8, group 20, contact 20, ip, bus port 2), tickets (count 2; each: node
  * 20, session 8, number 8, error), absorbed groups (count 2; each: group 20, number 8); in
  * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0; from
- * FEATURES_MOVES on the moves (moves_codec.h). So a group has no bytes that one of its nodes cannot
+ * FEATURES_MOVES on the moves (moves_codec.h); from FEATURES_ONE_SERVER on the ports of each node,
+ * in the order of the map (map_ports_write()). So a group has no bytes that one of its nodes cannot
  * read.
  */
 #ifndef TARN_MEMBER_MEMBER_STATE_H
@@ -48,6 +49,7 @@
     "upgrade them first"
 #define MEMBER_NODES_CHANGED "ERR The cluster's nodes have changed meanwhile: try again"
 #define MEMBER_MOVES_NOT_AGREED "TRYAGAIN The nodes have not agreed on moves of slots yet"
+#define MEMBER_PORTS_NOT_AGREED "TRYAGAIN The nodes have not agreed on standalone ports yet"
 /* What is asked of a group that is to become part of another. */
 #define MEMBER_STANDS_STILL "ERR The cluster is being merged with another one: try again"
 
