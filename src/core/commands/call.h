@@ -105,7 +105,8 @@ struct call {
     bool keeps_expired; /* a replica: expired keys are hidden, not deleted */
     bool is_of_primary; /* of a redis-server: nothing has expired until its DEL comes */
     bool is_in_script;
-    bool is_confined; /* its user may not read keys that no argument names: SORT */
+    bool is_confined;        /* its user may not read keys that no argument names: SORT */
+    bool sees_all_databases; /* in a cluster: its client may name whole databases, too */
     /* Client tracking. */
     bool has_changed_all;  /* observer.changed has been told so */
     uint64_t changed_hash; /* of the key that it was told of last */

@@ -86,10 +86,12 @@ static void add_name(struct command_table *table, const struct command_entry *en
     };
 }
 
+/* Whether the command has exactly one key. MOVE's key counts as two: one in each database. */
 static bool has_one_key(const struct command *command) {
     const struct key_spec *first = &command->keys[0];
     return first->flags != 0 && (first->flags & KEY_NOT_KEY) == 0 && first->last == 0 &&
-           first->step != 0 && command->keys[1].flags == 0 && command->find_keys == NULL;
+           first->step != 0 && command->keys[1].flags == 0 && command->find_keys == NULL &&
+           command->databases.first == 0;
 }
 
 /* The argument at which the keys of a data command begin, or 0 if that depends on the others. */

@@ -16,6 +16,7 @@ void transaction_close(struct transaction *transaction) {
     transaction->commands_count = 0;
     transaction->commands_capacity = 0;
     transaction->queued_bytes = 0;
+    transaction->behind_select = 0;
     transaction->is_open = false;
     transaction->is_aborted = false;
 }
@@ -59,6 +60,9 @@ bool transaction_queue(struct transaction *transaction, const struct queued_comm
     }
     transaction->commands[transaction->commands_count++] = copy;
     transaction->queued_bytes += queued_command_bytes(&copy);
+    if (command->command->command->databases.is_selected) {
+        transaction->behind_select = transaction->commands_count;
+    }
     return true;
 }
 

@@ -17,10 +17,11 @@ struct watched_key {
 };
 
 struct transaction {
-    bool is_open;      /* between MULTI and EXEC */
-    bool is_aborted;   /* a command was refused when it was queued */
-    bool has_selected; /* for a user with rules: a SELECT is queued, and ... */
-    uint32_t selected; /* ... this is the database of the last one */
+    bool is_open;           /* between MULTI and EXEC */
+    bool is_aborted;        /* a command was refused when it was queued */
+    bool has_selected;      /* for a user with rules: a SELECT is queued, and ... */
+    uint32_t selected;      /* ... this is the database of the last one */
+    uint32_t behind_select; /* commands in the queue up to its last SELECT; 0: it has none */
     struct queued_command *commands;
     uint32_t commands_count;
     uint32_t commands_capacity;

@@ -43,15 +43,16 @@ static uint64_t score_of(const struct store *store, const struct entry *entry) {
 /* ---- samples ---- */
 
 /* The first slot with volatile entries from `from` on, round the end, or slot_count. */
-static uint32_t next_volatile_slot(const struct store *store, const struct database *database,
+static uint32_t next_volatile_slot(const struct store *store, uint32_t database_index,
                                    uint32_t from) {
+    const struct database *database = store->databases[database_index];
     uint32_t index = from;
     for (uint32_t seen = 0; seen < store->slot_count;) {
         uint32_t step = 1;
         if (database->group_earliest_ms[index / STORE_GROUP_SLOTS] == STORE_NO_EARLIEST) {
             step = STORE_GROUP_SLOTS - index % STORE_GROUP_SLOTS;
         } else if (database->expiries[index].volatile_count > 0 &&
-                   !store_hides(store, store->slot_first + index)) {
+                   !store_hides(store, database_index, store->slot_first + index)) {
             return index;
         }
         uint32_t left = store->slot_count - index;
@@ -80,7 +81,7 @@ static void look_at(void *element, void *context) {
 static struct entry *search(struct store *store, uint32_t database_index, uint16_t *slot) {
     const struct database *database = store->databases[database_index];
     uint32_t from = (uint32_t)random_below(&store->random, store->slot_count);
-    uint32_t index = next_volatile_slot(store, database, from);
+    uint32_t index = next_volatile_slot(store, database_index, from);
     if (index == store->slot_count) {
         return NULL;
     }
@@ -95,8 +96,9 @@ static struct entry *search(struct store *store, uint32_t database_index, uint16
 }
 
 /* Whether the policy may evict this entry of this slot. */
-static bool is_allowed(const struct store *store, uint16_t slot, const struct entry *entry) {
-    return !store_hides(store, slot) &&
+static bool is_allowed(const struct store *store, uint32_t database, uint16_t slot,
+                       const struct entry *entry) {
+    return !store_hides(store, database, slot) &&
            (!maxmemory_policy_is_volatile(policy_of(store)) || entry_has(entry, ENTRY_FLAG_EXPIRY));
 }
 
@@ -105,7 +107,7 @@ static struct entry *sample(struct store *store, uint32_t database, uint16_t *sl
     for (int i = 0; i < EVICTION_TRIES_MAX; i++) {
         struct entry *entry = store_random(store, database, &store->random, slot);
         store->eviction_pool->buckets++;
-        if (is_allowed(store, *slot, entry)) {
+        if (is_allowed(store, database, *slot, entry)) {
             return entry;
         }
     }
@@ -186,7 +188,7 @@ static bool offer_samples(struct store *store, struct samples *samples) {
     bool is_any = false;
     for (uint32_t i = 0; i < samples->count; i++) {
         struct eviction_candidate *candidate = &samples->candidates[i];
-        if (!is_allowed(store, candidate->slot, candidate->entry)) {
+        if (!is_allowed(store, candidate->database, candidate->slot, candidate->entry)) {
             continue;
         }
         is_any = true;
@@ -235,7 +237,8 @@ static struct entry *candidate_entry(const struct store *store,
         return NULL;
     }
     struct entry *entry = table_cell_element(*cell);
-    return is_allowed(store, candidate->slot, entry) && score_of(store, entry) >= candidate->score
+    return is_allowed(store, candidate->database, candidate->slot, entry) &&
+                   score_of(store, entry) >= candidate->score
                ? entry
                : NULL;
 }

@@ -168,10 +168,11 @@ static int kind_of(const struct table *table) {
 }
 
 /* Whether this walk has to visit the slot now. */
-static bool is_mine(const struct walker *walker, const struct database *database, uint32_t index) {
+static bool is_mine(const struct walker *walker, uint32_t database_index, uint32_t index) {
+    const struct database *database = walker->store->databases[database_index];
     return database->expiries[index].earliest_ms <= walker->now_ms &&
            kind_of(&database->slots[index]) == walker->kind &&
-           !store_hides(walker->store, walker->store->slot_first + index);
+           !store_hides(walker->store, database_index, walker->store->slot_first + index);
 }
 
 static uint32_t group_end(const struct store *store, uint32_t group) {
@@ -191,7 +192,8 @@ static void tighten_group(const struct store *store, struct database *database, 
 
 /* Moves the walk to its next due slot inside the group it is in. False: it has none any more, and
  * the walk is at the next group. */
-static bool seek_in_group(struct walker *walker, struct database *database) {
+static bool seek_in_group(struct walker *walker, uint32_t database_index) {
+    struct database *database = walker->store->databases[database_index];
     struct expiry_walk *walk = &database->walks[walker->kind];
     uint32_t group = walk->slot / STORE_GROUP_SLOTS;
     uint32_t end = group_end(walker->store, group);
@@ -201,7 +203,7 @@ static bool seek_in_group(struct walker *walker, struct database *database) {
     }
     walker->work.units += EXPIRY_GROUP_UNITS;
     for (; walk->slot < end; walk->slot++) {
-        if (is_mine(walker, database, walk->slot)) {
+        if (is_mine(walker, database_index, walk->slot)) {
             return true;
         }
     }
@@ -229,7 +231,8 @@ static bool walk_database(struct walker *walker, uint32_t database_index, bool *
     }
     struct expiry_walk *walk = &database->walks[walker->kind];
     while (has_work_left(walker)) {
-        if (walk->is_inside && store_hides(walker->store, walker->store->slot_first + walk->slot)) {
+        if (walk->is_inside &&
+            store_hides(walker->store, database_index, walker->store->slot_first + walk->slot)) {
             walk->is_inside = false;
         } else if (walk->is_inside) {
             do_bucket(walker, database_index, database);
@@ -237,7 +240,7 @@ static bool walk_database(struct walker *walker, uint32_t database_index, bool *
         } else if (walk->slot >= walker->store->slot_count) {
             finish_database(walker, database);
             return false;
-        } else if (seek_in_group(walker, database)) {
+        } else if (seek_in_group(walker, database_index)) {
             walk->is_inside = true;
             walk->position = 0;
             walk->earliest_ms = STORE_NO_EARLIEST;

@@ -21,7 +21,7 @@ void store_hide_slots(struct store *store, const struct slot_set *slots) {
 
 uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, uint32_t slot) {
     const struct database *found = store->databases[database];
-    if (LIKELY(store->hidden == NULL) || found == NULL) {
+    if (LIKELY(store->hidden == NULL) || found == NULL || database >= store->spread_databases) {
         return SLOTS;
     }
     uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;
@@ -36,7 +36,7 @@ uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, ui
 
 uint32_t store_next_visible_slot(const struct store *store, uint32_t database, uint32_t slot) {
     slot = store_next_slot(store, database, slot);
-    while (slot < SLOTS && store_hides(store, slot)) {
+    while (slot < SLOTS && store_hides(store, database, slot)) {
         slot = store_next_slot(store, database, slot + 1);
     }
     return slot;

@@ -1,6 +1,7 @@
 /* Hidden slots: slots whose keys a node stores but does not own, because a move is bringing them or
  * has taken them away. Commands that list or count keys leave them out, and they neither expire nor
- * are evicted. The log, images and digests treat them like all others.
+ * are evicted. The log, images and digests treat them like all others. Only spread
+ * databases are hidden (spread_keys.h).
  *
  * Thread: the store's.
  */
@@ -13,9 +14,11 @@
 /* Hides those of the slots that are in this store, and shows all others. */
 void store_hide_slots(struct store *store, const struct slot_set *slots);
 
-static inline bool store_hides(const struct store *store, uint32_t slot) {
+/* Whether the slot's keys in this database are hidden. */
+static inline bool store_hides(const struct store *store, uint32_t database, uint32_t slot) {
     uint32_t index = slot - store->slot_first;
-    return UNLIKELY(store->hidden != NULL) && (store->hidden[index / 64] >> index % 64 & 1) != 0;
+    return UNLIKELY(store->hidden != NULL) && database < store->spread_databases &&
+           (store->hidden[index / 64] >> index % 64 & 1) != 0;
 }
 
 /* Return the first slot at or behind `slot` that has keys and is hidden, or visible; or SLOTS. */

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/spread_keys.h"
 
 struct keyspace *keyspace_new(const struct store_options *options, uint32_t store_count,
                               uint32_t database_count, const uint64_t seeds[2]) {
@@ -33,6 +34,22 @@ void keyspace_free(struct keyspace *keyspace) {
         store_free(keyspace->stores[i]);
     }
     memory_free(keyspace);
+}
+
+void keyspace_spread(struct keyspace *keyspace, uint32_t databases) {
+    ASSERT(databases >= 1 && databases <= keyspace->database_count);
+    keyspace->spread_databases = databases;
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        keyspace->stores[i]->spread_databases = databases;
+    }
+}
+
+uint64_t keyspace_whole_keys(const struct keyspace *keyspace) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        keys += store_whole_keys(keyspace->stores[i]);
+    }
+    return keys;
 }
 
 uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database) {

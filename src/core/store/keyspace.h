@@ -14,7 +14,9 @@ struct keyspace {
     struct store *stores[KEYSPACE_STORES_MAX];
     uint32_t store_count;
     uint32_t database_count;
-    bool has_one_database; /* a cluster's: commands name no other than the first */
+    /* In a cluster, databases below this number are spread over the slots, and each other one lies
+     * whole on one shard. 0 without a cluster. It changes under a stop of all workers. */
+    uint32_t spread_databases;
     /* Slots of which this node has all keys; NULL: all slots. Others belong to other nodes of the
      * cluster, or are on their way. It changes under a stop of all workers. */
     const struct slot_set *whole_slots;
@@ -36,10 +38,25 @@ static inline struct store *keyspace_store(const struct keyspace *keyspace, uint
     return keyspace->stores[keyspace->store_count == 1 ? 0 : keyspace->owners[slot]];
 }
 
+/* Sets spread_databases here and in all stores. Under a stop of all workers. */
+void keyspace_spread(struct keyspace *keyspace, uint32_t databases);
+
+/* Whether the node is in a cluster that keeps all keys of the database on one shard. */
+static inline bool keyspace_keeps_whole(const struct keyspace *keyspace, uint32_t database) {
+    return keyspace->spread_databases != 0 && database >= keyspace->spread_databases;
+}
+
+/* The error for a client of the cluster's own port that names such a database. */
+#define KEYSPACE_WHOLE_REFUSAL                                                                     \
+    "ERR DB index is out of range: this port has only the databases below cluster-databases. "     \
+    "Clients of cluster-standalone-port can use the others"
+
 /* Over all stores: for a caller for whom all their owners stand still. */
 uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database);
 /* Without the keys of hidden slots (hidden_slots.h). */
 uint64_t keyspace_visible_keys(const struct keyspace *keyspace, uint32_t database);
+/* Of all databases that a cluster keeps whole. */
+uint64_t keyspace_whole_keys(const struct keyspace *keyspace);
 uint64_t keyspace_volatile_keys(const struct keyspace *keyspace, uint32_t database);
 
 #endif

@@ -48,6 +48,7 @@ struct store *store_new(const struct store_plan *plan) {
     store->slot_first = plan->slot_first;
     store->slot_count = plan->slot_count;
     store->database_count = plan->database_count;
+    store->spread_databases = plan->database_count;
     store->databases =
         memory_alloc_zeroed(2 * (size_t)plan->database_count * sizeof(struct database *));
     store->expiry_earliest_ms = STORE_NO_EARLIEST;
@@ -285,7 +286,8 @@ void store_elements_expire(struct store *store, uint32_t database_index, uint16_
 
 uint64_t store_flush(struct store *store, uint32_t database_index) {
     struct database *database = store->databases[database_index];
-    store->flush_count++;
+    store->flush_count +=
+        database_index < store->spread_databases || database_index >= store->database_count;
     if (database == NULL) {
         return 0;
     }

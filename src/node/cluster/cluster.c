@@ -8,6 +8,7 @@
 #include "base/units.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
+#include "core/store/spread_keys.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_publications.h"
@@ -432,6 +433,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
                                                       : changes_shard(&seat->face, map, myself);
     ASSERT(node_is_stopped(&seat->server->node));
     cluster_set_map(&seat->face, map, myself);
+    keyspace_spread(seat->server->node.keyspace, map->spread_databases);
     if (!is_first) {
         cluster_note_slots(seat, &whole);
     } else if (seat->has_notes_mark) {
@@ -524,8 +526,7 @@ void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *fig
 
 uint64_t cluster_slot_keys(const struct server *server, uint16_t slot) {
     const struct store *store = keyspace_store(server->node.keyspace, slot);
-    const struct table *table = store_table(store, 0, slot);
-    return table == NULL || store_hides(store, slot) ? 0 : table->element_count;
+    return store_hides(store, 0, slot) ? 0 : store_spread_keys(store, slot);
 }
 
 /* ---- the page ---- */
@@ -643,7 +644,6 @@ int cluster_open(struct server *server) {
     read_leases_follow_log(&server->node);
     server->node.plan_queue = cluster_plan_queue;
     server->node.publish = cluster_publish_message;
-    server->node.keyspace->has_one_database = true;
     slot_load_begin(&server->node);
     for (uint32_t i = 0; i < server->node.keyspace->store_count; i++) {
         store_count_slots(server->node.keyspace->stores[i]);

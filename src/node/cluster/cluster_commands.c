@@ -240,6 +240,15 @@ static void note_slot_shown(const struct session *session, uint16_t slot) {
     }
 }
 
+/* Returns the slot's visible keys in the client's database, or NULL, and notes that the reply
+ * shows them. As in Valkey, the other databases do not count. */
+static const struct table *show_slot(struct session *session, uint16_t slot) {
+    const struct store *store = keyspace_store(session_node(session)->keyspace, slot);
+    const uint32_t database = session->connection->database;
+    note_slot_shown(session, slot);
+    return store_hides(store, database, slot) ? NULL : store_table(store, database, slot);
+}
+
 static void countkeysinslot_command(struct session *session) {
     int64_t slot;
     if (seat_of(session) == NULL || !session_integer(session, 2, &slot, NULL)) {
@@ -249,9 +258,8 @@ static void countkeysinslot_command(struct session *session) {
         reply_error(session->reply, "ERR Invalid slot");
         return;
     }
-    note_slot_shown(session, (uint16_t)slot);
-    reply_integer(session->reply,
-                  (int64_t)cluster_slot_keys(session_server(session), (uint16_t)slot));
+    const struct table *table = show_slot(session, (uint16_t)slot);
+    reply_integer(session->reply, table == NULL ? 0 : (int64_t)table->element_count);
 }
 
 struct key_listing {
@@ -279,10 +287,7 @@ static void getkeysinslot_command(struct session *session) {
         reply_error(session->reply, "ERR Invalid slot or number of keys");
         return;
     }
-    note_slot_shown(session, (uint16_t)slot);
-    struct store *store = keyspace_store(session_node(session)->keyspace, (uint16_t)slot);
-    const struct table *table =
-        store_hides(store, (uint32_t)slot) ? NULL : store_table(store, 0, (uint16_t)slot);
+    const struct table *table = show_slot(session, (uint16_t)slot);
     struct key_listing listing = {.reply = session->reply, .wanted = (size_t)count};
     struct reply_mark mark = reply_mark_here(session->reply);
     for (uint64_t position = 0; table != NULL && table->element_count > 0;) {

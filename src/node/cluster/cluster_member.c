@@ -423,7 +423,7 @@ static void features_step(struct cluster_member *part) {
     part->features = features;
     struct buffer behind = BUFFER_EMPTY;
     struct features_limit limit = {.used = features.used, .known = features.known_by_group};
-    member_features_behind(part->member, FEATURES_MOVES, &behind); /* No command needs more. */
+    member_features_behind(part->member, FEATURES_ONE_SERVER, &behind);
     snprintf(limit.behind, sizeof(limit.behind), "%.*s", (int)behind.length,
              behind.length == 0 ? "" : behind.bytes);
     features_limit(shared, FEATURES_OF_CLUSTER, &limit);

@@ -61,9 +61,8 @@ struct persistence {
     unsigned char node_id[OPLOG_NODE_ID_BYTES]; /* zeros: none was recovered */
     bool is_partial; /* the log could not be read: others are to have what it held */
     uint64_t snapshot_bytes;
-    bool is_found;             /* a snapshot or a log */
-    enum rdb_known rdb;        /* the RDB file beside them */
-    uint64_t unreachable_keys; /* loaded, in databases that a cluster does not have */
+    bool is_found;      /* a snapshot or a log */
+    enum rdb_known rdb; /* the RDB file beside them */
 };
 
 /* The exit code: what cannot be read is another thing than what makes no sense. */
@@ -726,38 +725,9 @@ static int begin_saving(struct server *server) {
     return log == START_LOG_BEHIND_IMPORT ? save_base(saving) : 0;
 }
 
-/* Under a stop. */
-static void count_unreachable(void *context) {
-    struct server *server = context;
-    const struct keyspace *keyspace = server->node.keyspace;
-    uint64_t keys = 0;
-    for (uint32_t i = 1; i < keyspace->database_count; i++) {
-        keys += keyspace_keys(keyspace, i);
-    }
-    server->persistence->unreachable_keys = keys;
-}
-
-/* A cluster has one database: keys of others would be there, and nobody could see them. */
-static int check_databases(struct server *server) {
-    if (!server->options->cluster.enabled) {
-        return 0;
-    }
-    stop_visit(&server->node, count_unreachable, server);
-    uint64_t keys = server->persistence->unreachable_keys;
-    if (keys > 0) {
-        log_warning("You can't have keys in a DB different than DB 0 when in Cluster mode: there "
-                    "are %llu. Start with cluster-enabled no to move or delete them.",
-                    (unsigned long long)keys);
-    }
-    return keys > 0 ? EX_CONFIG : 0;
-}
-
 int persistence_start(struct server *server) {
     struct persistence *persistence = server->persistence;
     int code = persistence->code != 0 ? persistence->code : end_loading(server);
-    if (code == 0) {
-        code = check_databases(server);
-    }
     if (code == 0) {
         code = begin_saving(server);
     }

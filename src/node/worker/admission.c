@@ -529,7 +529,7 @@ static enum admission for_keyed_refusal(struct worker *worker, struct connection
  * EXEC's whole answer. */
 static enum admission for_slots(struct worker *worker, struct connection *connection,
                                 const struct request *request) {
-    if (LIKELY(cluster_serves(worker->node->cluster, request))) {
+    if (LIKELY(cluster_serves(worker->node->cluster, connection, request))) {
         return ADMISSION_GRANTED;
     }
     /* EXEC was let through before its own commands changed the map. */
@@ -561,10 +561,16 @@ static enum admission for_slots(struct worker *worker, struct connection *connec
 
 /* ---- what nodes of earlier versions cannot read ---- */
 
-static unsigned level_of(const struct command *command, const struct span *args,
-                         uint32_t args_count) {
-    return command->find_features == NULL ? command->features
-                                          : command->find_features(args, args_count);
+/* The level that the command needs. In a cluster, naming a database other than 0 has one. */
+static unsigned level_of(const struct connection *connection, const struct queued_command *queued) {
+    const struct command *command = queued->command->command;
+    if (command->databases.first != 0 && connection->home->node->cluster != NULL &&
+        databases_highest_named(connection, queued) > 0) {
+        return FEATURES_ONE_SERVER;
+    }
+    return command->find_features == NULL
+               ? command->features
+               : command->find_features(queued->args, queued->args_count);
 }
 
 /* The slow half of for_features(). */
@@ -572,8 +578,12 @@ __attribute__((noinline)) static enum admission
 for_level(struct worker *worker, struct connection *connection, const struct request *request) {
     const struct command_entry *entry = request->command;
     struct features *features = &worker->node->features;
-    unsigned level =
-        level_of(entry->command, request_args(connection, request), request->args_count);
+    const struct queued_command command = {
+        .command = entry,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    unsigned level = level_of(connection, &command);
     if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
         return ADMISSION_GRANTED;
     }
@@ -597,7 +607,8 @@ for_level(struct worker *worker, struct connection *connection, const struct req
 static inline enum admission for_features(struct worker *worker, struct connection *connection,
                                           const struct request *request) {
     const struct command *command = request->command->command;
-    bool needs_level = command->features != 0 || command->find_features != NULL;
+    bool needs_level =
+        command->features != 0 || command->find_features != NULL || command->databases.first != 0;
     return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
 }
 
@@ -676,15 +687,17 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
                : for_features(worker, connection, request);
 }
 
-bool admission_may_serve(const struct worker *worker, const struct queued_command *command) {
+bool admission_may_serve(const struct worker *worker, uint32_t database,
+                         const struct queued_command *command) {
     const struct command *row = command->command->command;
     /* A former primary of a cluster keeps its blocked writes until a map names the successor. */
     const bool has_made_way = worker->node->cluster != NULL && node_state(worker->node)->is_replica;
-    bool is_held =
-        worker->lacks_lease || (worker->is_paused && is_paused_for(worker, row->flags)) ||
-        ((worker->log_has_failed || has_made_way) && (row->flags & WRITES) != 0) ||
-        (key_holds_any(worker->node) && key_holds_has(worker->node, command)) ||
-        (cluster_holds_slots(worker->node->cluster) && slot_holds_keep_blocked(worker, command));
+    bool is_held = worker->lacks_lease ||
+                   (worker->is_paused && is_paused_for(worker, row->flags)) ||
+                   ((worker->log_has_failed || has_made_way) && (row->flags & WRITES) != 0) ||
+                   (key_holds_any(worker->node) && key_holds_has(worker->node, command)) ||
+                   (cluster_holds_slots(worker->node->cluster) &&
+                    slot_holds_keep_blocked(worker, database, command));
     return !is_held;
 }
 
@@ -718,7 +731,7 @@ static bool is_out_of_memory(struct worker *worker, const struct command *comman
  * reply says which nodes lack it, or that the cluster is about to agree on it. */
 static bool has_level(struct worker *worker, struct connection *connection,
                       const struct queued_command *command) {
-    unsigned level = level_of(command->command->command, command->args, command->args_count);
+    unsigned level = level_of(connection, command);
     struct features *features = &worker->node->features;
     if (LIKELY(level <= FEATURES_COLLECTIONS) || level <= atomic_load(&features->allowed)) {
         return true;

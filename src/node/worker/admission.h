@@ -64,8 +64,8 @@ static inline bool admission_is_plain(const struct worker *worker,
            !admission_may_refuse(worker) &&
            entry->command->features <=
                atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
-           (node->cluster == NULL ||
-            (cluster_serves(node->cluster, request) && !cluster_holds_slots(node->cluster)));
+           (node->cluster == NULL || (cluster_serves(node->cluster, connection, request) &&
+                                      !cluster_holds_slots(node->cluster)));
 }
 
 /* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */
@@ -87,7 +87,8 @@ int64_t admission_heard_from_ms(const struct node *node);
 /* A command that waited for a key may run now that the key is ready. It was admitted when it came,
  * and a write that was admitted just now has woken it: only what may hold up its own writes is
  * looked at. False: it waits on until that ends. */
-bool admission_may_serve(const struct worker *worker, const struct queued_command *command);
+bool admission_may_serve(const struct worker *worker, uint32_t database,
+                         const struct queued_command *command);
 
 /* Makes room for the command, whatever it is, on the worker where it is to run: only what needs
  * some is held or refused. */

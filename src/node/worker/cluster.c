@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/commands/keyspace/keyspace_scan.h"
 #include "node/worker/blocking.h"
@@ -12,11 +13,16 @@
 
 #define KEYS_AT_ONCE 64
 
+#define ANCHOR_IS_MARKED                                                                           \
+    "TRYAGAIN Whole databases take no writes while CLUSTER SETSLOT has marked slot 16383"
+#define ANCHOR_IS_LEAVING "TRYAGAIN The nodes are agreeing on the shard of the whole databases"
+#define MOVES_DURING_REHASHING "TRYAGAIN Multiple keys request during rehashing of slot"
+
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
     struct map *before = cluster->map;
     cluster->map = map_borrow(map);
     cluster->myself = myself;
-    cluster->spread_databases = 1;
+    cluster->spread_databases = map->spread_databases;
     cluster->is_primary = map_primary_of(map, myself) == myself;
     struct slot_set whole = {.bits = {0}};
     map_add_whole_slots(map, map->nodes[myself].shard, &whole);
@@ -29,6 +35,8 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
         slot_set_clear(&whole);
     }
     cluster->plain = whole;
+    cluster->plain_databases =
+        slot_set_has(&whole, SLOT_ANCHOR) ? databases_open_count(cluster) : 0;
     map_return(before);
 }
 
@@ -70,8 +78,14 @@ struct inquiry {
     const struct worker *worker;
     const struct connection *connection;
     const struct queued_command *command;
-    bool has_waited; /* it was admitted before, and is blocked since */
-    uint32_t names;  /* keys and sharded channels */
+    const struct cluster *cluster; /* NULL: databases do not matter */
+    uint32_t database;             /* of the name that is looked at */
+    bool has_spread_key;           /* a key is in a spread database */
+    bool has_whole_key;            /* a key is in a whole database */
+    uint32_t filled_database;      /* the highest whole one that may get a new key, or 0 */
+    bool changes_database;         /* MOVE or COPY takes a key to another database */
+    bool has_waited;               /* it was admitted before, and is blocked since */
+    uint32_t names;                /* keys and sharded channels */
     struct span first_name;
     bool has_other_name; /* than the first */
     unsigned lacks;      /* enum privilege: a command that names slots does not have these */
@@ -88,6 +102,28 @@ struct inquiry {
     void *context;
 };
 
+/* Begins an inquiry about a command of the connection, in the connection's database. */
+static struct inquiry inquiry_of(const struct worker *worker, const struct connection *connection,
+                                 const struct queued_command *command) {
+    return (struct inquiry){
+        .worker = worker,
+        .connection = connection,
+        .command = command,
+        .cluster = worker->node->cluster,
+        .database = connection->database,
+    };
+}
+
+/* Whether the names that are looked at now are keys of a whole database. */
+static bool is_in_whole_database(const struct inquiry *inquiry) {
+    return inquiry->cluster != NULL && cluster_keeps_whole(inquiry->cluster, inquiry->database);
+}
+
+/* Whether the connection may name several slots of one shard in a request. */
+static bool may_cross_slots(const struct cluster *cluster, const struct connection *connection) {
+    return cluster->allows_cross_slot || connection_sees_one_server(connection);
+}
+
 static bool is_migrating(const struct cluster *cluster, uint16_t slot) {
     return cluster->map->slots[slot].migrating_to != MAP_NOBODY;
 }
@@ -103,7 +139,7 @@ static void count_key(struct inquiry *inquiry, struct span key) {
         return;
     }
     const struct store *store = keyspace_store(worker->node->keyspace, slot);
-    bool is_here = store_has(store, inquiry->connection->database, key, worker->now_ms);
+    bool is_here = store_has(store, inquiry->database, key, worker->now_ms);
     inquiry->keys.here += is_here;
     inquiry->keys.missing += !is_here;
 }
@@ -119,13 +155,8 @@ static void look_at_other_slot(struct inquiry *inquiry, uint16_t slot) {
         is_migrating(cluster, slot) || is_migrating(cluster, inquiry->slot);
 }
 
-/* Notes the slot of a key or channel; in the second pass, counts the key. */
-static void look_at_name(struct inquiry *inquiry, struct span name) {
-    if (inquiry->is_counting) {
-        count_key(inquiry, name);
-        return;
-    }
-    uint16_t slot = slot_of_key(name);
+/* Notes a name, and the slot whose owner has it. */
+static void look_at_slot(struct inquiry *inquiry, struct span name, uint16_t slot) {
     if (inquiry->visit != NULL) {
         inquiry->visit(inquiry->context, slot);
         return;
@@ -141,6 +172,33 @@ static void look_at_name(struct inquiry *inquiry, struct span name) {
     }
 }
 
+/* Notes that the request uses a whole database. Its keys never migrate, so none is counted. */
+static void look_at_anchor(struct inquiry *inquiry, struct span name) {
+    if (!inquiry->is_counting) {
+        inquiry->has_whole_key = true;
+        look_at_slot(inquiry, name, SLOT_ANCHOR);
+    }
+}
+
+/* Notes the slot that a key belongs to; in the second pass, counts the key. */
+static void look_at_key(struct inquiry *inquiry, struct span key) {
+    if (is_in_whole_database(inquiry)) {
+        look_at_anchor(inquiry, key);
+    } else if (inquiry->is_counting) {
+        count_key(inquiry, key);
+    } else {
+        inquiry->has_spread_key = true;
+        look_at_slot(inquiry, key, slot_of_key(key));
+    }
+}
+
+/* Notes that a command may add a key to the database. */
+static void note_filling(struct inquiry *inquiry, uint32_t database) {
+    if (cluster_keeps_whole(inquiry->cluster, database) && database > inquiry->filled_database) {
+        inquiry->filled_database = database;
+    }
+}
+
 /* Channels of sharded publish/subscribe have slots, too. */
 static void look_at_channels(struct inquiry *inquiry, const struct key_spec *spec,
                              const struct span *args, uint32_t args_count) {
@@ -149,7 +207,7 @@ static void look_at_channels(struct inquiry *inquiry, const struct key_spec *spe
     }
     uint32_t last = spec->last < 0 ? args_count - 1 : (uint32_t)(spec->begin + spec->last);
     for (uint32_t i = (uint32_t)spec->begin; i <= last && i < args_count; i++) {
-        look_at_name(inquiry, args[i]);
+        look_at_slot(inquiry, args[i], slot_of_key(args[i]));
     }
 }
 
@@ -164,12 +222,13 @@ static void look_at_cursor(struct inquiry *inquiry, struct span text) {
     if (inquiry->is_counting) {
         inquiry->keys.missing += cursor.is_at_importer;
     } else {
-        look_at_name(inquiry, text);
+        look_at_key(inquiry, text);
     }
 }
 
-static void look_at_command(struct inquiry *inquiry, const struct command *command,
-                            const struct span *args, uint32_t args_count) {
+/* Looks at the keys, channels or cursor in the arguments. */
+static void look_at_names(struct inquiry *inquiry, const struct command *command,
+                          const struct span *args, uint32_t args_count) {
     if ((command->keys[0].flags & KEY_NOT_KEY) != 0 && (command->flags & COMMAND_BY_CURSOR) != 0) {
         look_at_cursor(inquiry, args[1]);
         return;
@@ -186,7 +245,7 @@ static void look_at_command(struct inquiry *inquiry, const struct command *comma
         command_keys(command, args, args_count, indexes, count);
     }
     for (int i = 0; i < count; i++) {
-        look_at_name(inquiry, args[indexes[i]]);
+        look_at_key(inquiry, args[indexes[i]]);
     }
     if (UNLIKELY(indexes != at_once)) {
         memory_free(indexes);
@@ -196,7 +255,77 @@ static void look_at_command(struct inquiry *inquiry, const struct command *comma
 void cluster_each_slot(const struct queued_command *command,
                        void (*visit)(void *context, uint16_t slot), void *context) {
     struct inquiry inquiry = {.visit = visit, .context = context};
-    look_at_command(&inquiry, command->command->command, command->args, command->args_count);
+    look_at_names(&inquiry, command->command->command, command->args, command->args_count);
+}
+
+/* SWAPDB needs the anchor. With a spread database it needs all slots to be at rest on one shard. */
+static void look_at_swap(struct inquiry *inquiry, const uint32_t databases[2]) {
+    if (databases[0] == databases[1] || !connection_sees_all_databases(inquiry->connection)) {
+        return;
+    }
+    look_at_anchor(inquiry, span_of_string(""));
+    for (uint32_t i = 0; i < 2; i++) {
+        note_filling(inquiry, databases[i]);
+        inquiry->crosses_shards |= !cluster_keeps_whole(inquiry->cluster, databases[i]) &&
+                                   !map_rests_on_one_shard(inquiry->cluster->map);
+    }
+}
+
+/* MOVE and COPY have their first key in the client's database, and their last one in `target`. */
+static void look_at_transfer(struct inquiry *inquiry, const struct queued_command *queued,
+                             uint32_t target) {
+    const uint32_t source = inquiry->database;
+    look_at_key(inquiry, queued->args[1]);
+    inquiry->database = target;
+    look_at_key(inquiry, queued->args[queued->command->command->keys[1].flags == 0 ? 1 : 2]);
+    inquiry->database = source;
+    inquiry->changes_database |= target != source;
+    note_filling(inquiry, target);
+}
+
+/* Whether the command may add a key to an empty database. A blocking command needs a key that is
+ * there already. */
+static bool may_add_key(const struct worker *worker, const struct queued_command *queued) {
+    const unsigned flags = queued_command_flags(worker, queued);
+    const bool writes =
+        (flags & COMMAND_WRITE) != 0 || (queued->command->command->keys[0].flags & KEY_RW) != 0;
+    return writes && (flags & COMMAND_BLOCKING) == 0;
+}
+
+/* Looks at all that one command uses, in the inquiry's database and in those that it names. */
+static void look_at_command(struct inquiry *inquiry, const struct queued_command *queued) {
+    const struct command *command = queued->command->command;
+    uint32_t named[2];
+    const uint32_t named_count = databases_named(inquiry->connection, queued, named);
+    if (named_count == 2) {
+        look_at_swap(inquiry, named);
+        return;
+    }
+    if (named_count == 1 && !command->databases.is_selected) {
+        look_at_transfer(inquiry, queued, named[0]);
+        return;
+    }
+    const uint32_t names = inquiry->names;
+    look_at_names(inquiry, command, queued->args, queued->args_count);
+    if (!is_in_whole_database(inquiry)) {
+        return;
+    }
+    if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
+        look_at_anchor(inquiry, span_of_string(""));
+    }
+    if (inquiry->names != names && may_add_key(inquiry->worker, queued)) {
+        note_filling(inquiry, inquiry->database);
+    }
+}
+
+void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
+                              const struct queued_command *command,
+                              void (*visit)(void *context, uint16_t slot), void *context) {
+    struct inquiry inquiry = inquiry_of(connection->home, connection, command);
+    inquiry.database = database;
+    inquiry.visit = visit;
+    inquiry.context = context;
+    look_at_command(&inquiry, command);
 }
 
 static unsigned privileges_of(const struct command *command) {
@@ -220,14 +349,16 @@ static void look_at_all(struct inquiry *inquiry) {
     const struct queued_command *asked = inquiry->command;
     const struct command *command = asked->command->command;
     if ((command->rules & RULE_RUNS_QUEUE) == 0) {
-        look_at_command(inquiry, command, asked->args, asked->args_count);
+        look_at_command(inquiry, asked);
         return;
     }
     const struct transaction *transaction = inquiry->connection->transaction;
+    inquiry->database = inquiry->connection->database;
     for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
         const uint32_t names = inquiry->names;
-        look_at_command(inquiry, queued->command->command, queued->args, queued->args_count);
+        look_at_command(inquiry, queued);
+        inquiry->database = databases_behind(inquiry->connection, queued, inquiry->database);
         inquiry->lacks |= inquiry->names == names ? 0 : ~privileges_of(queued->command->command);
     }
 }
@@ -253,14 +384,15 @@ static bool is_moving(const struct inquiry *inquiry, const struct cluster *clust
     const bool may_find_strays =
         (inquiry->command->command->command->rules & RULE_MOVES_KEYS) != 0 &&
         map_slot_owner(cluster->map, inquiry->slot) != cluster->myself;
-    return (slot->migrating_to != MAP_NOBODY || slot->importer != MAP_NOBODY || may_find_strays) &&
+    return inquiry->has_spread_key &&
+           (slot->migrating_to != MAP_NOBODY || slot->importer != MAP_NOBODY || may_find_strays) &&
            !names_channels(inquiry) && !inquiry->crosses_slots;
 }
 
 /* Whether the request names slots that cannot be served together. MIGRATE always keeps to one
  * slot. */
 static bool crosses_too_much(const struct inquiry *inquiry, const struct cluster *cluster) {
-    bool is_allowed = cluster->allows_cross_slot &&
+    bool is_allowed = may_cross_slots(cluster, inquiry->connection) &&
                       (inquiry->command->command->command->rules & RULE_MOVES_KEYS) == 0;
     return inquiry->crosses_shards || (inquiry->crosses_slots && !is_allowed);
 }
@@ -299,9 +431,10 @@ static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *
                   ((command->command->rules & RULE_RUNS_QUEUE) != 0 &&
                    (transaction_flags(inquiry->worker, inquiry->connection) & COMMAND_WRITE) != 0),
         .is_sharded_pubsub = is_sharded_pubsub,
-        .is_migrate = has_privilege(inquiry, PRIVILEGE_MIGRATE),
-        .is_asking = (inquiry->connection->flags & CONNECTION_ASKING) != 0 ||
-                     has_privilege(inquiry, PRIVILEGE_IMPORT) || inquiry->has_waited,
+        .is_migrate = has_privilege(inquiry, PRIVILEGE_MIGRATE) && !inquiry->has_whole_key,
+        .is_asking = !inquiry->has_whole_key &&
+                     ((inquiry->connection->flags & CONNECTION_ASKING) != 0 ||
+                      has_privilege(inquiry, PRIVILEGE_IMPORT) || inquiry->has_waited),
         .client_is_readonly =
             (inquiry->connection->flags & CONNECTION_READONLY) != 0 && !inquiry->is_for_importer,
         .has_many_keys = inquiry->has_other_name,
@@ -358,6 +491,48 @@ static bool waits_for_holders(struct worker *worker, const struct inquiry *inqui
     return !read_leases_know_map(node);
 }
 
+/* ---- databases ---- */
+
+/* The error for a request whose slots cannot be served together. */
+static const char *crossing_error(const struct inquiry *inquiry) {
+    return inquiry->crosses_shards && connection_sees_one_server(inquiry->connection)
+               ? CLUSTER_CROSSES_SHARDS
+               : REDIRECT_CROSSSLOT;
+}
+
+/* Whether MOVE or COPY names another database for a slot that MIGRATE is carrying. The key could
+ * end up in a database that the moving tool has emptied already. */
+static bool transfers_while_moving(const struct inquiry *inquiry, const struct cluster *cluster) {
+    const struct map_slot *slot = &cluster->map->slots[inquiry->slot];
+    const bool is_ours = map_slot_owner(cluster->map, inquiry->slot) == cluster->myself;
+    return inquiry->changes_database && inquiry->has_spread_key &&
+           (is_ours ? slot->migrating_to != MAP_NOBODY || inquiry->has_migrating_slot
+                    : slot->importer == cluster->myself &&
+                          (inquiry->connection->flags & CONNECTION_ASKING) != 0);
+}
+
+/* Whether a request that this node serves may fill its whole databases now. */
+static enum databases_filling ask_to_fill(const struct inquiry *inquiry) {
+    struct cluster *cluster = inquiry->worker->node->cluster;
+    return LIKELY(inquiry->filled_database == 0) || inquiry->is_queued || !cluster->is_primary
+               ? DATABASES_MAY_FILL
+               : databases_ask_to_fill(cluster, inquiry->filled_database);
+}
+
+/* The last step of admission. Only the group can end a wait for the anchor. */
+static enum cluster_admission admit_filling(const struct inquiry *inquiry, struct buffer *error) {
+    const enum databases_filling filling = ask_to_fill(inquiry);
+    if (LIKELY(filling == DATABASES_MAY_FILL)) {
+        return CLUSTER_SERVED;
+    }
+    if (filling == DATABASES_MUST_WAIT && !inquiry->cluster->state.lacks_leader) {
+        return CLUSTER_HELD;
+    }
+    buffer_append_string(error,
+                         filling == DATABASES_MUST_WAIT ? ANCHOR_IS_LEAVING : ANCHOR_IS_MARKED);
+    return CLUSTER_REFUSED;
+}
+
 /* ---- requests ---- */
 
 enum cluster_admission cluster_admit(struct worker *worker, const struct connection *connection,
@@ -368,14 +543,14 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         .args = request_args(connection, request),
         .args_count = request->args_count,
     };
-    struct inquiry inquiry = {
-        .worker = worker,
-        .connection = connection,
-        .command = &command,
-        .is_queued = request_is_queued(connection, request),
-    };
-    if (LIKELY(request->first_key != 0) && request_has_one_key(request)) {
+    struct inquiry inquiry = inquiry_of(worker, connection, &command);
+    inquiry.is_queued = request_is_queued(connection, request);
+    if (inquiry.is_queued) {
+        inquiry.database = databases_of_queue(connection);
+    }
+    if (request_has_one_key(request) && !is_in_whole_database(&inquiry)) {
         inquiry.names = 1;
+        inquiry.has_spread_key = true;
         inquiry.slot = request->first_slot;
     } else {
         look_at_all(&inquiry);
@@ -386,7 +561,11 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
     /* As in Redis, that nobody serves the first key comes before what the others are. */
     if (crosses_too_much(&inquiry, cluster) &&
         map_slot_owner(cluster->map, inquiry.slot) != MAP_NOBODY) {
-        buffer_append_string(error, REDIRECT_CROSSSLOT);
+        buffer_append_string(error, crossing_error(&inquiry));
+        return CLUSTER_REFUSED;
+    }
+    if (UNLIKELY(transfers_while_moving(&inquiry, cluster))) {
+        buffer_append_string(error, MOVES_DURING_REHASHING);
         return CLUSTER_REFUSED;
     }
     if (UNLIKELY(is_for_owner(&inquiry, cluster))) {
@@ -403,7 +582,7 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         target = map_slot_owner(cluster->map, inquiry.slot);
     }
     if (LIKELY(kind == REDIRECT_NONE)) {
-        return CLUSTER_SERVED;
+        return admit_filling(&inquiry, error);
     }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
     redirect_format(&view, kind, inquiry.slot, target, error);
@@ -418,20 +597,25 @@ uint64_t cluster_stores_to_queue(const struct worker *worker, const struct conne
         .args = request_args(connection, request),
         .args_count = request->args_count,
     };
-    struct inquiry inquiry = {.worker = worker, .connection = connection, .command = &command};
+    struct inquiry inquiry = inquiry_of(worker, connection, &command);
+    inquiry.database = databases_of_queue(connection);
     look_at_all(&inquiry);
     return inquiry.names > 0 && is_moving(&inquiry, node->cluster)
                ? node_store_bit(node, inquiry.slot)
                : 0;
 }
 
-bool cluster_lost_watched_key(const struct worker *worker, const struct watched_key *watched) {
+bool cluster_lost_watched_key(const struct worker *worker, const struct connection *connection,
+                              const struct watched_key *watched) {
     const struct cluster *cluster = worker->node->cluster;
+    if (cluster_keeps_whole(cluster, watched->database)) {
+        return cluster->map->slots[SLOT_ANCHOR].owner != cluster->map->nodes[cluster->myself].shard;
+    }
     const struct map_slot *slot = &cluster->map->slots[watched->slot];
     if (slot_set_has(&cluster->hidden, watched->slot)) {
         return true;
     }
-    if (!cluster->allows_cross_slot || slot->importer == cluster->myself) {
+    if (!may_cross_slots(cluster, connection) || slot->importer == cluster->myself) {
         return false;
     }
     return slot->owner != cluster->map->nodes[cluster->myself].shard ||
@@ -444,6 +628,11 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct watched_
 
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
+
+/* The error for a key of another shard. A client that sees one server is told the remedy. */
+static const char *not_local_error(const struct connection *connection) {
+    return connection_sees_one_server(connection) ? CLUSTER_CROSSES_SHARDS : SCRIPT_IS_NOT_LOCAL;
+}
 
 bool cluster_moves_script(const struct connection *connection, uint16_t slot,
                           struct buffer *error) {
@@ -467,15 +656,16 @@ bool cluster_moves_script(const struct connection *connection, uint16_t slot,
 const char *cluster_refuses_script(struct worker *worker, const struct connection *connection,
                                    const struct queued_command *command, bool allows_cross_slot,
                                    int32_t *slot, struct buffer *text) {
-    struct inquiry inquiry = {.worker = worker, .connection = connection, .command = command};
+    struct inquiry inquiry = inquiry_of(worker, connection, command);
     look_at_all(&inquiry);
     if (inquiry.names == 0) {
         return NULL;
     }
     const struct cluster *cluster = worker->node->cluster;
     if (crosses_too_much(&inquiry, cluster)) {
-        if (cluster->allows_cross_slot) {
-            return SCRIPT_IS_NOT_LOCAL; /* Several slots are allowed, but not several shards. */
+        if (may_cross_slots(cluster, connection)) {
+            return not_local_error(
+                connection); /* Several slots are allowed, but not several shards. */
         }
         buffer_format(
             text,
@@ -483,6 +673,9 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
             command->command->full_name);
         buffer_append_byte(text, '\0');
         return text->bytes;
+    }
+    if (transfers_while_moving(&inquiry, cluster)) {
+        return MOVES_DURING_REHASHING;
     }
     uint16_t target = MAP_NOBODY;
     switch (is_for_owner(&inquiry, cluster) ? REDIRECT_NONE : decide(&inquiry, cluster, &target)) {
@@ -503,7 +696,11 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
         buffer_append_byte(text, '\0');
         return text->bytes;
     default:
-        return SCRIPT_IS_NOT_LOCAL;
+        return not_local_error(connection);
+    }
+    const enum databases_filling filling = ask_to_fill(&inquiry);
+    if (filling != DATABASES_MAY_FILL) {
+        return filling == DATABASES_MUST_WAIT ? ANCHOR_IS_LEAVING : ANCHOR_IS_MARKED;
     }
     /* The slot of the script's declared keys was admitted under the lease already. */
     if (*slot != inquiry.slot && needs_read_lease(&inquiry, cluster) &&
@@ -512,7 +709,7 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     }
     bool is_another = *slot >= 0 && *slot != inquiry.slot;
     *slot = inquiry.slot;
-    bool may_cross = allows_cross_slot || cluster->allows_cross_slot;
+    bool may_cross = allows_cross_slot || may_cross_slots(cluster, connection);
     return is_another && !may_cross ? SCRIPT_CROSSES_SLOTS : NULL;
 }
 
@@ -531,16 +728,13 @@ bool cluster_sends_after_key(const struct cluster *cluster, bool is_tls, uint16_
 
 /* Ends the wait of a blocked command with the error that a new request would get, if any. */
 static void redirect_blocked(const struct cluster *cluster, struct connection *connection) {
-    struct inquiry inquiry = {
-        .worker = connection->home,
-        .connection = connection,
-        .command = &connection->blocked->command,
-        .has_waited = true,
-    };
+    struct inquiry inquiry =
+        inquiry_of(connection->home, connection, &connection->blocked->command);
+    inquiry.has_waited = true;
     uint16_t target = MAP_NOBODY;
     look_at_all(&inquiry);
     if (inquiry.crosses_shards) {
-        blocking_end(connection, REDIRECT_CROSSSLOT);
+        blocking_end(connection, crossing_error(&inquiry));
         return;
     }
     enum redirect_kind kind =

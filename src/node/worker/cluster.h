@@ -10,6 +10,7 @@
 #include "base/io/machine_clock.h"
 #include "core/cluster/map/redirect.h"
 #include "core/execute/transaction.h"
+#include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/slots/slot_holds.h"
 #include "node/worker/slots/slot_notices.h"
@@ -18,14 +19,16 @@
 struct read_leases;
 
 struct cluster {
-    struct map *map;       /* borrowed */
-    uint16_t myself;       /* in it */
-    bool is_primary;       /* of its shard, as the map has it */
-    uint32_t quorum;       /* of the cluster's promise: replies wait for so many members at least */
+    struct map *map; /* borrowed */
+    uint16_t myself; /* in it */
+    bool is_primary; /* of its shard, as the map has it */
+    uint32_t quorum; /* of the cluster's promise: replies wait for so many members at least */
     uint32_t spread_databases; /* cluster-databases. Each other database lies whole on one shard */
-    struct slot_set plain; /* slots that it serves to anybody while state.is_ok: see
+    uint32_t plain_databases;  /* whole databases below this number are served like plain slots */
+    struct anchor anchor;
+    struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see
                               cluster_serves() */
-    struct slot_set whole; /* slots of its shard that are not on their way: keyspace.h */
+    struct slot_set whole;  /* slots of its shard that are not on their way: keyspace.h */
     struct slot_set hidden; /* slots of other shards of which a move may have left keys here ... */
     struct slot_set stale;  /* ... and those of them that no move is bringing: moved_slots.h */
     uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
@@ -112,9 +115,13 @@ static inline struct map_view cluster_view(const struct cluster *cluster,
 
 /* The common case, at little cost: one key, in a slot that is this node's and stays here. False:
  * cluster_admit() tells. */
-static inline bool cluster_serves(const struct cluster *cluster, const struct request *request) {
+static inline bool cluster_serves(const struct cluster *cluster,
+                                  const struct connection *connection,
+                                  const struct request *request) {
     return request_has_one_key(request) && cluster->state.is_ok &&
-           slot_set_has(&cluster->plain, request->first_slot);
+           (UNLIKELY(cluster_keeps_whole(cluster, connection->database))
+                ? connection->database < cluster->plain_databases
+                : slot_set_has(&cluster->plain, request->first_slot));
 }
 
 /* Whether requests for some slot are held or slowed. NULL, for no cluster, is allowed. */
@@ -126,11 +133,23 @@ static inline bool cluster_holds_slots(const struct cluster *cluster) {
 void cluster_each_slot(const struct queued_command *command,
                        void (*visit)(void *context, uint16_t slot), void *context);
 
+/* Calls `visit` with each slot whose owner the command needs, if the connection runs it in that
+ * database: cluster_owning_slot(). It follows MOVE, COPY and SWAPDB to their other database. A
+ * script in a whole database needs SLOT_ANCHOR, also without keys. */
+void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
+                              const struct queued_command *command,
+                              void (*visit)(void *context, uint16_t slot), void *context);
+
+/* For a client that sees one server, and names keys of several shards. */
+#define CLUSTER_CROSSES_SHARDS                                                                     \
+    "CROSSSLOT Keys in request belong to different shards. Give them a common hash tag, or keep "  \
+    "them in a whole database"
+
 enum cluster_admission {
     CLUSTER_SERVED,           /* here, or it has no keys */
     CLUSTER_REFUSED,          /* the error is appended */
     CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
-    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
+    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves, or the map does not allow its write to a whole database yet */
 };
 
 /* The request of a connection, whose arguments fit. If the answer depends on a store that the
@@ -141,10 +160,11 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
  * keys decide whether the client is to go elsewhere. */
 uint64_t cluster_stores_to_queue(const struct worker *worker, const struct connection *connection,
                                  const struct request *request);
-/* With cluster-allow-cross-slot, EXEC need not name the slot of a watched key. Returns true if
+/* If it may cross slots, EXEC need not name the slot of a watched key. Returns true if
  * another node may have changed the key since: its slot has left this shard, or the key is missing
  * here while its slot is migrating. The worker has locked the key's store. */
-bool cluster_lost_watched_key(const struct worker *worker, const struct watched_key *watched);
+bool cluster_lost_watched_key(const struct worker *worker, const struct connection *connection,
+                              const struct watched_key *watched);
 /* On a replica: true if another node serves writes to the slot. Then the error is appended. */
 bool cluster_moves_script(const struct connection *connection, uint16_t slot, struct buffer *error);
 /* Why a script may not call the command, with these keys, in a cluster; or NULL. *slot: that of its

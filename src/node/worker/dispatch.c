@@ -35,6 +35,7 @@ call_of(struct worker *worker, struct connection *connection,
         .now_ms = worker->now_ms,
         .no_touch = (connection->flags & CONNECTION_NO_TOUCH) != 0,
         .is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0,
+        .sees_all_databases = connection_sees_all_databases(connection),
         .keeps_expired = worker_keeps_expired(worker, command->command->command),
         .reader = tracking_reader(connection, command->command->command),
     };

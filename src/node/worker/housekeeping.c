@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
+#include "node/worker/databases.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
@@ -142,6 +143,9 @@ void housekeeping_tick(struct worker *worker) {
     hot_keys_cron(worker);
     rest(worker);
     publish_counters(worker);
+    if (worker->node->cluster != NULL) {
+        databases_look(worker);
+    }
     if (worker->index == 0) {
         if (worker->node->measure_memory != NULL) {
             worker->node->measure_memory(worker->node);

@@ -98,7 +98,7 @@ static bool plan(const struct worker *worker, const struct connection *connectio
     const struct command *command = request->command->command;
     const struct span *args = request_args(connection, request);
     if (UNLIKELY(request_is_queued(connection, request))) {
-        if (node->cluster != NULL && !cluster_serves(node->cluster, request)) {
+        if (node->cluster != NULL && !cluster_serves(node->cluster, connection, request)) {
             route->stores = cluster_stores_to_queue(worker, connection, request);
         }
     } else if (UNLIKELY((command->flags & COMMAND_ALL_WORKERS) != 0)) {

@@ -21,6 +21,7 @@ static bool follows_key(const struct worker *worker, struct waiter *waiter,
     bool follows = key->place.minds_removal && node->cluster != NULL &&
                    !store_has(keyspace_store(node->keyspace, key->slot), waiter->database, name,
                               worker->now_ms) &&
+                   !cluster_keeps_whole(node->cluster, waiter->database) &&
                    cluster_sends_after_key(node->cluster, waiter->is_tls, key->slot, &error);
     if (follows) {
         buffer_append_byte(&error, '\0');
@@ -161,7 +162,7 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
         if (!is_ready_for(key, entry)) {
             continue;
         }
-        if (UNLIKELY(!admission_may_serve(worker, &waiter->blocked.command))) {
+        if (UNLIKELY(!admission_may_serve(worker, waiter->database, &waiter->blocked.command))) {
             owner->has_passed_over = true;
             continue;
         }

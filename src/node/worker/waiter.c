@@ -155,7 +155,8 @@ static void note_answer(struct connection *connection, const struct waiter *wait
         connection->flags |= CONNECTION_SHOWS_DATA;
     }
     if (cluster != NULL && cluster_reads_under_lease(cluster)) {
-        quorum_gate_note_leased(connection, waiter->keys[0].slot);
+        quorum_gate_note_leased(
+            connection, cluster_owning_slot(cluster, waiter->database, waiter->keys[0].slot));
         connection->flags |= CONNECTION_FOLLOWS;
     }
     if (cluster != NULL && cluster->is_primary && !waiter->has_lease) {

@@ -138,6 +138,10 @@ struct map {
     /* Slots for which a move has begun since they were last assigned or imported by hand. Keys of
      * such a slot in another shard than its owner are a copy that a move has left. */
     struct slot_set moved;
+    /* map_databases.h */
+    uint32_t spread_databases; /* cluster-databases */
+    uint32_t used_databases;   /* each node must have so many */
+    bool is_anchored;          /* whole databases have keys, so SLOT_ANCHOR stays with its owner */
     struct map_lookup lookup;
     struct map_slot slots[SLOTS];
 };

@@ -211,8 +211,12 @@ static bool parse_database(struct call *call, uint32_t i, uint32_t *database) {
         return false;
     }
     const struct keyspace *keyspace = call->environment->keyspace;
-    if (number < 0 || number >= (keyspace->has_one_database ? 1 : keyspace->database_count)) {
+    if (number < 0 || number >= keyspace->database_count) {
         reply_error(call->reply, "ERR DB index is out of range");
+        return false;
+    }
+    if (keyspace_keeps_whole(keyspace, (uint32_t)number) && !call->sees_all_databases) {
+        reply_error(call->reply, KEYSPACE_WHOLE_REFUSAL);
         return false;
     }
     *database = (uint32_t)number;
@@ -280,6 +284,20 @@ static void copy(struct call *call) {
     reply_integer(call->reply, copy_key(call, &options));
 }
 
+/* Moves a key between a spread and a whole database by one effect in each. A move of the key's slot
+ * carries only the effect in the spread database. */
+static void move_by_copy(struct call *call, struct place *source, struct place *target) {
+    const struct entry *entry = place_entry(source);
+    const uint32_t access = entry_access(entry);
+    const uint32_t before = enter_database(call, target->database);
+    carry(call, &(struct carriage){.entry = entry, .source = source, .target = target});
+    call->database = before;
+    entry_set_access(place_entry(target), access);
+    call_emit(call, source,
+              &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_MOVE_FROM_ID});
+    call->changes = 1;
+}
+
 /* Answers whether the key is in the other database now. */
 static bool move_key(struct call *call, uint32_t database) {
     struct place source;
@@ -293,24 +311,25 @@ static bool move_key(struct call *call, uint32_t database) {
     if (!is_free) {
         return false;
     }
-    notify_in(call, database, EVENT_NEW_ID, call->args[1]);
-    call_emit(call, &source,
-              &(struct effect){
-                  .kind = EFFECT_KEY_MOVE,
-                  .event = EVENT_MOVE_FROM_ID,
-                  .field = call->args[1],
-                  .number = database,
-              });
+    const struct keyspace *keyspace = call->environment->keyspace;
+    if (keyspace_keeps_whole(keyspace, database) != keyspace_keeps_whole(keyspace, before)) {
+        move_by_copy(call, &source, &target);
+    } else {
+        notify_in(call, database, EVENT_NEW_ID, call->args[1]);
+        call_emit(call, &source,
+                  &(struct effect){
+                      .kind = EFFECT_KEY_MOVE,
+                      .event = EVENT_MOVE_FROM_ID,
+                      .field = call->args[1],
+                      .number = database,
+                  });
+    }
     notify_in(call, database, EVENT_MOVE_TO_ID, call->args[1]);
     return true;
 }
 
 static void move(struct call *call) {
     uint32_t database;
-    if (call->environment->keyspace->has_one_database) {
-        reply_error(call->reply, "ERR MOVE is not allowed in cluster mode");
-        return;
-    }
     if (!parse_database(call, 2, &database)) {
         return;
     }

@@ -133,7 +133,7 @@ static bool wants_more(const struct walk *walk) {
 /* The part of walk_on() in the store of the walk's slot. */
 static void walk_in_store(struct walk *walk, const struct call *call) {
     const struct store *store = call_store(call, (uint16_t)walk->slot);
-    if (walk->position == 0 || store_hides(store, walk->slot)) {
+    if (walk->position == 0 || store_hides(store, call->database, walk->slot)) {
         walk->position = 0;
         enter_slot(walk, store, call->database, walk->slot);
     }

@@ -43,16 +43,37 @@ static uint32_t option_words(struct span option) {
     return span_is(option, "by") || span_is(option, "get") || span_is(option, "store") ? 2 : 1;
 }
 
-/* In a cluster a pattern must stay in the slot of the sorted key. A user with patterns must have
+/* Whether this node has all keys that the pattern can name. For a client of the cluster's own port
+ * they must be in the slot of the sorted key. */
+static bool is_in_reach(const struct call *call, const struct sort_pattern *pattern) {
+    const struct keyspace *keyspace = call->environment->keyspace;
+    if (keyspace->spread_databases == 0 || !pattern->has_star ||
+        keyspace_keeps_whole(keyspace, call->database)) {
+        return true;
+    }
+    uint16_t slot;
+    const bool has_slot = sort_pattern_find_slot(pattern, &slot);
+    if (has_slot && slot == slot_of_key(call->args[1])) {
+        return true;
+    }
+    return call->sees_all_databases &&
+           (has_slot ? slot_set_has(keyspace->whole_slots, slot)
+                     : slot_set_next_missing(keyspace->whole_slots, 0) == SLOTS);
+}
+
+/* In a cluster a pattern must stay on this node. A user with patterns must have
  * the right to read all keys. False: the reply says which rule is broken. */
 static bool allow_pattern(struct call *call, const struct sort_pattern *pattern,
                           const char *option) {
-    if (call->environment->keyspace->has_one_database &&
-        !sort_pattern_stays_in_slot(pattern, slot_of_key(call->args[1]))) {
-        reply_error_format(call->reply,
-                           "ERR %s option of SORT denied in Cluster mode when keys formed by the "
-                           "pattern may be in different slots.",
-                           option);
+    if (!is_in_reach(call, pattern)) {
+        reply_error_format(
+            call->reply,
+            call->sees_all_databases
+                ? "CROSSSLOT The %s pattern of SORT may name keys of other shards. Give it the "
+                  "hash tag of the sorted key, or use a whole database"
+                : "ERR %s option of SORT denied in Cluster mode when keys formed by the "
+                  "pattern may be in different slots.",
+            option);
         return false;
     }
     if (call->is_confined) {

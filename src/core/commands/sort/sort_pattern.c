@@ -31,15 +31,13 @@ struct sort_pattern sort_pattern_parse(struct span text) {
     return pattern;
 }
 
-bool sort_pattern_stays_in_slot(const struct sort_pattern *pattern, uint16_t slot) {
-    if (!pattern->has_star) {
-        return true;
-    }
+bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot) {
     struct span start = pattern->before;
     const char *open = memchr(start.bytes, '{', start.length);
     const char *close =
         open == NULL ? NULL : memchr(open, '}', start.length - (size_t)(open - start.bytes));
-    return close != NULL && close != open + 1 && slot_of_key(start) == slot;
+    *slot = slot_of_key(start);
+    return close != NULL && close != open + 1;
 }
 
 bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *pattern,

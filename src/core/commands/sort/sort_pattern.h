@@ -22,9 +22,9 @@ struct sort_pattern {
 /* The pattern refers to the text. */
 struct sort_pattern sort_pattern_parse(struct span text);
 
-/* Whether all keys that the pattern can name are in this slot: a whole hash tag of the slot stands
- * before the star. */
-bool sort_pattern_stays_in_slot(const struct sort_pattern *pattern, uint16_t slot);
+/* Whether all keys that a pattern with a star can name are in one slot, and which: a whole hash tag
+ * stands before the star. */
+bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot);
 
 /* For any number of reads; the key is freed by who made it. */
 struct sort_reading {

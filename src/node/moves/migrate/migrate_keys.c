@@ -120,8 +120,9 @@ static void collect_one(void *element, void *context) {
 static enum migrate_result collect(struct migrate_job *job, struct worker *worker) {
     const struct store *store = keyspace_store(job->migrate->node->keyspace, job->slot);
     /* A move may have begun to bring the slot back. */
-    const struct table *table =
-        store_hides(store, job->slot) ? NULL : store_table(store, job->plan.database, job->slot);
+    const struct table *table = store_hides(store, job->plan.database, job->slot)
+                                    ? NULL
+                                    : store_table(store, job->plan.database, job->slot);
     job->is_collected |= table == NULL;
     struct collection collection = {.keys = NULL};
     uint64_t from = job->collected;

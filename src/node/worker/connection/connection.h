@@ -238,8 +238,9 @@ struct connection {
     char *name;         /* CLIENT SETNAME, or NULL */
     char *library_name; /* CLIENT SETINFO, or NULL */
     char *library_version;
-    bool follows_redirects; /* CLIENT CAPA redirect: redirection.h */
-    bool is_in_maintenance; /* it was told of a begin, and not yet of the end: maintenance.h */
+    bool asks_for_databases; /* CLIENT CAPA databases */
+    bool follows_redirects;  /* CLIENT CAPA redirect: redirection.h */
+    bool is_in_maintenance;  /* it was told of a begin, and not yet of the end: maintenance.h */
     enum maintenance_wish maintenance;
     int64_t created_ms; /* steady_ms of the worker, as the next one */
     int64_t last_active_ms;
@@ -328,6 +329,12 @@ static inline struct span *request_args(const struct connection *connection,
  * keys of several slots in one request. */
 static inline bool connection_sees_one_server(const struct connection *connection) {
     return connection->face == FACE_STANDALONE || connection->face == FACE_TUNNEL;
+}
+
+/* Whether the client may name the databases that a cluster keeps whole. Tools ask for this at the
+ * cluster's own port. */
+static inline bool connection_sees_all_databases(const struct connection *connection) {
+    return connection_sees_one_server(connection) || connection->asks_for_databases;
 }
 
 static inline bool connection_in_multi(const struct connection *connection) {

@@ -174,6 +174,7 @@ static void no_touch_command(struct session *session) {
 static void capa_command(struct session *session) {
     for (uint32_t i = 2; i < session->args_count; i++) {
         session->connection->follows_redirects |= span_is(session->args[i], "redirect");
+        session->connection->asks_for_databases |= span_is(session->args[i], "databases");
     }
     reply_ok(session->reply);
 }

@@ -52,12 +52,14 @@ static void select_command(struct session *session) {
                                     "2147483647");
         return;
     }
-    if (session_node(session)->keyspace->has_one_database && database != 0) {
-        reply_error(session->reply, "ERR SELECT is not allowed in cluster mode");
+    const struct keyspace *keyspace = session_node(session)->keyspace;
+    if (database < 0 || database >= keyspace->database_count) {
+        reply_error(session->reply, "ERR DB index is out of range");
         return;
     }
-    if (database < 0 || database >= session_node(session)->keyspace->database_count) {
-        reply_error(session->reply, "ERR DB index is out of range");
+    if (keyspace_keeps_whole(keyspace, (uint32_t)database) &&
+        !connection_sees_all_databases(session->connection)) {
+        reply_error(session->reply, KEYSPACE_WHOLE_REFUSAL);
         return;
     }
     session->connection->database = (uint32_t)database;

@@ -161,7 +161,8 @@ bool transaction_has_lost(const struct worker *worker, const struct connection *
     for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
         const struct watched_key *watched = &transaction->watched[i];
         if (watch_is_broken(worker->node, watched, worker->now_ms) ||
-            (worker->node->cluster != NULL && cluster_lost_watched_key(worker, watched))) {
+            (worker->node->cluster != NULL &&
+             cluster_lost_watched_key(worker, connection, watched))) {
             return true;
         }
     }

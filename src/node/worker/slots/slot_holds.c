@@ -40,11 +40,12 @@ static void look_at_slot(void *context, uint16_t slot) {
     search->has_names = true;
 }
 
-/* Returns the strongest hold that applies to the command. */
-static uint8_t hold_of(const struct worker *worker, const struct queued_command *queued) {
+/* Returns the strongest hold that applies to the command, if it runs in that database. */
+static uint8_t hold_of(const struct worker *worker, const struct connection *connection,
+                       uint32_t database, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
     struct search search = {.holds = &worker->node->cluster->holds};
-    cluster_each_slot(queued, look_at_slot, &search);
+    cluster_each_owning_slot(connection, database, queued, look_at_slot, &search);
     unsigned flags = queued_command_flags(worker, queued);
     bool writes = (flags & COMMAND_WRITE) != 0 || (command->keys[0].flags & KEY_RW) != 0;
     if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
@@ -52,18 +53,28 @@ static uint8_t hold_of(const struct worker *worker, const struct queued_command 
                                   : stronger(search.strongest, search.holds->strongest_owned);
     } else if (!search.has_names && writes) {
         search.strongest = search.holds->strongest;
+    } else if (command->reads_any_key != NULL && search.holds->strongest_owned == SLOT_HOLD_ALL &&
+               connection_sees_all_databases(connection)) {
+        search.strongest = SLOT_HOLD_ALL; /* SORT's patterns may name a slot that is in doubt. */
     }
     return writes || search.strongest == SLOT_HOLD_ALL ? search.strongest : SLOT_HOLD_NONE;
 }
 
 /* The same for EXEC. A watched key counts as a read: its slot's new owner may have changed it. */
-static uint8_t hold_of_queue(const struct worker *worker, const struct transaction *transaction) {
+static uint8_t hold_of_queue(const struct worker *worker, const struct connection *connection) {
+    const struct cluster *cluster = worker->node->cluster;
+    const struct transaction *transaction = connection->transaction;
+    uint32_t database = connection->database;
     uint8_t strongest = SLOT_HOLD_NONE;
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        strongest = stronger(strongest, hold_of(worker, &transaction->commands[i]));
+        const struct queued_command *queued = &transaction->commands[i];
+        strongest = stronger(strongest, hold_of(worker, connection, database, queued));
+        database = databases_behind(connection, queued, database);
     }
     for (uint32_t i = 0; i < transaction->watched_count; i++) {
-        if (worker->node->cluster->holds.levels[transaction->watched[i].slot] == SLOT_HOLD_ALL) {
+        const struct watched_key *watched = &transaction->watched[i];
+        const uint16_t slot = cluster_owning_slot(cluster, watched->database, watched->slot);
+        if (cluster->holds.levels[slot] == SLOT_HOLD_ALL) {
             return SLOT_HOLD_ALL;
         }
     }
@@ -98,14 +109,24 @@ bool slot_holds_delay(struct worker *worker, const struct connection *connection
     };
     bool runs_queue = (request->command->command->rules & RULE_RUNS_QUEUE) != 0 &&
                       connection_in_multi(connection);
-    uint8_t level =
-        runs_queue ? hold_of_queue(worker, connection->transaction) : hold_of(worker, &command);
     if (request_is_queued(connection, request)) {
-        return level == SLOT_HOLD_ALL; /* Only the owner is in doubt: EXEC waits for the rest. */
+        /* A queued command waits only while the owner is in doubt. EXEC checks the weaker holds. */
+        return hold_of(worker, connection, databases_of_queue(connection), &command) ==
+               SLOT_HOLD_ALL;
     }
+    uint8_t level = runs_queue ? hold_of_queue(worker, connection)
+                               : hold_of(worker, connection, connection->database, &command);
     return level == SLOT_HOLD_SLOW ? !open_window(worker) : level != SLOT_HOLD_NONE;
 }
 
-bool slot_holds_keep_blocked(const struct worker *worker, const struct queued_command *command) {
-    return hold_of(worker, command) >= SLOT_HOLD_WRITES;
+bool slot_holds_keep_blocked(const struct worker *worker, uint32_t database,
+                             const struct queued_command *command) {
+    const struct cluster *cluster = worker->node->cluster;
+    if (cluster_keeps_whole(cluster, database)) {
+        return false; /* The key is ready, so the anchor is not being handed over. */
+    }
+    struct search search = {.holds = &cluster->holds};
+    cluster_each_slot(command, look_at_slot, &search);
+    const bool writes = (command->command->command->flags & COMMAND_WRITE) != 0;
+    return search.strongest >= (writes ? SLOT_HOLD_WRITES : SLOT_HOLD_ALL);
 }

@@ -10,6 +10,8 @@
  * that may write. A script that only reads may use keys that it does not declare, so it counts as a
  * read of every slot that this node owns.
  *
+ * Only a hold of SLOT_ANCHOR applies to the keys of whole databases.
+ *
  * Keys still expire and are evicted. The target expires its copy at the same moment, and a key that
  * outlives its eviction harms nobody.
  *
@@ -44,6 +46,7 @@ void slot_holds_set(struct node *node, const struct slot_set *slots, enum slot_h
 bool slot_holds_delay(struct worker *worker, const struct connection *connection,
                       const struct request *request);
 /* Whether a blocked command must stay blocked although its key is ready. */
-bool slot_holds_keep_blocked(const struct worker *worker, const struct queued_command *command);
+bool slot_holds_keep_blocked(const struct worker *worker, uint32_t database,
+                             const struct queued_command *command);
 
 #endif

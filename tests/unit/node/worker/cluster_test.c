@@ -246,8 +246,8 @@ START_TEST(blocked_commands_of_a_former_primary_are_sent_to_its_successor) {
     workers_settle(workers);
     peer_expect(&taker, "");
     node_state_writable(&workers->node)->is_replica = true;
-    ck_assert(!admission_may_serve(workers_at(workers, 0), &taker.connection->blocked->command));
-    ck_assert(admission_may_serve(workers_at(workers, 0), &reader.connection->blocked->command));
+    ck_assert(!admission_may_serve(workers_at(workers, 0), 0, &taker.connection->blocked->command));
+    ck_assert(admission_may_serve(workers_at(workers, 0), 0, &reader.connection->blocked->command));
     node_state_writable(&workers->node)->is_replica = false;
     show_successor('a');
     peer_expect(&taker, MOVED_TO_C "+PONG\r\n");

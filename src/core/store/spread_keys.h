@@ -1,0 +1,27 @@
+/* Spread keys: the keys that belong to the owner of their slot in a cluster, and move with it.
+ *
+ *   database   0 ... spread_databases - 1 | spread_databases ... database_count - 1
+ *              spread over the slots      | whole, at the owner of SLOT_ANCHOR
+ *
+ * A key of a whole database is stored under its own slot, too. So a slot's tables can belong to
+ * different shards. Without a cluster all databases count as spread.
+ *
+ * Thread: the store's.
+ */
+#ifndef TARN_STORE_SPREAD_KEYS_H
+#define TARN_STORE_SPREAD_KEYS_H
+
+#include "core/store/store.h"
+
+/* Returns the number of the slot's keys in all spread databases, hidden or not. */
+uint64_t store_spread_keys(const struct store *store, uint16_t slot);
+/* Returns the first spread database that has keys in the slot, or store.spread_databases. */
+uint32_t store_first_spread_database(const struct store *store, uint16_t slot);
+/* Returns the number of the store's keys in all whole databases. */
+uint64_t store_whole_keys(const struct store *store);
+
+/* Returns the memory of the slot's spread keys. Memory is counted per slot (slot_memory.h). So if
+ * the slot has keys of whole databases, too, the result is the spread keys' share by number. */
+uint64_t store_spread_bytes(struct store *store, uint16_t slot);
+
+#endif
