@@ -315,27 +315,6 @@ START_TEST(a_node_that_has_stood_alone_serves_its_keys_in_a_cluster) {
 }
 END_TEST
 
-START_TEST(keys_that_a_cluster_could_not_show_keep_a_node_from_starting) {
-    struct server server = server_start(ALONE, server_worker_options[_i], NULL);
-    redisContext *client = server_connect(&server);
-    EXPECT(client, "+OK", "SELECT 3");
-    EXPECT(client, "+OK", "SET key 1");
-    redisFree(client);
-    server_kill(&server);
-    char port[8];
-    snprintf(port, sizeof(port), "%d", server.port);
-    struct process_end end = process_run("--port", port, "--dir", server.folder,
-                                         "--cluster-enabled", "yes", "--appendonly", "yes", NULL);
-    process_expect(&end, EX_CONFIG, "You can't have keys in a DB different than DB 0");
-    server_restart(&server, ALONE, server_worker_options[_i], NULL);
-    client = server_connect(&server);
-    EXPECT(client, "+OK", "SELECT 3");
-    EXPECT(client, "1", "GET key");
-    redisFree(client);
-    server_stop(&server);
-}
-END_TEST
-
 int main(void) {
     const TTest *tests[] = {
         what_was_acknowledged_of_the_map_outlives_a_crash,
@@ -350,7 +329,6 @@ int main(void) {
         a_shard_has_an_id_that_its_nodes_tell,
         a_replica_without_failover_is_shown_as_such,
         a_node_that_has_stood_alone_serves_its_keys_in_a_cluster,
-        keys_that_a_cluster_could_not_show_keep_a_node_from_starting,
     };
     return unit_run(server_suite("cluster", tests, UNIT_COUNT(tests)));
 }

@@ -69,7 +69,7 @@ START_TEST(later_options_and_values_can_be_set_and_read) {
     }
     expect_setting(client, (const char *const[]){"masterauth", "secret"});
     expect_setting(client, (const char *const[]){"databases", "65536"});
-    expect_setting(client, (const char *const[]){"cluster-databases", "1"});
+    expect_setting(client, (const char *const[]){"cluster-databases", "16"});
     EXPECT_PART(client, "must be one of the following", "CONFIG SET log-format xml");
     server_expect_log(&server, "'databases' is lowered to the maximum");
     ck_assert_uint_eq(count_in_log(&server, "'repl-diskless-load' has no meaning"), 1);

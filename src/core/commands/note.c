@@ -74,6 +74,17 @@ static bool take_change(struct span *rest, struct note_change *change) {
            varint_read_span(rest, &change->name) && varint_read_span(rest, &change->user);
 }
 
+/* Reads the numbers of spread databases. Without them both are 1. */
+static bool take_spread(struct span *rest, struct note *note) {
+    uint64_t before = 1;
+    uint64_t after = 1;
+    const bool is_read =
+        rest->length == 0 || (varint_read(rest, &before) && varint_read(rest, &after));
+    note->spread = (uint32_t)before;
+    note->spread_after = (uint32_t)after;
+    return is_read && before <= STORE_DATABASES_MAX && after <= STORE_DATABASES_MAX;
+}
+
 bool note_read(const struct effect *effect, struct note *note) {
     if (!note_is(effect) || effect->value.length == 0) {
         return false;
@@ -89,7 +100,7 @@ bool note_read(const struct effect *effect, struct note *note) {
     }
     *note = (struct note){.kind = NOTE_SLOTS};
     if (effect->value.bytes[0] != NOTE_SLOTS || !take_set(&rest, &note->slots) ||
-        !take_set(&rest, &note->slots_after)) {
+        !take_set(&rest, &note->slots_after) || !take_spread(&rest, note)) {
         return false;
     }
     flip_slots(&note->slots_after, &note->slots);
@@ -148,6 +159,10 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         flip_slots(&difference, &note->slots);
         put_set(room, &note->slots);
         put_set(room, &difference);
+        if (note->spread > 1 || note->spread_after > 1) {
+            varint_append(room, note->spread);
+            varint_append(room, note->spread_after);
+        }
     }
     return effect_of(buffer_span(room));
 }
@@ -214,6 +229,9 @@ void note_append_fields(struct buffer *text, const struct note *note) {
     if (note->kind == NOTE_SLOTS) {
         append_set(text, "slots", &note->slots);
         append_set(text, "slots_after", &note->slots_after);
+        if (note->spread > 1 || note->spread_after > 1) {
+            buffer_format(text, " spread=%u spread_after=%u", note->spread, note->spread_after);
+        }
         return;
     }
     append_text(text, "command", note->change.command);

@@ -12,7 +12,8 @@
  *
  *   KIND     BEHIND THE FIRST BYTE
  *   change   keys, then the texts command, arguments, client, name and user
- *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it
+ *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
+ *            unless both are 1, then the numbers `spread` and `spread_after`
  *   padding  zeros
  *
  * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
@@ -50,6 +51,8 @@ struct note {
     struct note_change change;
     struct slot_set slots;
     struct slot_set slots_after; /* that the writer had from this note on: for its successor */
+    uint32_t spread;             /* cluster-databases, like `slots`; 0 counts as 1 */
+    uint32_t spread_after;
 };
 
 /* Whether the effect is a note of any kind. */

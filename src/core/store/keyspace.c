@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 
 struct keyspace *keyspace_new(const struct store_options *options, uint32_t store_count,
@@ -50,6 +51,18 @@ uint64_t keyspace_whole_keys(const struct keyspace *keyspace) {
         keys += store_whole_keys(keyspace->stores[i]);
     }
     return keys;
+}
+
+uint64_t keyspace_owned_bytes(const struct keyspace *keyspace, uint16_t slot) {
+    uint64_t bytes = store_spread_bytes(keyspace_store(keyspace, slot), slot);
+    if (slot != SLOT_ANCHOR || keyspace_whole_keys(keyspace) == 0) {
+        return bytes;
+    }
+    for (uint16_t i = 0; i < SLOTS; i++) {
+        struct store *store = keyspace_store(keyspace, i);
+        bytes += store_slot_bytes(store, i) - store_spread_bytes(store, i);
+    }
+    return bytes;
 }
 
 uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database) {

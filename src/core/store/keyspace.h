@@ -57,6 +57,9 @@ uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database);
 uint64_t keyspace_visible_keys(const struct keyspace *keyspace, uint32_t database);
 /* Of all databases that a cluster keeps whole. */
 uint64_t keyspace_whole_keys(const struct keyspace *keyspace);
+/* The memory that belongs to the owner of a slot: that of its spread keys, and for SLOT_ANCHOR also
+ * that of all whole databases. An estimate (spread_keys.h); the stores count their slots. */
+uint64_t keyspace_owned_bytes(const struct keyspace *keyspace, uint16_t slot);
 uint64_t keyspace_volatile_keys(const struct keyspace *keyspace, uint32_t database);
 
 #endif

@@ -164,8 +164,10 @@ static size_t growth_bytes(struct difference *difference) {
 
 static enum difference_permit ask(struct difference *difference, size_t growth) {
     const struct difference_caller *caller = &difference->plan.caller;
-    const struct difference_write write = {
-        .slot = difference->live.slot, .key = difference->live.key, .growth_bytes = growth};
+    const struct difference_write write = {.database = difference->database,
+                                           .slot = difference->live.slot,
+                                           .key = difference->live.key,
+                                           .growth_bytes = growth};
     return caller->write == NULL ? DIFFERENCE_GO : caller->write(caller->context, &write);
 }
 
@@ -341,6 +343,11 @@ static bool find_slot(struct difference *difference) {
     for (; difference->database < plan->store->database_count; difference->database++) {
         if (has_chosen_keys(difference, difference->database)) {
             difference->slot = slot_set_next(&plan->choice->slots, difference->slot);
+            while (
+                difference->slot < difference->slot_end &&
+                !key_choice_owns(plan->choice, difference->database, (uint16_t)difference->slot)) {
+                difference->slot = slot_set_next(&plan->choice->slots, difference->slot + 1);
+            }
             if (difference->slot < difference->slot_end) {
                 difference->is_inside = true;
                 begin_scan(difference, plan->choice->names != NULL ? SCAN_NAMES : SCAN_LIVE);
@@ -387,7 +394,9 @@ enum difference_status difference_step(struct difference *difference, struct cal
         const enum difference_permit permit =
             plan->caller.enter == NULL
                 ? DIFFERENCE_GO
-                : plan->caller.enter(plan->caller.context, (uint16_t)difference->slot);
+                : plan->caller.enter(plan->caller.context,
+                                     key_choice_owning_slot(plan->choice, difference->database,
+                                                            (uint16_t)difference->slot));
         if (permit == DIFFERENCE_REFUSE) {
             leave_slot(difference);
         } else if (permit == DIFFERENCE_WAIT || !work_on_slot(difference)) {

@@ -28,6 +28,7 @@ enum difference_permit {
 };
 
 struct difference_write {
+    uint32_t database;
     uint16_t slot;
     struct span key;
     size_t growth_bytes; /* about what the write adds to the memory */
@@ -36,7 +37,7 @@ struct difference_write {
 /* The functions may be NULL. */
 struct difference_caller {
     void *context;
-    /* Asked in each step that works on the slot. */
+    /* Asked in each step that works on keys which belong to the slot: key_choice_owning_slot(). */
     enum difference_permit (*enter)(void *context, uint16_t slot);
     /* Asked before each write, which is a group of its own. */
     enum difference_permit (*write)(void *context, const struct difference_write *write);

@@ -31,6 +31,7 @@ struct moment {
      * a note, the shard had the slots that it has at files->log_end. */
     bool has_slots;
     struct slot_set slots;
+    uint32_t spread_databases; /* of that note */
 };
 
 enum moment_status {

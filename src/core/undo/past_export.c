@@ -73,6 +73,18 @@ static bool remove_expired(struct export *export, struct store *store, uint32_t 
     return true;
 }
 
+/* Drops the keys of a database that belong to other slots than the chosen ones. */
+static void remove_foreign(const struct export *export, struct store *store, uint32_t database) {
+    const struct key_choice *choice = export->plan->choice;
+    for (uint32_t slot = 0;
+         choice->spread_databases != 0 && (slot = store_next_slot(store, database, slot)) < SLOTS;
+         slot++) {
+        if (!key_choice_owns(choice, database, (uint16_t)slot)) {
+            store_flush_slot(store, database, (uint16_t)slot);
+        }
+    }
+}
+
 /* ---- the snapshot ---- */
 
 static uint64_t image_position(void *context) {
@@ -99,6 +111,7 @@ static bool write_store(struct export *export, struct store *store) {
         if (database == NULL) {
             continue;
         }
+        remove_foreign(export, store, i);
         if (database->earliest_ms <= export->plan->moment->time_ms &&
             !remove_expired(export, store, i)) {
             return false;
@@ -153,11 +166,13 @@ static void write_libraries(struct export *export) {
     }
 }
 
-/* Writes how many keys each chosen slot and each database has. Answers how many there are. */
+/* Writes how many keys each chosen slot and each database has. Keys of whole databases may be in
+ * further slots. Answers how many keys there are. */
 static uint64_t write_counts(struct export *export) {
     uint64_t keys = 0;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
-        if (slot_set_has(&export->plan->choice->slots, (uint16_t)slot)) {
+        if (slot_set_has(key_choice_owning_slots(export->plan->choice), (uint16_t)slot) ||
+            export->slot_keys[slot] > 0) {
             snapshot_writer_slot(export->writer, (uint16_t)slot, SNAPSHOT_OWN_POSITION,
                                  export->slot_keys[slot]);
             keys += export->slot_keys[slot];

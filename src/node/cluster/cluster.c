@@ -10,6 +10,7 @@
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "node/cluster/cluster_answers.h"
+#include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
@@ -433,7 +434,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
                                                       : changes_shard(&seat->face, map, myself);
     ASSERT(node_is_stopped(&seat->server->node));
     cluster_set_map(&seat->face, map, myself);
-    keyspace_spread(seat->server->node.keyspace, map->spread_databases);
+    cluster_databases_follow(seat, &whole);
     if (!is_first) {
         cluster_note_slots(seat, &whole);
     } else if (seat->has_notes_mark) {
@@ -520,6 +521,9 @@ void cluster_figures_read(struct cluster_seat *seat, struct cluster_figures *fig
     if (seat != NULL) {
         mutex_lock(&seat->mutex);
         *figures = seat->figures;
+        figures->spread_databases = seat->peers_map->spread_databases;
+        figures->used_databases = seat->peers_map->used_databases;
+        figures->is_anchored = seat->peers_map->is_anchored;
         mutex_unlock(&seat->mutex);
     }
 }

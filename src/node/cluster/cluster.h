@@ -82,6 +82,9 @@ struct cluster_settings {
 
 /* What INFO tells of the node's part in its group. */
 struct cluster_figures {
+    uint32_t spread_databases; /* these three are of the map that the workers see */
+    uint32_t used_databases;
+    bool is_anchored;
     char leader[MAP_ID_TEXT_BYTES]; /* "": nobody is known to lead */
     bool is_leader;
     bool is_voter;

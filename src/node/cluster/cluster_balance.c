@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/cluster/member/balance/member_balance.h"
-#include "core/store/slot_memory.h"
 #include "node/config/parts.h"
 #include "node/worker/slots/slot_load.h"
 
@@ -37,7 +36,7 @@ static void measure_run(void *context) {
             uint64_t network_us = (load.read_bytes + load.written_bytes) / NETWORK_BYTES_PER_US;
             balance->figures[balance->figure_count++] = (struct balance_figure){
                 .slot = slot,
-                .bytes = store_slot_bytes(keyspace_store(node->keyspace, slot), slot),
+                .bytes = keyspace_owned_bytes(node->keyspace, slot),
                 .operations = load.operations,
                 .cpu_us = load.cpu_us + network_us,
             };

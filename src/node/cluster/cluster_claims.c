@@ -36,6 +36,8 @@ static void propose(struct cluster_seat *seat, struct map_change *change) {
 
 /* ---- slots with keys that nobody owns ---- */
 
+/* Proposes to own the free slots that this node has keys of. Keys of whole databases need the
+ * anchor. */
 static void claim_loaded_slots(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
@@ -44,6 +46,10 @@ static void claim_loaded_slots(struct cluster_seat *seat) {
         if (map->slots[slot].owner == MAP_NOBODY && cluster_slot_keys(seat->server, slot) > 0) {
             slot_set_add(&change->slots, slot);
         }
+    }
+    if (map->slots[SLOT_ANCHOR].owner == MAP_NOBODY &&
+        keyspace_whole_keys(seat->server->node.keyspace) > 0) {
+        slot_set_add(&change->slots, SLOT_ANCHOR);
     }
     uint32_t count = slot_set_count(&change->slots);
     if (count > 0) {
@@ -55,6 +61,16 @@ static void claim_loaded_slots(struct cluster_seat *seat) {
 
 /* ---- a primary that was emptied ---- */
 
+/* Whether any database has keys that are not hidden. */
+static bool has_visible_keys(const struct keyspace *keyspace) {
+    for (uint32_t i = 0; i < keyspace->database_count; i++) {
+        if (keyspace_visible_keys(keyspace, i) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Makes this node a replica, unless it still has keys or a move is bringing it other slots. A node
  * of the weight 0 is leaving: after a failover, the balancer would drain the shard that it
  * joined. */
@@ -64,7 +80,7 @@ static void follow_new_owner(struct cluster_seat *seat) {
     struct slot_set arriving = {.bits = {0}};
     map_add_arriving_slots(map, map->nodes[seat->face.myself].shard, &arriving);
     if (owner == MAP_NOBODY || !slot_set_is_empty(&arriving) ||
-        keyspace_visible_keys(seat->server->node.keyspace, 0) > 0 ||
+        has_visible_keys(seat->server->node.keyspace) ||
         seat->server->options->cluster.rebalance_weight == 0 ||
         !seat->server->options->cluster.allow_replica_migration) {
         return;

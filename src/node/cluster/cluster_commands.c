@@ -43,6 +43,7 @@ static const struct {
     {"replicate", plan_replicate, 0},
     {"reset", plan_reset, 3},
     {"set-config-epoch", plan_set_epoch, 0},
+    {"set-databases", plan_set_databases, 0},
     {"setslot", plan_set_slot, 0},
 };
 
@@ -441,6 +442,10 @@ static const struct command cluster_subcommands[] = {
      .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING, .complexity = "O(1)"},
     {CHANGE("set-config-epoch", 3, "config-epoch", "3.0.0", "Sets a new node's epoch."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
+    {CHANGE("set-databases", 3, "count", "8.4.0",
+            "Sets how many databases are spread over the slots, while one shard owns all slots."),
+     .flags = CHANGE_FLAGS, .features = FEATURES_ONE_SERVER, .session = change_command,
+     .complexity = BY_SLOTS},
     {CHANGE("setslot", -4, "slot <IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE>",
             "3.0.0", "Marks a slot as moving, or gives it to a node."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},

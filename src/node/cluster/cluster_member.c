@@ -7,6 +7,7 @@
 #include "base/random.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
+#include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/config/parts.h"
@@ -146,6 +147,8 @@ static struct member_plan plan_of(struct cluster_member *part,
         .facts = settings->facts,
         .settings = settings->member,
         .features = FEATURES_KNOWN,
+        .databases = part->seat->server->node.keyspace->database_count,
+        .spread_databases = (uint32_t)part->seat->server->options->cluster.databases,
         .outlet =
             {
                 .context = part,
@@ -430,6 +433,17 @@ static void features_step(struct cluster_member *part) {
     buffer_free(&behind);
 }
 
+/* Passes on what the workers and the member have found out about databases. */
+static void databases_step(struct cluster_member *part) {
+    struct anchor *anchor = &part->seat->face.anchor;
+    atomic_store(&anchor->poorest_node, member_databases_poorest(part->member));
+    atomic_store(&anchor->least_databases, member_databases(part->member).least);
+    uint32_t filled;
+    if (databases_take_filled(anchor, part->seat->server->node.keyspace->store_count, &filled)) {
+        member_databases_tell(part->member, filled, now_ms(part));
+    }
+}
+
 /* ---- events ---- */
 
 void cluster_member_step(struct cluster_member *part) {
@@ -454,6 +468,7 @@ void cluster_member_step(struct cluster_member *part) {
         part->has_features = true;
     }
     features_step(part);
+    databases_step(part);
     cluster_balance_step(part->balance, part->member, now_ms(part));
     publications_step(part);
     cluster_links_flush(part->links, now_ms(part));
@@ -603,6 +618,9 @@ int cluster_member_open(struct cluster_seat *seat) {
     struct cluster_member *part = part_new(seat, settings);
     int code = open_member(part, settings);
     memory_free(settings);
+    if (code == 0 && !cluster_databases_suffice(seat->server, member_map(part->member))) {
+        code = EX_CONFIG;
+    }
     if (code == 0) {
         code = listen_all(part);
     }

@@ -16,6 +16,12 @@ void plan_override(struct cluster_plan *plan, const struct span *args, uint32_t 
 void plan_bump_epoch(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_set_epoch(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 
+/* CLUSTER SET-DATABASES. */
+void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
+/* Prepares a change that takes SLOT_ANCHOR from its owner. Returns false, with an error, if this
+ * node is the owner and has keys in whole databases. */
+bool plan_free_anchor(struct cluster_plan *plan);
+
 void plan_meet(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_forget(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
 void plan_replicate(struct cluster_plan *plan, const struct span *args, uint32_t args_count);

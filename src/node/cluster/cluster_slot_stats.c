@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "base/numbers.h"
-#include "core/store/slot_memory.h"
 #include "node/config/parts.h"
 #include "node/worker/slots/slot_load.h"
 
@@ -38,12 +37,13 @@ struct figures {
 };
 
 static void row_read(struct row *row, const struct server *server, uint16_t slot) {
-    struct store *store = keyspace_store(server->node.keyspace, slot);
+    const struct keyspace *keyspace = server->node.keyspace;
+    const uint64_t whole_keys = slot == SLOT_ANCHOR ? keyspace_whole_keys(keyspace) : 0;
     struct slot_load load = slot_load_read(&server->node, slot);
     *row = (struct row){
         .slot = slot,
-        .metrics = {[METRIC_KEYS] = cluster_slot_keys(server, slot),
-                    [METRIC_MEMORY] = store_slot_bytes(store, slot),
+        .metrics = {[METRIC_KEYS] = cluster_slot_keys(server, slot) + whole_keys,
+                    [METRIC_MEMORY] = keyspace_owned_bytes(keyspace, slot),
                     [METRIC_CPU] = load.cpu_us,
                     [METRIC_READ] = load.read_bytes,
                     [METRIC_WRITTEN] = load.written_bytes},

@@ -111,6 +111,10 @@ static void propose_selection(struct selection *selection) {
         (selection->is_for_deletion && !map_is_primary(plan->map, plan->myself))) {
         return;
     }
+    if (selection->is_for_deletion && slot_set_has(&selection->slots, SLOT_ANCHOR) &&
+        !plan_free_anchor(plan)) {
+        return;
+    }
     struct map_change *change =
         plan_change_new(plan, selection->is_for_deletion ? MAP_SLOTS_DELETE : MAP_SLOTS_ADD);
     change->slots = selection->slots;
@@ -232,7 +236,7 @@ static void plan_mark(struct cluster_plan *plan, uint16_t slot, struct span id, 
         return;
     }
     uint16_t node = plan_target(plan, id, "I don't know about node");
-    if (node == MAP_NOBODY) {
+    if (node == MAP_NOBODY || (slot == SLOT_ANCHOR && !plan_free_anchor(plan))) {
         return;
     }
     struct map_change *change = plan_change_new(plan, is_import ? MAP_IMPORTING : MAP_MIGRATING);
@@ -267,6 +271,9 @@ static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id)
         return;
     }
     bool is_given_away = map_slot_owner(plan->map, slot) == plan->myself && node != plan->myself;
+    if (is_given_away && slot == SLOT_ANCHOR && !plan_free_anchor(plan)) {
+        return;
+    }
     if (is_given_away && cluster_slot_keys(plan->server, slot) > 0) {
         plan->is_refused_for_keys = true;
         plan_refuse(plan,

@@ -3,6 +3,7 @@
 #include "core/cluster/map/map_moves.h"
 #include "core/cluster/map/map_view.h"
 #include "core/cluster/member/balance/balance_settings.h"
+#include "core/store/store.h"
 
 #define DNS_NAME_BYTES 254 /* the longest name, with its zero */
 
@@ -32,6 +33,15 @@ static bool fits(const char *text, size_t room, struct buffer *error) {
     }
     buffer_format(error, "It may have %zu bytes at most", room - 1);
     return false;
+}
+
+/* Valkey takes any number of databases. One beyond our maximum counts as that maximum. */
+static bool settle_databases(const struct option *row, void *place, struct buffer *error) {
+    (void)row;
+    (void)error;
+    int64_t *count = place;
+    *count = *count < STORE_DATABASES_MAX ? *count : STORE_DATABASES_MAX;
+    return true;
 }
 
 static bool settle_host_name(const struct option *row, void *place, struct buffer *error) {
@@ -230,6 +240,11 @@ static const struct option rows[] = {
          "Answers reads while the cluster is down."),
     BOOL("cluster-allow-pubsubshard-when-down", allow_pubsubshard_when_down, 0, "yes",
          "Serves sharded channels while the cluster is down."),
+    {ROW("cluster-databases", databases, OPTION_IMMUTABLE, "1",
+         "Databases below this number are spread over the slots. Each other one lies whole on the "
+         "shard of slot 16383, for clients of cluster-standalone-port. A node that joins a "
+         "cluster takes the cluster's number, which CLUSTER SET-DATABASES changes."),
+     .type = OPTION_INTEGER, .min = 1, .max = INT32_MAX, .settle = settle_databases},
     BOOL("cluster-allow-cross-slot", allow_cross_slot, 0, "no",
          "Serves commands, transactions and scripts whose keys are in several slots of one shard. "
          "They are refused again once one of these slots has moved to another shard."),

@@ -13,8 +13,9 @@ struct cluster_options {
     bool enabled;
     int64_t node_timeout_ms;
     int64_t voters;
-    int64_t port; /* for the other nodes; 0: CLUSTER_BUS_PORT_DISTANCE above the clients' */
-    char *secret; /* "": there is none */
+    int64_t databases; /* that are spread. Once the node runs, the number in its map */
+    int64_t port;      /* for the other nodes; 0: CLUSTER_BUS_PORT_DISTANCE above the clients' */
+    char *secret;      /* "": there is none */
     bool allow_unauthenticated_nodes;
     int64_t link_sendbuf_limit; /* 0: LINKS_WAITING_BYTES_MAX */
     char *announce_ip;          /* "": what others see */

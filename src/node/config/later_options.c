@@ -60,14 +60,6 @@ static bool settle_size_or_none(const struct option *row, void *place, struct bu
     return true;
 }
 
-/* valkey-cli reads the number, and selects each database when it moves a slot. */
-static bool settle_one_database(const struct option *row, void *place, struct buffer *error) {
-    (void)row;
-    (void)error;
-    *(int64_t *)place = 1;
-    return true;
-}
-
 static const struct option rows[] = {
     {.name = NULL, .help = "Options of Redis 8 that have no meaning here"},
     INTEGER("aof-load-corrupt-tail-max-size", NULL, PLAIN, "0", 0, INT64_MAX,
@@ -131,8 +123,6 @@ static const struct option rows[] = {
             "Seconds for which a forgotten node cannot come back."),
     ENUM("cluster-config-save-behavior", NULL, PLAIN, "sync", save_behavior_words,
          "Whether a node goes on if it cannot save its cluster's state."),
-    {ROW("cluster-databases", NULL, IMMUTABLE, "1", "Databases in a cluster. Here always 1."),
-     .type = OPTION_INTEGER, .min = 1, .max = INT32_MAX, .settle = settle_one_database},
     INTEGER("cluster-manual-failover-timeout", NULL, PLAIN, "5000", 1, INT32_MAX,
             "Milliseconds after which CLUSTER FAILOVER gives up."),
     INTEGER("cluster-message-gossip-perc", NULL, HIDDEN, "10", 1, 100,

@@ -2,10 +2,11 @@
 
 #include "core/commands/effect_codec.h"
 
-void batch_log_init(struct batch_log *log, const struct disk *folder) {
+void batch_log_init(struct batch_log *log, const struct disk *folder, uint32_t spread_databases) {
     memset(log, 0, sizeof(*log));
     memset(log->images, UINT8_MAX, sizeof(log->images));
     log->folder = folder;
+    log->spread_databases = spread_databases;
     log->position = UINT64_MAX;
 }
 
@@ -33,6 +34,15 @@ static bool read_frame(struct batch_log *log, uint64_t end) {
     return oplog_reader_next(log->reader, &log->frame) == OPLOG_READ_FRAME;
 }
 
+/* Whether an effect on all slots, such as a flush or a swap, may change a spread database. */
+static bool changes_spread_database(const struct batch_log *log, const struct effect *effect) {
+    const uint64_t number = (uint64_t)effect->number;
+    if (effect->kind == EFFECT_DATABASE_SWAP) {
+        return number >> 32 < log->spread_databases || (uint32_t)number < log->spread_databases;
+    }
+    return effect->kind != EFFECT_DATABASE_FLUSH || number < log->spread_databases;
+}
+
 /* Looks at the frame's next effect. HAS_MORE: all is well. */
 static enum batch_log_status take_effect(struct batch_log *log, struct buffer *entries) {
     struct span *rest = &log->frame.content;
@@ -46,9 +56,10 @@ static enum batch_log_status take_effect(struct batch_log *log, struct buffer *e
         return BATCH_LOG_HAS_MORE;
     }
     if (record.slot == EFFECT_NODE_SLOT) {
-        return BATCH_LOG_FLUSHED;
+        return changes_spread_database(log, &record.effect) ? BATCH_LOG_FLUSHED
+                                                            : BATCH_LOG_HAS_MORE;
     }
-    if (log->images[record.slot] <= log->position) {
+    if (record.database < log->spread_databases && log->images[record.slot] <= log->position) {
         buffer_append(entries, entry, (size_t)(rest->bytes - entry));
     }
     return BATCH_LOG_HAS_MORE;

@@ -19,6 +19,7 @@
 
 struct batch_log {
     const struct disk *folder;
+    uint32_t spread_databases; /* effects in other databases are left out */
     struct oplog_reader *reader;
     uint64_t position; /* the log before it has been read; UINT64_MAX: there is no image yet */
     struct oplog_frame frame; /* the one at that position, with what is left of its content */
@@ -29,11 +30,11 @@ struct batch_log {
 enum batch_log_status {
     BATCH_LOG_AT_END,
     BATCH_LOG_HAS_MORE,
-    BATCH_LOG_FLUSHED, /* the database was flushed or swapped */
+    BATCH_LOG_FLUSHED, /* a spread database was flushed or swapped */
     BATCH_LOG_FAILED,  /* the report says why */
 };
 
-void batch_log_init(struct batch_log *log, const struct disk *folder);
+void batch_log_init(struct batch_log *log, const struct disk *folder, uint32_t spread_databases);
 void batch_log_destroy(struct batch_log *log);
 
 /* The slot's image has what the log has before this position. */

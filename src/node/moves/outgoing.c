@@ -2,7 +2,8 @@
  * core/moves/move_source.h. */
 #include "base/logger.h"
 #include "base/memory.h"
-#include "core/store/slot_memory.h"
+#include "core/cluster/map/map_databases.h"
+#include "core/store/spread_keys.h"
 #include "node/moves/batch_feed.h"
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
@@ -23,6 +24,8 @@ struct outgoing {
     uint64_t libraries_version; /* that the batch has sent */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
     uint64_t weights[SLOTS];    /* bytes of memory, as last weighed */
+    bool has_whole_keys;        /* as last weighed: so the anchor must not go */
+    bool must_keep_anchor;      /* and the batch has it */
     bool is_paused;             /* by moves_pause_at() */
 };
 
@@ -32,14 +35,16 @@ struct weighing {
     const struct keyspace *keyspace;
     const struct slot_set *slots;
     uint64_t *bytes;
+    bool has_whole_keys;
 };
 
 /* Under a stop. */
 static void weigh_slots(void *context) {
-    const struct weighing *weighing = context;
+    struct weighing *weighing = context;
+    weighing->has_whole_keys = keyspace_whole_keys(weighing->keyspace) > 0;
     for (uint32_t i = 0; (i = slot_set_next(weighing->slots, i)) < SLOTS; i++) {
         const uint16_t slot = (uint16_t)i;
-        weighing->bytes[slot] = store_slot_bytes(keyspace_store(weighing->keyspace, slot), slot);
+        weighing->bytes[slot] = store_spread_bytes(keyspace_store(weighing->keyspace, slot), slot);
     }
 }
 
@@ -49,6 +54,7 @@ static void data_weigh(void *context, const struct slot_set *slots, uint64_t byt
     struct weighing weighing = {
         .keyspace = node->keyspace, .slots = slots, .bytes = outgoing->weights};
     stop_visit(node, weigh_slots, &weighing);
+    outgoing->has_whole_keys = weighing.has_whole_keys;
     memcpy(bytes, outgoing->weights, sizeof(outgoing->weights));
 }
 
@@ -65,6 +71,7 @@ static bool data_begin(void *context, const struct slot_set *batch) {
     }
     outgoing->feed = batch_feed_new(moves, batch, memory_bytes);
     outgoing->libraries_version = 0;
+    outgoing->must_keep_anchor = outgoing->has_whole_keys && slot_set_has(batch, SLOT_ANCHOR);
     return true;
 }
 
@@ -105,6 +112,10 @@ static void data_digest(void *context) {
 static void data_progress(void *context, struct move_source_progress *progress) {
     const struct outgoing *outgoing = context;
     const struct move_side *side = &outgoing->side;
+    if (outgoing->must_keep_anchor) {
+        progress->failure = (struct move_failure){.error = MAP_ANCHOR_STAYS, .is_final = true};
+        return;
+    }
     batch_feed_progress(outgoing->feed,
                         side->hold >= MOVE_HOLD_WRITES ? side->held_position : UINT64_MAX,
                         progress);

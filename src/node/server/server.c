@@ -85,14 +85,20 @@ static uint32_t worker_count(const struct server_options *options) {
     return count < OPTIONS_WORKERS_MAX ? count : OPTIONS_WORKERS_MAX;
 }
 
+/* As in Valkey, cluster-databases gives a node that many databases, whatever `databases` says. */
+static uint32_t database_count(const struct options *options) {
+    const int64_t spread = options->cluster.enabled ? options->cluster.databases : 1;
+    return (uint32_t)(spread > options->server.databases ? spread : options->server.databases);
+}
+
 static void node_init(struct server *server) {
     struct node *node = &server->node;
     const struct options *options = server->options;
     uint64_t seeds[2];
     random_seed_bytes(seeds, sizeof(seeds));
     node->worker_count = worker_count(&options->server);
-    node->keyspace = keyspace_new(&options->store, node->worker_count,
-                                  (uint32_t)options->server.databases, seeds);
+    node->keyspace =
+        keyspace_new(&options->store, node->worker_count, database_count(options), seeds);
     node->commands = config_command_table(server->config);
     node->options = &options->worker;
     node->store_options = &options->store;

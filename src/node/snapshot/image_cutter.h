@@ -35,7 +35,7 @@ struct image_queue {
     struct list link;
     struct image_cutter *cutter;
     bool is_on;             /* between begin and end */
-    bool spares_writers;    /* as in struct cutting_plan */
+    bool is_for_move;       /* it spares writers, and leaves out whole databases: cutting_plan */
     struct slot_set wanted; /* and not done */
     struct list items;      /* chunks, and which slots are whole with those before */
     size_t bytes;           /* of the chunks */

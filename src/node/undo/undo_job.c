@@ -51,6 +51,9 @@ static void read_node(struct undo_job *job) {
     } else {
         const struct map *map = node->cluster->map;
         map_add_slots(map, map->nodes[node->cluster->myself].shard, &job->owned);
+        job->spread_databases = map->spread_databases;
+        job->has_whole_databases = map->used_databases > map->spread_databases ||
+                                   atomic_load(&node->features.allowed) >= FEATURES_ONE_SERVER;
     }
 }
 

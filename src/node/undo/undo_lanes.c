@@ -127,6 +127,10 @@ static enum difference_permit permit_write(void *context, const struct differenc
     if (obstacle != NULL) {
         return wait_for(lane, obstacle);
     }
+    if (keyspace_keeps_whole(worker->node->keyspace, write->database) &&
+        databases_ask_to_fill(worker->node->cluster, write->database) != DATABASES_MAY_FILL) {
+        return wait_for(lane, "slot 16383 is being moved");
+    }
     if (key_holds_any(worker->node) && key_holds_has_key(worker->node, write->key)) {
         return wait_for(lane, "MIGRATE or RESTORE holds a key");
     }
@@ -167,7 +171,7 @@ static void check_slots(const struct lane *lane) {
     const struct worker *worker = lane->task.worker;
     const struct store *past = lane->lanes->part->store;
     struct undo_job *job = lane->lanes->job;
-    const struct slot_set *chosen = &job->request.choice.slots;
+    const struct slot_set *chosen = key_choice_owning_slots(&job->request.choice);
     for (uint32_t slot = past->slot_first;
          (slot = slot_set_next(chosen, slot)) < past->slot_first + past->slot_count; slot++) {
         if (store_owns(worker_store(worker), (uint16_t)slot) &&

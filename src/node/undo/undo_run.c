@@ -90,6 +90,19 @@ static void show_moment(struct run *run, const struct slot_set *slots) {
     mutex_unlock(&run->job->mutex);
 }
 
+/* Fails the job if the databases were spread otherwise at the moment. Their keys were then with
+ * other slots than now, which does not matter only if this shard had all slots. */
+static bool check_spread(struct run *run) {
+    const struct moment *moment = &run->moment;
+    if (!moment->has_slots || moment->spread_databases == run->job->spread_databases ||
+        slot_set_is_empty(&moment->slots) || slot_set_count(&moment->slots) == SLOTS) {
+        return true;
+    }
+    undo_job_fail(run->job, "cluster-databases was %u at that moment, and is %u now",
+                  moment->spread_databases, run->job->spread_databases);
+    return false;
+}
+
 static bool find_moment(struct run *run) {
     struct undo_job *job = run->job;
     if (!open_files(run)) {
@@ -100,7 +113,7 @@ static bool find_moment(struct run *run) {
         return fail(run);
     }
     show_moment(run, run->moment.has_slots ? &run->moment.slots : &job->whole);
-    return true;
+    return check_spread(run);
 }
 
 static bool receive_file(struct run *run) {
@@ -138,16 +151,22 @@ static bool receive_moment(struct run *run) {
     for (uint32_t i = 0; i < reader->slots_count; i++) {
         slot_set_add(&slots, reader->slots[i].slot);
     }
+    /* A file with the anchor also lists the slots of the whole databases' keys. */
+    if (job->has_whole_databases && !job->request.has_slots && slot_set_has(&slots, SLOT_ANCHOR)) {
+        undo_job_fail(run->job, "SUPPLIED needs SLOTS in a cluster that uses whole databases");
+        moment_close(&run->moment);
+        return false;
+    }
     show_moment(run, &slots);
     return true;
 }
 
 /* ---- the choice ---- */
 
-/* Puts the chosen names into a store, and keeps only their slots in the choice. */
-static void choose_names(struct run *run) {
+/* Puts the chosen names into a store, and finds their slots. */
+static void choose_names(struct run *run, struct slot_set *slots) {
     struct undo_request *request = &run->job->request;
-    struct slot_set slots = {.bits = {0}};
+    slot_set_clear(slots);
     run->names = store_new(&(struct store_plan){.options = &run->job->options,
                                                 .secret = run->job->server->node.keyspace->secret,
                                                 .slot_count = SLOTS,
@@ -161,22 +180,34 @@ static void choose_names(struct run *run) {
         place_find(&place);
         if (key.length <= ENTRY_KEY_BYTES_MAX) {
             effect_apply(&place, &(struct effect){.kind = EFFECT_INTEGER_PUT});
-            slot_set_add(&slots, place.slot);
+            slot_set_add(slots, place.slot);
         }
     }
     request->choice.names = run->names;
-    slot_set_keep(&request->choice.slots, &slots);
 }
 
-/* Takes the slots out of the choice whose past is not known here, or that are not here now. */
+/* Whether the job may be about keys of whole databases. */
+static bool wants_whole_databases(const struct undo_job *job) {
+    return job->has_whole_databases && job->request.choice.database >= job->spread_databases;
+}
+
+/* Takes the slots out of the choice whose past is not known here, or that are not here now. The
+ * anchor stands for the whole databases, whose keys are rebuilt from all slots. */
 static void choose(struct run *run) {
     struct undo_job *job = run->job;
     struct slot_set *chosen = &job->request.choice.slots;
     if (!job->request.has_slots) {
         *chosen = job->request.kind == UNDO_EXPORT ? job->slots_then : job->owned;
     }
+    struct slot_set named;
+    slot_set_fill(&named);
     if (job->request.keys_count > 0) {
-        choose_names(run);
+        choose_names(run, &named);
+    }
+    const bool wants_anchor = wants_whole_databases(job) && slot_set_has(chosen, SLOT_ANCHOR);
+    slot_set_keep(chosen, &named);
+    if (wants_anchor) {
+        slot_set_add(chosen, SLOT_ANCHOR);
     }
     mutex_lock(&job->mutex);
     job->left = *chosen;
@@ -186,6 +217,11 @@ static void choose(struct run *run) {
     }
     slot_set_remove_all(&job->left, chosen);
     job->slots_total = slot_set_count(chosen);
+    job->request.choice.spread_databases = job->spread_databases;
+    job->request.choice.owning_slots = *chosen;
+    if (wants_anchor && slot_set_has(chosen, SLOT_ANCHOR)) {
+        slot_set_add_all(chosen, &named);
+    }
     mutex_unlock(&job->mutex);
 }
 
@@ -194,7 +230,7 @@ static void show_progress(void *context, uint32_t slot_end) {
     struct undo_job *job = context;
     uint32_t count = 0;
     for (uint32_t slot = 0; slot < slot_end; slot++) {
-        count += slot_set_has(&job->request.choice.slots, (uint16_t)slot);
+        count += slot_set_has(key_choice_owning_slots(&job->request.choice), (uint16_t)slot);
     }
     mutex_lock(&job->mutex);
     job->slots_done = count;

@@ -573,6 +573,21 @@ static unsigned level_of(const struct connection *connection, const struct queue
                : command->find_features(queued->args, queued->args_count);
 }
 
+/* Refuses a command that names a database which another node of the cluster lacks. */
+static bool refuse_for_databases(struct worker *worker, struct connection *connection,
+                                 const struct queued_command *command) {
+    const struct cluster *cluster = worker->node->cluster;
+    struct buffer error = BUFFER_EMPTY;
+    if (LIKELY(command->command->command->databases.first == 0) || cluster == NULL ||
+        !databases_is_lacking(cluster, databases_highest_named(connection, command), &error)) {
+        return false;
+    }
+    buffer_append_byte(&error, '\0');
+    admission_reject(worker, connection, command->command, error.bytes);
+    buffer_free(&error);
+    return true;
+}
+
 /* The slow half of for_features(). */
 __attribute__((noinline)) static enum admission
 for_level(struct worker *worker, struct connection *connection, const struct request *request) {
@@ -583,6 +598,9 @@ for_level(struct worker *worker, struct connection *connection, const struct req
         .args = request_args(connection, request),
         .args_count = request->args_count,
     };
+    if (refuse_for_databases(worker, connection, &command)) {
+        return ADMISSION_REFUSED;
+    }
     unsigned level = level_of(connection, &command);
     if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
         return ADMISSION_GRANTED;
@@ -770,5 +788,6 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
         admission_reject(worker, connection, command->command, error);
         buffer_free(&text);
     }
-    return error == NULL && has_level(worker, connection, command);
+    return error == NULL && !refuse_for_databases(worker, connection, command) &&
+           has_level(worker, connection, command);
 }

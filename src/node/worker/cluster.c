@@ -23,6 +23,9 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
     cluster->map = map_borrow(map);
     cluster->myself = myself;
     cluster->spread_databases = map->spread_databases;
+    if (before == NULL) {
+        cluster->noted_databases = map->spread_databases;
+    }
     cluster->is_primary = map_primary_of(map, myself) == myself;
     struct slot_set whole = {.bits = {0}};
     map_add_whole_slots(map, map->nodes[myself].shard, &whole);
@@ -35,8 +38,7 @@ void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) 
         slot_set_clear(&whole);
     }
     cluster->plain = whole;
-    cluster->plain_databases =
-        slot_set_has(&whole, SLOT_ANCHOR) ? databases_open_count(cluster) : 0;
+    cluster->serves_whole = slot_set_has(&whole, SLOT_ANCHOR) && databases_are_open(cluster);
     map_return(before);
 }
 

@@ -24,7 +24,7 @@ struct cluster {
     bool is_primary; /* of its shard, as the map has it */
     uint32_t quorum; /* of the cluster's promise: replies wait for so many members at least */
     uint32_t spread_databases; /* cluster-databases. Each other database lies whole on one shard */
-    uint32_t plain_databases;  /* whole databases below this number are served like plain slots */
+    bool serves_whole;         /* whole databases are served like plain slots */
     struct anchor anchor;
     struct slot_set plain;  /* slots that it serves to anybody while state.is_ok: see
                               cluster_serves() */
@@ -46,6 +46,7 @@ struct cluster {
     struct slot_notices notices;
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
+    uint32_t noted_databases;             /* likewise, of spread_databases */
     atomic_bool is_noted;                 /* the log has been found or made to agree with it */
     struct slot_set importing;            /* by hand, at the last look */
     atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
@@ -120,7 +121,7 @@ static inline bool cluster_serves(const struct cluster *cluster,
                                   const struct request *request) {
     return request_has_one_key(request) && cluster->state.is_ok &&
            (UNLIKELY(cluster_keeps_whole(cluster, connection->database))
-                ? connection->database < cluster->plain_databases
+                ? cluster->serves_whole
                 : slot_set_has(&cluster->plain, request->first_slot));
 }
 

@@ -1,7 +1,6 @@
 #include "node/worker/databases.h"
 
 #include "base/numbers.h"
-#include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
 
 /* ---- what commands name ---- */
@@ -63,18 +62,30 @@ uint32_t databases_of_queue(const struct connection *connection) {
     return connection->database;
 }
 
+bool databases_is_lacking(const struct cluster *cluster, uint32_t database, struct buffer *error) {
+    const uint32_t least = atomic_load(&cluster->anchor.least_databases);
+    const uint32_t node = atomic_load(&cluster->anchor.poorest_node);
+    if (least == 0 || database < least || node >= cluster->map->nodes_count) {
+        return false;
+    }
+    const struct map_facts *facts = &cluster->map->nodes[node].facts;
+    buffer_format(error, "ERR DB index is out of range: the node %s:%u has only %u databases",
+                  map_facts_host(facts), map_facts_port(facts, false), least);
+    return true;
+}
+
 /* ---- the anchor ---- */
 
-uint32_t databases_open_count(const struct cluster *cluster) {
+bool databases_are_open(const struct cluster *cluster) {
     const struct map *map = cluster->map;
     const bool stays = slot_set_has(&cluster->staying, SLOT_ANCHOR) &&
                        map->slots[SLOT_ANCHOR].importer == MAP_NOBODY;
-    return map->is_anchored || stays ? STORE_DATABASES_MAX : 0;
+    return map->is_anchored || stays;
 }
 
 enum databases_filling databases_ask_to_fill(struct cluster *cluster, uint32_t database) {
     const struct map_slot *anchor = &cluster->map->slots[SLOT_ANCHOR];
-    if (database < databases_open_count(cluster)) {
+    if (databases_are_open(cluster)) {
         return DATABASES_MAY_FILL;
     }
     if (anchor->migrating_to != MAP_NOBODY || anchor->importer != MAP_NOBODY) {
@@ -85,9 +96,24 @@ enum databases_filling databases_ask_to_fill(struct cluster *cluster, uint32_t d
 }
 
 void databases_look(struct worker *worker) {
-    atomic_uint_least64_t *filled = &worker->node->cluster->anchor.filled_stores;
-    const bool is_filled = store_whole_keys(worker_store(worker)) > 0;
-    if (is_filled != ((atomic_load(filled) & worker_bit(worker)) != 0)) {
-        atomic_fetch_xor(filled, worker_bit(worker));
+    const struct store *store = worker_store(worker);
+    uint32_t count = store->database_count;
+    while (count > store->spread_databases && store_keys(store, count - 1) == 0) {
+        count--;
     }
+    const uint32_t filled = count > store->spread_databases ? count : 1;
+    atomic_store(&worker->node->cluster->anchor.filled_databases[worker->index],
+                 node_has_flag(worker->node, NODE_IS_LOADING) ? 0 : filled);
+}
+
+bool databases_take_filled(struct anchor *anchor, uint32_t store_count, uint32_t *filled) {
+    *filled = atomic_exchange(&anchor->wanted_databases, 0);
+    for (uint32_t i = 0; i < store_count; i++) {
+        const uint32_t count = atomic_load(&anchor->filled_databases[i]);
+        if (count == 0) {
+            return false;
+        }
+        *filled = count > *filled ? count : *filled;
+    }
+    return true;
 }

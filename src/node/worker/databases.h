@@ -17,6 +17,7 @@
 #define TARN_WORKER_DATABASES_H
 
 #include "core/execute/queued_command.h"
+#include "core/store/keyspace.h"
 
 #include <stdatomic.h>
 
@@ -24,10 +25,14 @@ struct cluster;
 struct connection;
 struct worker;
 
-/* Workers write these fields, and the cluster's thread reads them. */
+/* What workers and the cluster's thread tell each other. */
 struct anchor {
-    atomic_uint wanted_databases;        /* a write waits for an anchored map with so many; or 0 */
-    atomic_uint_least64_t filled_stores; /* bits: stores with keys of whole databases */
+    atomic_uint wanted_databases; /* a write waits for an anchored map with so many; or 0 */
+    /* By store: the databases up to the highest whole one with keys, at least 1. 0: the store's
+     * worker has not looked yet. */
+    atomic_uint filled_databases[KEYSPACE_STORES_MAX];
+    atomic_uint least_databases; /* from the cluster's thread: each node has so many; or 0 */
+    atomic_uint poorest_node;    /* likewise: the node of the map that has no more */
 };
 
 /* Returns the database that the connection is in behind the command. A SELECT that is going to be
@@ -45,6 +50,10 @@ uint32_t databases_named(const struct connection *connection, const struct queue
 uint32_t databases_highest_named(const struct connection *connection,
                                  const struct queued_command *command);
 
+/* Whether a node of the cluster lacks this database. Then the error, which names the node, is
+ * appended. */
+bool databases_is_lacking(const struct cluster *cluster, uint32_t database, struct buffer *error);
+
 enum databases_filling {
     DATABASES_MAY_FILL,
     DATABASES_MUST_WAIT,  /* the cluster's thread has been asked for the change of the map */
@@ -53,10 +62,14 @@ enum databases_filling {
 
 /* Whether the anchor's primary may add keys to this whole database now. */
 enum databases_filling databases_ask_to_fill(struct cluster *cluster, uint32_t database);
-/* Returns the number below which all whole databases may be filled. */
-uint32_t databases_open_count(const struct cluster *cluster);
+/* Whether the map lets the anchor's primary add keys to whole databases at once. */
+bool databases_are_open(const struct cluster *cluster);
 
-/* Notes whether the worker's store has keys of whole databases. Each period, in a cluster. */
+/* Notes whether the worker's store has keys of whole databases. Each period, in a cluster. The
+ * store must be usable. */
 void databases_look(struct worker *worker);
+/* For the cluster's thread: finds the argument of member_databases_tell(). False: a worker has not
+ * looked at its store yet. */
+bool databases_take_filled(struct anchor *anchor, uint32_t store_count, uint32_t *filled);
 
 #endif

@@ -143,7 +143,7 @@ static bool run_session(struct worker *worker, struct connection *connection,
                         const struct queued_command *command, struct session *session) {
     struct execution_timer timer =
         executor_begin(&worker->executor, command->command, &connection->reply, false);
-    struct slot_script script = slot_load_begin_script(worker, command);
+    struct slot_script script = slot_load_begin_script(worker, connection->database, command);
     *session = session_of(worker, connection, command);
     command->command->command->session(session);
     if ((command->command->command->flags & COMMAND_ALL_WORKERS) != 0) {
@@ -216,6 +216,7 @@ __attribute__((always_inline)) static inline void run_data(struct worker *worker
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
         worker, &(struct slot_run){.command = command,
+                                   .database = connection->database,
                                    .known = known,
                                    .written_bytes = reply_bytes(&connection->reply) - reply_before,
                                    .is_timed = timer.started_us != 0,
@@ -258,6 +259,7 @@ static enum dispatch_outcome run_restore(struct worker *worker, struct connectio
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
         worker, &(struct slot_run){.command = command,
+                                   .database = connection->database,
                                    .known = request,
                                    .written_bytes = reply_bytes(&connection->reply) - reply_before,
                                    .duration_us = duration_us,
@@ -394,6 +396,7 @@ static bool run_data_or_wait(struct worker *worker, struct connection *connectio
     int64_t duration_us = finish(worker, connection, command, &timer);
     slot_load_count(
         worker, &(struct slot_run){.command = command,
+                                   .database = connection->database,
                                    .written_bytes = reply_bytes(&connection->reply) - reply_before,
                                    .is_timed = timer.started_us != 0,
                                    .duration_us = duration_us,

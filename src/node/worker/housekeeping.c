@@ -119,6 +119,9 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (worker->cron_is_due) {
         removal_publish(worker);
+        if (worker->node->cluster != NULL) {
+            databases_look(worker);
+        }
     }
     if (has_chores(worker)) {
         atomic_store(&worker->has_chores, true);
@@ -143,9 +146,6 @@ void housekeeping_tick(struct worker *worker) {
     hot_keys_cron(worker);
     rest(worker);
     publish_counters(worker);
-    if (worker->node->cluster != NULL) {
-        databases_look(worker);
-    }
     if (worker->index == 0) {
         if (worker->node->measure_memory != NULL) {
             worker->node->measure_memory(worker->node);

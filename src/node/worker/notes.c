@@ -179,8 +179,11 @@ void notes_write_slots(struct node *node) {
     }
     struct buffer room = BUFFER_EMPTY;
     struct oplog_batch batch = OPLOG_BATCH_EMPTY;
-    const struct note note = {
-        .kind = NOTE_SLOTS, .slots = cluster->noted, .slots_after = cluster->whole};
+    const struct note note = {.kind = NOTE_SLOTS,
+                              .slots = cluster->noted,
+                              .slots_after = cluster->whole,
+                              .spread = cluster->noted_databases,
+                              .spread_after = cluster->spread_databases};
     effect_write(&batch.bytes, &(struct effect_record){.effect = note_effect(&note, &room),
                                                        .slot = EFFECT_NODE_SLOT});
     atomic_store(&node->cluster->noted_position,
@@ -190,7 +193,9 @@ void notes_write_slots(struct node *node) {
     gate_progress(node);
 }
 
-static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
+/* Sets what the next slots note is to say. */
+static void set_noted(struct cluster *cluster, const struct slot_set *slots, uint32_t databases) {
+    cluster->noted_databases = databases;
     cluster->noted = *slots;
     atomic_store(&cluster->is_noted, true);
 }
@@ -198,7 +203,7 @@ static void set_noted(struct cluster *cluster, const struct slot_set *slots) {
 void notes_trust_map(const struct node *node, bool is_log_empty) {
     ASSERT(node_is_stopped(node));
     if (node->cluster != NULL && (is_log_empty || atomic_load(&node->cluster->is_noted))) {
-        set_noted(node->cluster, &node->cluster->whole);
+        set_noted(node->cluster, &node->cluster->whole, node->cluster->spread_databases);
     }
 }
 
@@ -227,16 +232,17 @@ void notes_follow_map(struct node *node, struct cluster *cluster, const struct s
         slot_set_remove_all(&cluster->noted, &lost);
         return;
     }
-    if (follow_imports(cluster) || memcmp(&cluster->noted, &cluster->whole, SLOT_SET_BYTES) != 0) {
+    if (follow_imports(cluster) || memcmp(&cluster->noted, &cluster->whole, SLOT_SET_BYTES) != 0 ||
+        cluster->noted_databases != cluster->spread_databases) {
         notes_write_slots(node);
     }
-    set_noted(cluster, &cluster->whole);
+    set_noted(cluster, &cluster->whole, cluster->spread_databases);
 }
 
 void notes_learn(const struct node *node, const struct effect *effect) {
     struct note note;
     if (node->cluster != NULL && note_read(effect, &note) && note.kind == NOTE_SLOTS) {
-        set_noted(node->cluster, &note.slots_after);
+        set_noted(node->cluster, &note.slots_after, note.spread_after);
     }
 }
 

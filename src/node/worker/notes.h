@@ -6,7 +6,8 @@
  * Slots notes go into any log of a cluster's primary, since a replica may keep it. An undo deletes
  * all keys of a slot that a note wrongly says the shard had. So in doubt a note leaves a slot out.
  *
- *  1. When the whole slots change, the stop that shows the map writes a note with the former ones.
+ *  1. When the whole slots or the number of spread databases change, the stop that shows the map
+ *     writes a note with the former ones.
  *  2. A note stands behind the data of a move before the target says that it is ready, and where a
  *     classic import begins.
  *  3. A node that does not write the log learns from the notes that it applies or loads what the

@@ -67,6 +67,7 @@ static bool run(struct worker *worker, struct waiter *waiter, const struct waite
     if (!waiter->waiting.is_wanted) {
         slot_load_count(
             worker, &(struct slot_run){.command = command,
+                                       .database = waiter->database,
                                        .written_bytes = reply_bytes(&waiter->reply) - reply_before,
                                        .is_timed = true,
                                        .duration_us = duration_us,

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 
 #define HEAD_BYTES 5
 
@@ -44,6 +45,8 @@ static const uint16_t fields_of[] = {
     [MAP_MOVE_FAIL] = FIELD_MOVE,
     [MAP_MOVE_CANCEL] = FIELD_MOVE,
     [MAP_RESERVE] = FIELD_NODE | FIELD_EPOCH,
+    [MAP_SPREAD] = FIELD_EPOCH,
+    [MAP_ANCHOR] = FIELD_NODE | FIELD_EPOCH | FIELD_FLAG,
     [MAP_NODE_PORTS] = FIELD_NODE | FIELD_PORTS,
 };
 
@@ -281,6 +284,7 @@ static void set_owner(struct map *map, uint16_t slot, uint16_t shard) {
     if (place->owner != shard) {
         place->migrating_to = MAP_NOBODY;
         slot_set_remove(&map->moved, slot);
+        map->is_anchored &= slot != SLOT_ANCHOR;
     }
     place->owner = shard;
     if (place->importer != MAP_NOBODY && map->nodes[place->importer].shard == shard) {
@@ -527,6 +531,13 @@ static bool primary_has_failed(const struct map *map, uint16_t shard) {
     return map->nodes[map->shards[shard].primary].has_failed;
 }
 
+/* Refuses to take the anchor from a live shard whose whole databases have keys. */
+static bool may_leave(struct application *apply, uint16_t slot) {
+    const struct map *map = apply->map;
+    return !map_keeps_slot(map, slot) || primary_has_failed(map, map->slots[slot].owner) ||
+           refuse(apply, "ERR " MAP_ANCHOR_STAYS);
+}
+
 /* Of the slots, those that are the node's, and those of shards that are down: redis-cli --cluster
  * fix takes these over by deleting and adding them. */
 static bool apply_slots_delete(struct application *apply) {
@@ -546,6 +557,9 @@ static bool apply_slots_delete(struct application *apply) {
         }
         if (is_anybodys || owner == map->nodes[apply->node].shard ||
             primary_has_failed(map, owner)) {
+            if (!may_leave(apply, slot)) {
+                return false;
+            }
             set_owner(map, slot, MAP_NOBODY);
         }
     }
@@ -567,8 +581,11 @@ static bool node_owns_slot(const struct application *apply) {
     return apply->map->slots[apply->change->slot].owner == apply->map->nodes[apply->node].shard;
 }
 
-/* Refuses SETSLOT for a slot that a running move still has to carry. */
-static bool is_outside_moves(struct application *apply) {
+/* Refuses SETSLOT for a slot that a running move still has to carry, or that must stay. */
+static bool is_free_to_go(struct application *apply) {
+    if (!may_leave(apply, apply->change->slot)) {
+        return false;
+    }
     const struct map_move *move = map_move_of_slot(apply->map, apply->change->slot);
     char text[MAP_ID_TEXT_BYTES];
     return move == NULL ||
@@ -586,7 +603,7 @@ static bool apply_migrating(struct application *apply) {
     if (!node_owns_slot(apply)) {
         return refuse(apply, "ERR I'm not the owner of hash slot %u", apply->change->slot);
     }
-    if (!peer_is_primary(apply) || !is_outside_moves(apply)) {
+    if (!peer_is_primary(apply) || !is_free_to_go(apply)) {
         return false;
     }
     apply->map->slots[apply->change->slot].migrating_to = apply->peer;
@@ -601,7 +618,7 @@ static bool apply_importing(struct application *apply) {
     if (node_owns_slot(apply)) {
         return refuse(apply, "ERR I'm already the owner of hash slot %u", apply->change->slot);
     }
-    if (!peer_is_primary(apply) || !is_outside_moves(apply)) {
+    if (!peer_is_primary(apply) || !is_free_to_go(apply)) {
         return false;
     }
     struct map_slot *slot = &apply->map->slots[apply->change->slot];
@@ -634,7 +651,7 @@ static bool apply_slot_owner(struct application *apply) {
         return refuse(apply, "ERR Target node is not a master");
     }
     if (!node_owns_slot(apply)) {
-        if (!is_outside_moves(apply)) {
+        if (!is_free_to_go(apply)) {
             return false;
         }
         bool was_imported = map->slots[apply->change->slot].importer == apply->node;
@@ -839,6 +856,27 @@ static bool apply_move_commit(struct application *apply) {
     return true;
 }
 
+/* ---- databases ---- */
+
+/* Sets the number of spread databases. */
+static bool apply_spread(struct application *apply) {
+    return map_databases_spread(apply->map, apply->change->epoch, apply->report);
+}
+
+/* Notes whether the whole databases have keys. Only the anchor's shard can know that. */
+static bool apply_anchor(struct application *apply) {
+    struct map *map = apply->map;
+    if (apply->node == MAP_NOBODY ||
+        map->nodes[apply->node].shard != map->slots[SLOT_ANCHOR].owner) {
+        return refuse(apply, "ERR I'm not the owner of hash slot %u", SLOT_ANCHOR);
+    }
+    if (!apply->change->flag) {
+        map->is_anchored = false;
+        return true;
+    }
+    return map_databases_anchor(map, apply->change->epoch, apply->report);
+}
+
 static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_NODE_ADD] = apply_node_add,       [MAP_NODE_FACTS] = apply_node_facts,
     [MAP_NODE_REMOVE] = apply_node_remove, [MAP_NODE_HEALTH] = apply_node_health,
@@ -852,6 +890,7 @@ static bool (*const appliers[KINDS])(struct application *apply) = {
     [MAP_MOVE_BEGIN] = apply_move,         [MAP_MOVE_COMMIT] = apply_move_commit,
     [MAP_MOVE_RETRY] = apply_move,         [MAP_MOVE_FAIL] = apply_move,
     [MAP_MOVE_CANCEL] = apply_move,        [MAP_RESERVE] = apply_reserve,
+    [MAP_SPREAD] = apply_spread,           [MAP_ANCHOR] = apply_anchor,
     [MAP_NODE_PORTS] = apply_node_ports,
 };
 

@@ -46,6 +46,9 @@
  *   36    move_cancel   move
  *   40    reserve       node, epoch (as above): a member leaves the in-sync set, and stays
  *                       electable. A primary does so when the same entry replaces it
+ *   48    spread        epoch: the number of databases that are spread (map_databases.h)
+ *   49    anchor        node (of the anchor's shard), flag: whole databases have keys, epoch: the
+ *                       number of databases up to the highest of them
  *   50    node_ports    node, ports: its standalone and Sentinel ports
  *
  * Every change answers NULL, or Redis' error for whoever asked. Kind numbers are permanent. Those
@@ -85,6 +88,8 @@ enum map_change_kind {
     MAP_MOVE_FAIL = 35,
     MAP_MOVE_CANCEL = 36,
     MAP_RESERVE = 40,
+    MAP_SPREAD = 48,
+    MAP_ANCHOR = 49,
     MAP_NODE_PORTS = 50,
 };
 

@@ -1,6 +1,7 @@
 #include "core/cluster/map/map_merge.h"
 
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 
 struct merge {
     const struct map *map;
@@ -126,7 +127,14 @@ struct map *map_merge(const struct map *map, uint64_t index, const struct map *o
         }
     }
     add_marks(&merge);
-    struct map *merged = map_change_apply(map, index, buffer_span(&merge.entry), report);
+    struct map *loose = map_copy(map); /* A node that comes anew may be the anchor's. */
+    loose->is_anchored = false;
+    struct map *merged = map_change_apply(loose, index, buffer_span(&merge.entry), report);
+    map_return(loose);
+    if (merged != NULL && !map_databases_merge(merged, map, other, report)) {
+        map_return(merged);
+        merged = NULL;
+    }
     if (merged != NULL) {
         map_moves_adopt(merged, other);
     }

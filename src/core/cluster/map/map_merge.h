@@ -7,7 +7,8 @@
 #include "core/cluster/map/map_change.h"
 
 /* The map of that index which has the other's nodes as well; those that it had already are taken
- * out first. NULL: both own a slot, or there are too many nodes; the report has the error. */
+ * out first. NULL: both own a slot, they spread different numbers of databases, or there are
+ * too many nodes; the report has the error. */
 struct map *map_merge(const struct map *map, uint64_t index, const struct map *other,
                       struct buffer *report);
 

@@ -490,7 +490,7 @@ static void relayed_received(struct member *member, const struct member_node *se
     }
     uint64_t mark = consensus_mark(member);
     if (message->kind == MEMBER_HELLO) {
-        member_features_told(member, source, &message->hello.features);
+        member_features_told(member, source, &message->hello);
     } else {
         own_received(member, source, message);
     }

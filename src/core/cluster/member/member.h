@@ -23,6 +23,7 @@
  *   member_voters      who votes
  *   member_addresses   whom to be linked with; finding voters that have new addresses
  *   member_facts       addresses and names of nodes, for the map
+ *   member_databases   how many databases the nodes have, and whether the anchor must stay
  *   member_features    what nodes of earlier versions must know before it is written
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
@@ -165,7 +166,9 @@ struct member_plan {
     uint64_t allocate_bytes; /* of the log's file at once; 0: raft_store.h */
     struct map_facts facts;  /* of this node, as it announces them */
     struct member_settings settings;
-    uint16_t features; /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
+    uint16_t features;  /* that this node knows: FEATURES_KNOWN; 0: it is as version 0.1.0 was */
+    uint32_t databases; /* that this node has; 0: it does not tell */
+    uint32_t spread_databases; /* cluster-databases, for a group of its own; 0 counts as 1 */
     struct member_outlet outlet;
 };
 
@@ -335,6 +338,22 @@ struct member_status {
     const char *weakness_counts;
 };
 void member_status_read(const struct member *member, struct member_status *status);
+
+/* What a node says of databases in its hello. All are 0 from an earlier version. */
+struct member_databases {
+    uint32_t own;    /* the node has so many */
+    uint32_t least;  /* so many has each node of its map, as far as it has heard */
+    uint32_t needed; /* by its group */
+};
+struct member_databases member_databases(const struct member *member);
+/* Returns the node of the map that has the fewest databases. */
+uint16_t member_databases_poorest(const struct member *member);
+/* Tells what this node's whole databases need: the number of databases up to the highest one that
+ * has keys, or that a write waits for; 0 if there is none. The anchor's primary then proposes to
+ * anchor the map, or to release it after MEMBER_ANCHOR_IDLE_MS. Call it again and again. */
+void member_databases_tell(struct member *member, uint32_t filled, uint64_t now_ms);
+/* A queue that is empty now and then must not change the map each time. */
+#define MEMBER_ANCHOR_IDLE_MS 5000
 
 /* Levels of core/store/features.h. */
 struct member_features {

@@ -1,5 +1,7 @@
 #include "core/cluster/member/member_bus.h"
 
+#include "core/store/features.h"
+
 #define COUNT_HEARD 1
 #define COUNT_LOADING 2
 #define COUNT_DISK_FULL 4
@@ -19,6 +21,11 @@ static void put_hello(struct buffer *out, const struct member_hello *hello) {
         fields_put_u16(out, hello->features.known);
         fields_put_u16(out, hello->features.known_by_group);
         fields_put_u16(out, hello->features.used);
+    }
+    if (hello->features.known >= FEATURES_ONE_SERVER) {
+        fields_put_u32(out, hello->databases.own);
+        fields_put_u32(out, hello->databases.least);
+        fields_put_u32(out, hello->databases.needed);
     }
 }
 
@@ -153,6 +160,11 @@ static void take_hello(struct fields *fields, unsigned version, struct member_he
         hello->features.known = fields_take_u16(fields);
         hello->features.known_by_group = fields_take_u16(fields);
         hello->features.used = fields_take_u16(fields);
+    }
+    if (hello->features.known >= FEATURES_ONE_SERVER && fields->rest.length > 0) {
+        hello->databases.own = fields_take_u32(fields);
+        hello->databases.least = fields_take_u32(fields);
+        hello->databases.needed = fields_take_u32(fields);
     }
 }
 

@@ -12,7 +12,8 @@
  *   1     hello          nodes of the group 2, merge that the group stands still for 8, ip at which
  *                        the sender sees the receiver (length 1 before it), facts (map.h); from
  *                        version 2 on levels of core/store/features.h: what the sender knows 2,
- *                        what all nodes of its group know 2, what the group writes 2
+ *                        what all nodes of its group know 2, what the group writes 2; from a
+ *                        sender that knows FEATURES_ONE_SERVER, struct member_databases: 4, 4, 4
  *   2     pulse          flags 2, start 20, map index 8, shard's epoch 8, history's epoch 8,
  *                        position 8, asked epoch 8, asked at index 8, lease: sent 8, for 4,
  *                        granted: sent 8
@@ -87,6 +88,7 @@ struct member_hello {
     char seen_ip[MAP_IP_BYTES];
     struct map_facts facts;
     struct member_features features; /* 0: it is of version 0.1.0 */
+    struct member_databases databases;
 };
 
 enum member_pulse_flag {

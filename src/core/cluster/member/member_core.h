@@ -57,7 +57,8 @@ struct member_node {
     bool is_anew; /* its group was founded by an override of this one, which goes on */
     uint64_t merge;
     struct map_facts facts;
-    struct member_features features; /* of its last hello, on whatever link */
+    struct member_features features;   /* of its last hello, on whatever link */
+    struct member_databases databases; /* likewise */
     uint64_t told_ms; /* it was last sent a hello, a welcome, MEET_BACK, or that it is a stranger */
     uint64_t known_ms; /* since then it is in the map */
     bool is_heard;     /* in this group; then: */
@@ -199,6 +200,13 @@ struct member {
     uint16_t features_known; /* by each node of the map ... */
     uint64_t features_index; /* ... of this index; 0: that is to be looked at anew */
     bool is_features_proposed;
+
+    /* member_databases.c */
+    uint32_t least_databases; /* of the map's nodes; renewed with features_known */
+    uint16_t poorest_node;    /* that has so few */
+    bool is_databases_proposed;
+    bool has_offered_spread; /* the option has had its one chance since the start */
+    uint64_t filled_ms;      /* when the anchor last had a reason to stay here */
     uint64_t surveys;        /* member_moves_beat(), so far */
     uint64_t index_of_all;   /* on the leader: every node that has not failed has this map */
     struct raft_id known_in; /* the group whose nodes all have this one in their maps */
@@ -478,13 +486,23 @@ void member_facts_settle(struct member *member);
 
 /* A hello says so. */
 void member_features_told(struct member *member, struct member_node *node,
-                          const struct member_features *features);
+                          const struct member_hello *hello);
 /* The node cannot come into this group, nor this one into its: one writes what the other one does
  * not know. */
 bool member_features_clash(const struct member *member, const struct member_node *node);
 void member_features_settle(struct member *member);
 /* Asks the group to agree on the level, if all nodes know it and it is not asked already. */
 void member_features_propose(struct member *member, uint16_t features);
+
+/* ---- member_databases.c ---- */
+
+/* Finds the node of the map with the fewest databases anew. */
+void member_databases_count(struct member *member);
+/* Whether a node of either group has fewer databases than the other group needs. */
+bool member_databases_clash(const struct member *member, const struct member_node *node);
+#define MEMBER_DATABASES_CLASH                                                                     \
+    "ERR A node has fewer databases than the cluster uses: start it with a higher value of the "   \
+    "option databases"
 
 /* ---- member_moves.c ---- */
 

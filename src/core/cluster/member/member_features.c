@@ -37,11 +37,13 @@ struct member_features member_features(const struct member *member) {
 }
 
 void member_features_told(struct member *member, struct member_node *node,
-                          const struct member_features *features) {
-    if (node->features.known != features->known) {
+                          const struct member_hello *hello) {
+    if (node->features.known != hello->features.known ||
+        node->databases.own != hello->databases.own) {
         member->features_index = 0;
     }
-    node->features = *features;
+    node->features = hello->features;
+    node->databases = hello->databases;
 }
 
 void member_features_settle(struct member *member) {
@@ -54,6 +56,7 @@ void member_features_settle(struct member *member) {
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         member->features_known = lower(member->features_known, known_by(member, map->nodes[i].id));
     }
+    member_databases_count(member);
 }
 
 bool member_features_clash(const struct member *member, const struct member_node *node) {

@@ -1,5 +1,6 @@
 #include "base/memory.h"
 #include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
 
 #include <errno.h>
 
@@ -241,6 +242,11 @@ void member_group_found_alone(struct member *member, bool is_new_id) {
     struct member_state state = MEMBER_STATE_EMPTY;
     struct buffer bytes = BUFFER_EMPTY;
     state.map = map_alone(member, &id);
+    if (member->plan.spread_databases > 1) {
+        state.map->spread_databases = member->plan.spread_databases;
+        state.map->used_databases = member->plan.spread_databases;
+        state.features = FEATURES_ONE_SERVER;
+    }
     member_state_write(&state, &bytes);
     member_state_free(&state);
     member_group_found(member, &id, &bytes);

@@ -47,6 +47,7 @@ static struct member_message hello_of(const struct member *member) {
     message.hello.merge = member->state.merge.number;
     message.hello.facts = member->facts;
     message.hello.features = member_features(member);
+    message.hello.databases = member_databases(member);
     return message;
 }
 
@@ -169,7 +170,7 @@ static void hello_received(struct member *member, struct member_node *node,
     node->group_nodes = hello->nodes;
     node->merge = hello->merge;
     node->facts = hello->facts;
-    member_features_told(member, node, &hello->features);
+    member_features_told(member, node, hello);
     if (hello->facts.bus_port != 0) {
         node->bus_port = hello->facts.bus_port;
     }
@@ -306,6 +307,10 @@ static void adopt_received(struct member *member, const struct member_node *node
     }
     if (member_features_clash(member, node)) {
         ask_answer(member, ask, MEMBER_ADOPT_REFUSED, MEMBER_FEATURES_CLASH);
+        return;
+    }
+    if (member_databases_clash(member, node)) {
+        ask_answer(member, ask, MEMBER_ADOPT_REFUSED, MEMBER_DATABASES_CLASH);
         return;
     }
     if (ask->forwarded_ms != 0 && member->now_ms - ask->forwarded_ms < member->timing.election_ms) {
@@ -506,6 +511,10 @@ static const char *meet_refusal(const struct member *member, const struct member
     if (node == NULL || node->group_nodes == 0 ||
         raft_id_equal(&node->group, &member->file.group)) {
         return NULL;
+    }
+    /* The node may have been restarted with more databases since its last hello. */
+    if (node->is_greeted && member_databases_clash(member, node)) {
+        return MEMBER_DATABASES_CLASH;
     }
     return member_features_clash(member, node) ? MEMBER_FEATURES_CLASH
                                                : member_rejoin_refusal(member, meet);
@@ -758,6 +767,8 @@ static void hellos_settle(struct member *member) {
     hash = XXH3_64bits_withSeed(member->file.group.bytes, RAFT_ID_BYTES,
                                 hash << 32 ^ member->state.merge.number);
     hash = XXH3_64bits_withSeed(&features, sizeof(features), hash);
+    const struct member_databases databases = member_databases(member);
+    hash = XXH3_64bits_withSeed(&databases, sizeof(databases), hash);
     if (hash == member->hello_hash) {
         return;
     }

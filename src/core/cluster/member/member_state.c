@@ -2,6 +2,7 @@
 
 #include "base/hash/hash.h"
 #include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
 #include "core/cluster/map/map_merge.h"
 #include "core/cluster/member/moves_codec.h"
 #include "core/store/features.h"
@@ -230,8 +231,8 @@ static bool has_ports(const struct map *map) {
     return has_any;
 }
 
-/* Applies changes of the map. A move or a port comes into the map only after the group has agreed
- * on its level. */
+/* Applies changes of the map. A move, a port or a database comes into the map only after the group
+ * has agreed on its level. */
 static bool apply_changes(struct member_state *state, uint64_t index,
                           const struct member_entry *entry, struct buffer *report) {
     struct map *next = map_change_apply(state->map, index, entry->changes, report);
@@ -242,6 +243,10 @@ static bool apply_changes(struct member_state *state, uint64_t index,
     if (next != NULL && state->features < FEATURES_ONE_SERVER && has_ports(next)) {
         map_return(next);
         return refuse(report, MEMBER_PORTS_NOT_AGREED);
+    }
+    if (next != NULL && state->features < FEATURES_ONE_SERVER && !map_has_one_database(next)) {
+        map_return(next);
+        return refuse(report, MEMBER_DATABASES_NOT_AGREED);
     }
     return map_set(state, next);
 }
@@ -392,6 +397,9 @@ void member_state_write(const struct member_state *state, struct buffer *out) {
          i++) {
         map_ports_write(&state->map->nodes[i].ports, out);
     }
+    if (state->features >= FEATURES_ONE_SERVER) {
+        map_databases_write(state->map, out);
+    }
 }
 
 static void take_merge(struct fields *fields, struct member_merge *merge) {
@@ -460,6 +468,7 @@ bool member_state_read(struct member_state *state, struct span bytes) {
     }
     if (reading.map != NULL && reading.features >= FEATURES_ONE_SERVER) {
         take_ports(&fields, reading.map);
+        fields.is_bad = fields.is_bad || !map_databases_read(reading.map, &fields.rest);
     }
     if (reading.map == NULL || !fields_end(&fields)) {
         member_state_free(&reading);

@@ -28,8 +28,8 @@
  * 20, session 8, number 8, error), absorbed groups (count 2; each: group 20, number 8); in
  * MEMBER_STATE_FORMAT_FEATURES the level 2 of what the group writes, else that is 0; from
  * FEATURES_MOVES on the moves (moves_codec.h); from FEATURES_ONE_SERVER on the ports of each node,
- * in the order of the map (map_ports_write()). So a group has no bytes that one of its nodes cannot
- * read.
+ * in the order of the map (map_ports_write()), and the databases (map_databases_write()). So a
+ * group has no bytes that one of its nodes cannot read.
  */
 #ifndef TARN_MEMBER_MEMBER_STATE_H
 #define TARN_MEMBER_MEMBER_STATE_H
@@ -48,6 +48,7 @@
     "ERR One cluster writes what nodes of the other one, of an older version, cannot read: "       \
     "upgrade them first"
 #define MEMBER_NODES_CHANGED "ERR The cluster's nodes have changed meanwhile: try again"
+#define MEMBER_DATABASES_NOT_AGREED "TRYAGAIN The nodes have not agreed on databases yet"
 #define MEMBER_MOVES_NOT_AGREED "TRYAGAIN The nodes have not agreed on moves of slots yet"
 #define MEMBER_PORTS_NOT_AGREED "TRYAGAIN The nodes have not agreed on standalone ports yet"
 /* What is asked of a group that is to become part of another. */

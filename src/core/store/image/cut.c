@@ -409,7 +409,8 @@ static void slot_begin(struct cut *cut) {
     cut->table_next = 0;
     cut->is_inside = true;
     cut->has_slot_record = false;
-    for (uint32_t i = 0; i < store->database_count; i++) {
+    const uint32_t count = cut->plan.is_for_move ? store->spread_databases : store->database_count;
+    for (uint32_t i = 0; i < count; i++) {
         struct table *table = store_table(store, i, (uint16_t)cut->slot);
         if (table != NULL && table->element_count > 0) {
             table_add(cut, i, store->databases[i], table);

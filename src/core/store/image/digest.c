@@ -65,13 +65,23 @@ static void entry_visit(void *element, void *context) {
     slot->sum += digest_entry(slot->database, element, slot->seed);
 }
 
-uint64_t digest_slot(const struct store *store, uint16_t slot, uint64_t seed) {
+/* Returns the digest of the slot's keys in the databases below `databases`. */
+static uint64_t digest_below(const struct store *store, uint32_t databases, uint16_t slot,
+                             uint64_t seed) {
     struct slot_sum sum = {.seed = seed};
-    for (; sum.database < store->database_count; sum.database++) {
+    for (; sum.database < databases; sum.database++) {
         const struct table *table = store_table(store, sum.database, slot);
         for (uint32_t i = 0; table != NULL && i < table->bucket_count; i++) {
             table_visit_bucket(table, i, entry_visit, &sum);
         }
     }
     return sum.sum;
+}
+
+uint64_t digest_slot(const struct store *store, uint16_t slot, uint64_t seed) {
+    return digest_below(store, store->database_count, slot, seed);
+}
+
+uint64_t digest_spread_slot(const struct store *store, uint16_t slot, uint64_t seed) {
+    return digest_below(store, store->spread_databases, slot, seed);
 }

@@ -34,5 +34,7 @@ uint64_t digest_string(struct span part, uint64_t offset, uint64_t owner_seed);
 uint64_t digest_entry(uint32_t database, const struct entry *entry, uint64_t seed);
 /* Of all databases' keys in one slot, in one go. */
 uint64_t digest_slot(const struct store *store, uint16_t slot, uint64_t seed);
+/* The same without the whole databases of a cluster: what a move carries. */
+uint64_t digest_spread_slot(const struct store *store, uint16_t slot, uint64_t seed);
 
 #endif

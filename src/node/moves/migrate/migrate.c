@@ -351,8 +351,10 @@ void migrate_submit(struct migrate_job *job, struct worker *home) {
     }
 }
 
-void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
-    struct migrate_job *job = migrate_job_new(migrate, &(struct migrate_plan){.keys = NULL});
+/* Queues the job that writes the slot's keys of one database to a file. */
+static void keep_leftovers_of(struct migrate *migrate, uint32_t database, uint16_t slot) {
+    struct migrate_job *job =
+        migrate_job_new(migrate, &(struct migrate_plan){.database = database});
     job->is_leftover = true;
     job->sends_moments = true;
     job->slot = slot;
@@ -362,6 +364,16 @@ void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
     mutex_unlock(&migrate->mutex);
     if (!is_queued) {
         migrate_job_return(job);
+    }
+}
+
+void migrate_keep_leftovers(struct migrate *migrate, uint16_t slot) {
+    const struct store *store = keyspace_store(migrate->node->keyspace, slot);
+    for (uint32_t database = 0; database < store->spread_databases; database++) {
+        const struct table *table = store_table(store, database, slot);
+        if (table != NULL && table->element_count > 0) {
+            keep_leftovers_of(migrate, database, slot);
+        }
     }
 }
 

@@ -1,6 +1,8 @@
 #include "base/io/clock.h"
 #include "base/io/disk.h"
 #include "base/logger.h"
+#include "base/numbers.h"
+#include "base/protocol/resp_command.h"
 #include "node/config/data_folder.h"
 #include "node/moves/migrate/migrate.h"
 
@@ -22,13 +24,24 @@ struct leftovers {
 
 /* ---- the file ---- */
 
+/* Names the file by its slot, its database unless that is 0, and the time. */
+static void name_file(struct leftovers *leftovers) {
+    const struct migrate_job *job = leftovers->job;
+    const long long now_ms = (long long)clock_wall_ms();
+    if (job->plan.database == 0) {
+        snprintf(leftovers->name, sizeof(leftovers->name), "slot-%u-%lld.aof", job->slot, now_ms);
+    } else {
+        snprintf(leftovers->name, sizeof(leftovers->name), "slot-%u-db%u-%lld.aof", job->slot,
+                 job->plan.database, now_ms);
+    }
+}
+
 static bool open_file(struct leftovers *leftovers) {
     leftovers->error = disk_open(&leftovers->disk, SAVING_DIVERGENCE);
     if (leftovers->error != 0) {
         return false;
     }
-    snprintf(leftovers->name, sizeof(leftovers->name), "slot-%u-%lld.aof", leftovers->job->slot,
-             (long long)clock_wall_ms());
+    name_file(leftovers);
     leftovers->file =
         leftovers->disk.open(leftovers->disk.context, leftovers->name, true, &leftovers->error);
     if (leftovers->file == NULL) {
@@ -53,6 +66,22 @@ static bool file_take(void *context, struct span bytes) {
     return leftovers->error == 0;
 }
 
+/* Begins the file of a database other than 0 with its SELECT. False: the write has failed. */
+static bool write_select(struct leftovers *leftovers) {
+    if (leftovers->size > 0 || leftovers->job->plan.database == 0) {
+        return true;
+    }
+    char number[NUMBER_TEXT_BYTES_MAX];
+    struct buffer command = BUFFER_EMPTY;
+    resp_command_begin(&command, 2);
+    resp_command_argument(&command, span_of_string("SELECT"));
+    resp_command_argument(&command,
+                          span_of(number, number_format(number, leftovers->job->plan.database)));
+    const bool is_written = file_take(leftovers, buffer_span(&command));
+    buffer_free(&command);
+    return is_written;
+}
+
 static bool sync_file(struct leftovers *leftovers) {
     leftovers->error = leftovers->disk.sync(leftovers->file);
     if (leftovers->error == 0) {
@@ -69,7 +98,7 @@ static bool write_round(struct leftovers *leftovers) {
     struct migrate_job *job = leftovers->job;
     uint64_t from = leftovers->size;
     struct migrate_sink sink = {.take = file_take, .context = leftovers};
-    if (!migrate_send_all(job, &sink) || !sync_file(leftovers)) {
+    if (!write_select(leftovers) || !migrate_send_all(job, &sink) || !sync_file(leftovers)) {
         leftovers->disk.truncate(leftovers->file, from);
         leftovers->size = from;
         return false;

@@ -335,6 +335,9 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_quorum", cluster.quorum);
     info_unsigned(info, "tarn_cluster_links", cluster.links);
     info_unsigned(info, "tarn_cluster_messages_unknown", cluster.unknown_messages);
+    info_unsigned(info, "tarn_cluster_databases", cluster.spread_databases);
+    info_unsigned(info, "tarn_cluster_databases_used", cluster.used_databases);
+    info_bool(info, "tarn_cluster_is_anchored", cluster.is_anchored);
     info_moves(info, server);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {

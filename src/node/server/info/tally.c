@@ -1,7 +1,7 @@
 #include "node/server/info/tally.h"
 
 #include "base/memory.h"
-#include "core/store/slot_memory.h"
+#include "core/store/spread_keys.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 #include "node/server/info/memory_figures.h"
@@ -296,7 +296,7 @@ static bool step_groups(struct tally *tally, struct worker *worker, struct tally
             const struct slot_load load = slot_load_read(node, slot);
             struct tally_slots *group = &tally->groups[slot / TALLY_GROUP_SLOTS];
             group->keys += cluster_slot_keys(node->server, slot);
-            group->bytes += store_slot_bytes(store, slot);
+            group->bytes += store_spread_bytes(store, slot);
             group->operations += load.operations;
             group->cpu_us += load.cpu_us;
         }

@@ -119,6 +119,8 @@ void page_report_cluster(const struct page_viewer *viewer, struct buffer *out) {
         write_nodes(viewer->survey, out);
         write_owners(map, out);
         write_marked(map, out);
+        json_number(out, "spread_databases", map->spread_databases);
+        json_bool(out, "is_anchored", map->is_anchored);
     }
     if (page_viewer_may(viewer, "cluster|getslotmigrations")) {
         json_open(out, "moves", '[');

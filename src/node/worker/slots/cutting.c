@@ -358,6 +358,7 @@ static void begin_part(struct cutting *cutting, struct worker *worker) {
         .bytes_max = cutting->plan.bytes_max,
         .step_bytes = CUT_STEP_BYTES,
         .has_access = cutting->plan.has_access,
+        .is_for_move = cutting->plan.is_for_move,
     });
 }
 

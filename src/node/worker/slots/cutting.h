@@ -49,6 +49,7 @@ struct cutting_plan {
     /* Steps pause at CUTTING_QUEUE_BYTES_MAX inside a slot, too. So the room up to
      * CUTTING_HOLD_BYTES is left for the slot's writers, even if the taker is the slower side. */
     bool spares_writers;
+    bool is_for_move; /* as in struct cut_plan */
     /* A chunk came, or a worker is done: tells who does not wait in cutting_take(). By any worker,
      * must not wait; or NULL. */
     void (*ready)(void *context);

@@ -2,13 +2,13 @@
 
 #include "core/store/image/digest.h"
 #include "core/store/slot_memory.h"
+#include "core/store/spread_keys.h"
 #include "node/worker/slots/digesting.h"
 
+/* An upper bound for the work of the slot's digest, in bytes. */
 static size_t weight_of(struct store *store, uint16_t slot) {
-    const struct table *table = store_table(store, 0, slot);
-    return table == NULL || table->element_count == 0
-               ? 0
-               : store_slot_bytes(store, slot) + table->element_count * MOVE_DIGEST_KEY_BYTES;
+    const uint64_t keys = store_spread_keys(store, slot);
+    return keys == 0 ? 0 : store_slot_bytes(store, slot) + keys * MOVE_DIGEST_KEY_BYTES;
 }
 
 bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16_t slot,
@@ -16,7 +16,8 @@ bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16
     struct store *store = worker_store(worker);
     const size_t weight = weight_of(store, slot);
     if (weight <= MOVE_DIGEST_AT_ONCE_BYTES) {
-        *digest = (struct move_digest){.sum = digest_slot(store, slot, seed), .bytes = weight};
+        *digest =
+            (struct move_digest){.sum = digest_spread_slot(store, slot, seed), .bytes = weight};
         return true;
     }
     worker_store_state(worker)->wants_cut_gap = store->open_cut != NULL;
@@ -24,8 +25,11 @@ bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16
         return false;
     }
     *digest = (struct move_digest){
-        .pieces = slot_digest_new(&(struct slot_digest_plan){
-            .store = store, .seed = seed, .step_bytes = DIGESTING_STEP_BYTES, .slot = slot}),
+        .pieces = slot_digest_new(&(struct slot_digest_plan){.store = store,
+                                                             .seed = seed,
+                                                             .step_bytes = DIGESTING_STEP_BYTES,
+                                                             .slot = slot,
+                                                             .is_for_move = true}),
         .bytes = DIGESTING_STEP_BYTES,
     };
     return true;

@@ -3,6 +3,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
+#include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
@@ -113,6 +114,11 @@ static bool may_change(const struct lane *lane, uint32_t slot) {
     return true;
 }
 
+/* Whether a move may bring keys of this database. */
+static bool is_spread(const struct lane *lane, uint32_t database) {
+    return database < worker_store(lane->task.worker)->spread_databases;
+}
+
 /* ---- emptying ---- */
 
 static void note_entry(void *element, void *context) {
@@ -120,7 +126,9 @@ static void note_entry(void *element, void *context) {
 }
 
 /* Deletes a key of the lane's bucket, or goes on to the next bucket. */
-static void delete_one(struct lane *lane, const struct table *table) {
+static void delete_one(struct lane *lane, uint32_t database) {
+    const struct table *table =
+        store_table(worker_store(lane->task.worker), database, (uint16_t)lane->slot);
     const struct entry *entry = NULL;
     lane->bucket %= table->bucket_count;
     table_visit_bucket(table, lane->bucket, note_entry, (void *)&entry);
@@ -135,10 +143,12 @@ static void delete_one(struct lane *lane, const struct table *table) {
     const enum effect_replay_status status = image_effects_replay(
         &lane->call, &(struct effect_record){.effect = {.kind = EFFECT_KEY_DELETE},
                                              .key = buffer_span(&lane->key),
+                                             .database = database,
                                              .slot = (uint16_t)lane->slot});
     ASSERT(status == EFFECT_REPLAY_DONE);
 }
 
+/* Deletes the keys that the batch's slots have in spread databases, as far as the budget goes. */
 static enum outcome empty_slots(struct lane *lane) {
     const struct store *store = worker_store(lane->task.worker);
     for (; has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
@@ -149,11 +159,11 @@ static enum outcome empty_slots(struct lane *lane) {
         if (!may_change(lane, lane->slot)) {
             return PART_RESTS;
         }
-        const struct table *table = store_table(store, 0, (uint16_t)lane->slot);
-        if (table == NULL || table->element_count == 0) {
+        const uint32_t database = store_first_spread_database(store, (uint16_t)lane->slot);
+        if (database == store->spread_databases) {
             lane->slot++;
         } else {
-            delete_one(lane, table);
+            delete_one(lane, database);
         }
     }
     return PART_GOES_ON;
@@ -178,7 +188,7 @@ static enum outcome load_image(struct lane *lane) {
         }
         lane->spent_bytes += record.key.key.length + record.value.length;
         gate_begin_group(worker);
-        const enum effect_replay_status loaded = record.database == 0
+        const enum effect_replay_status loaded = is_spread(lane, record.database)
                                                      ? image_effects_load(&lane->call, &record)
                                                      : EFFECT_REPLAY_WRONG_DATABASE;
         if (loaded != EFFECT_REPLAY_DONE) {
@@ -206,7 +216,7 @@ static enum outcome replay_effects(struct lane *lane) {
         }
         lane->spent_bytes += record.key.length + record.effect.value.length;
         gate_begin_group(worker);
-        const enum effect_replay_status replayed = record.database == 0
+        const enum effect_replay_status replayed = is_spread(lane, record.database)
                                                        ? image_effects_replay(&lane->call, &record)
                                                        : EFFECT_REPLAY_WRONG_DATABASE;
         if (replayed != EFFECT_REPLAY_DONE) {

@@ -50,15 +50,27 @@ void moved_slots_follow(struct cluster *cluster, const struct node *node, struct
     }
 }
 
-/* Deletes up to `keys_max` keys of the slot. Returns how many it has tried. */
+/* Deletes up to `keys_max` keys of the slot in spread databases. Returns how many it has tried. */
 static uint64_t delete_keys(struct worker *worker, uint16_t slot, uint64_t keys_max) {
     struct store *store = keyspace_store(worker->node->keyspace, slot);
-    const struct table *table = store_table(store, 0, slot);
     uint64_t count = 0;
-    for (; table != NULL && table->element_count > 0 && count < keys_max; count++) {
-        removal_delete(worker, slot, table_random(table, &store->random));
+    for (uint32_t database = 0; database < store->spread_databases; database++) {
+        const struct table *table = store_table(store, database, slot);
+        for (; table != NULL && table->element_count > 0 && count < keys_max; count++) {
+            removal_delete(worker, database, slot, table_random(table, &store->random));
+        }
     }
     return count;
+}
+
+/* Returns the first hidden slot at or behind `slot` that has keys in any database, or SLOTS. */
+static uint32_t next_hidden_slot(const struct store *store, uint32_t slot) {
+    uint32_t first = SLOTS;
+    for (uint32_t database = 0; database < store->spread_databases; database++) {
+        const uint32_t found = store_next_hidden_slot(store, database, slot);
+        first = found < first ? found : first;
+    }
+    return first;
 }
 
 void moved_slots_empty(struct node *node, uint16_t slot) {
@@ -86,8 +98,7 @@ void moved_slots_step(struct worker *worker) {
     }
     uint64_t left = MOVED_SLOTS_STEP_KEYS;
     uint64_t next_ms = 0;
-    for (uint32_t slot = 0; (slot = store_next_hidden_slot(worker_store(worker), 0, slot)) < SLOTS;
-         slot++) {
+    for (uint32_t slot = 0; (slot = next_hidden_slot(worker_store(worker), slot)) < SLOTS; slot++) {
         uint64_t due_ms = (uint64_t)cluster->stale_seconds[slot] * MS_PER_SECOND;
         if (!slot_set_has(&cluster->stale, (uint16_t)slot)) {
             continue;

@@ -84,8 +84,10 @@ static void let_go(struct worker *worker, const struct departure *departure) {
     }
 }
 
-void removal_delete(struct worker *worker, uint16_t slot, const struct entry *entry) {
+void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
+                    const struct entry *entry) {
     let_go(worker, &(struct departure){.entry = entry,
+                                       .database = database,
                                        .slot = slot,
                                        .event = EVENT_NONE,
                                        .latency_event = "slot-drop-del"});

@@ -32,8 +32,9 @@
 /* Elements of what was dropped that go in place of one eviction. */
 #define REMOVAL_BURIED_ELEMENTS 16
 
-/* Deletes an entry of database 0, without an event. The worker can use the slot's store. */
-void removal_delete(struct worker *worker, uint16_t slot, const struct entry *entry);
+/* Deletes an entry without an event. The worker can use the slot's store. */
+void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
+                    const struct entry *entry);
 
 /* A bounded piece of active expiry; nearly free while nothing is due. */
 void removal_expire_step(struct worker *worker);

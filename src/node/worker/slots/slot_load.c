@@ -2,8 +2,17 @@
 
 #include "base/memory.h"
 
+/* Places between two workers' figures, which keeps them in different cache lines. */
+#define WHOLE_DISTANCE 4
+
 void slot_load_begin(struct node *node) {
-    node->slot_loads = memory_alloc_zeroed(SLOTS * sizeof(*node->slot_loads));
+    node->slot_loads = memory_alloc_zeroed((SLOTS + WHOLE_DISTANCE * (size_t)KEYSPACE_STORES_MAX) *
+                                           sizeof(*node->slot_loads));
+}
+
+/* The figures of a worker's commands in whole databases. */
+static struct slot_load *whole_load(const struct node *node, uint32_t worker_index) {
+    return &node->slot_loads[SLOTS + WHOLE_DISTANCE * worker_index];
 }
 
 void slot_load_end(struct node *node) {
@@ -45,18 +54,30 @@ void slot_load_count_rarely(const struct worker *worker, const struct slot_run *
     struct node *node = worker->node;
     bool is_known = run->known != NULL && run->known->first_key != 0;
     uint32_t slot = is_known ? run->known->first_slot : slot_of(run->command);
-    if (slot != SLOTS) {
-        slot_load_add(node, (uint16_t)slot, request_bytes(run->command, run->known),
-                      run->written_bytes);
-        node->slot_loads[slot].cpu_us += (uint64_t)run->duration_us * run->weight;
-        node->slot_loads[slot].operations += run->is_timed ? run->weight : 0;
+    if (slot == SLOTS) {
+        return;
     }
+    struct slot_load *load = &node->slot_loads[slot];
+    const size_t read_bytes = request_bytes(run->command, run->known);
+    if (keyspace_keeps_whole(node->keyspace, run->database)) {
+        load = whole_load(node, worker->index);
+        load->read_bytes += read_bytes;
+        load->written_bytes += run->written_bytes;
+    } else {
+        slot_load_add(node, (uint16_t)slot, read_bytes, run->written_bytes);
+    }
+    load->cpu_us += (uint64_t)run->duration_us * run->weight;
+    load->operations += run->is_timed ? run->weight : 0;
 }
 
-struct slot_script slot_load_begin_script(const struct worker *worker,
+struct slot_script slot_load_begin_script(const struct worker *worker, uint32_t database,
                                           const struct queued_command *command) {
     struct slot_load *loads = worker->node->slot_loads;
     bool counts = loads != NULL && (command->command->command->rules & RULE_RUNS_SCRIPT) != 0;
+    if (counts && keyspace_keeps_whole(worker->node->keyspace, database)) {
+        struct slot_load *load = whole_load(worker->node, worker->index);
+        return (struct slot_script){.load = load, .cpu_us = load->cpu_us};
+    }
     uint32_t slot = counts ? slot_of(command) : SLOTS;
     if (slot == SLOTS || !worker_has_slot(worker, (uint16_t)slot)) {
         return (struct slot_script){.load = NULL};
@@ -68,6 +89,14 @@ struct slot_load slot_load_read(const struct node *node, uint16_t slot) {
     struct slot_load load = node->slot_loads[slot];
     load.read_bytes += node_slot(node, slot)->read_bytes;
     load.written_bytes += node_slot(node, slot)->written_bytes;
+    for (uint32_t i = 0; slot == SLOT_ANCHOR && node_is_stopped(node) && i < node->worker_count;
+         i++) {
+        const struct slot_load *whole = whole_load(node, i);
+        load.read_bytes += whole->read_bytes;
+        load.written_bytes += whole->written_bytes;
+        load.cpu_us += whole->cpu_us;
+        load.operations += whole->operations;
+    }
     return load;
 }
 
@@ -75,4 +104,7 @@ void slot_load_forget(struct node *node, uint16_t slot) {
     node->slot_loads[slot] = (struct slot_load){.cpu_us = 0};
     node_slot_writable(node, slot)->read_bytes = 0;
     node_slot_writable(node, slot)->written_bytes = 0;
+    for (uint32_t i = 0; slot == SLOT_ANCHOR && i < node->worker_count; i++) {
+        *whole_load(node, i) = (struct slot_load){.cpu_us = 0};
+    }
 }

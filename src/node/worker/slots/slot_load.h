@@ -4,6 +4,9 @@
  *
  * Bytes are counted in node_slot(), which each request looks at anyway. What would be too much for
  * the numbers there goes on to node.slot_loads.
+ *
+ * Commands in whole databases count for SLOT_ANCHOR. They do not lock its store, so each worker has
+ * figures of its own for them, behind those of the slots.
  */
 #ifndef TARN_WORKER_SLOT_LOAD_H
 #define TARN_WORKER_SLOT_LOAD_H
@@ -25,6 +28,7 @@ void slot_load_end(struct node *node);
 struct slot_run {
     const struct queued_command *command;
     const struct request *known; /* what is known of its request, or NULL */
+    uint32_t database;
     size_t written_bytes;
     bool is_timed;
     int64_t duration_us; /* 0 if it was not timed */
@@ -52,7 +56,8 @@ static inline void slot_load_count(const struct worker *worker, const struct slo
     if (worker->node->slot_loads == NULL) {
         return;
     }
-    if (UNLIKELY(known == NULL || known->first_key == 0 || known->has_blocks || run->is_timed)) {
+    if (UNLIKELY(known == NULL || known->first_key == 0 || known->has_blocks || run->is_timed ||
+                 run->database != 0)) {
         slot_load_count_rarely(worker, run);
     } else {
         slot_load_add(worker->node, known->first_slot, known->bytes, run->written_bytes);
@@ -65,7 +70,7 @@ struct slot_script {
     struct slot_load *load; /* NULL: the command is no such script, or nothing is counted */
     uint64_t cpu_us;        /* before the script */
 };
-struct slot_script slot_load_begin_script(const struct worker *worker,
+struct slot_script slot_load_begin_script(const struct worker *worker, uint32_t database,
                                           const struct queued_command *command);
 static inline void slot_load_end_script(const struct slot_script *script, uint64_t duration_us) {
     if (script->load != NULL && script->load->cpu_us < script->cpu_us + duration_us) {
@@ -73,7 +78,7 @@ static inline void slot_load_end_script(const struct slot_script *script, uint64
     }
 }
 
-/* On the slot's worker, or under a stop. */
+/* On the slot's worker, or under a stop. Only under a stop do whole databases count. */
 struct slot_load slot_load_read(const struct node *node, uint16_t slot);
 void slot_load_forget(struct node *node, uint16_t slot);
 

@@ -29,7 +29,7 @@ static struct fixture *open_fixture(void) {
                                                      .is_stepwise = true},
                                 &error);
     ck_assert_ptr_nonnull(fixture->oplog);
-    batch_log_init(&fixture->log, &fixture->disk);
+    batch_log_init(&fixture->log, &fixture->disk, 2);
     return fixture;
 }
 

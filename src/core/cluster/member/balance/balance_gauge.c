@@ -1,5 +1,7 @@
 #include "core/cluster/member/balance/balance_gauge.h"
 
+#include "core/cluster/map/map_databases.h"
+
 #include "base/hash/hash.h"
 
 /* The time of a command does not include reading its request and sending its reply. */
@@ -103,7 +105,8 @@ void balance_gauge_state(const struct balance_gauge *gauge, const struct map *ma
         const struct gauge_slot *known = &gauge->slots[slot];
         problem->slots[slot] = (struct balance_slot){
             .holder = place->owner,
-            .is_fixed = place->migrating_to != MAP_NOBODY || place->importer != MAP_NOBODY,
+            .is_fixed = place->migrating_to != MAP_NOBODY || place->importer != MAP_NOBODY ||
+                        map_keeps_slot(map, slot),
             .bytes = known->bytes,
             .amounts = {[BALANCE_SIZE] = known->bytes + filling,
                         [BALANCE_LOAD] = is_mean ? known->mean_load : known->last_load},

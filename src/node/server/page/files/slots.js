@@ -125,7 +125,8 @@ export function slotsSection(model, view, cluster) {
     }
     const moving = [...(cluster.marked ?? []), ...(cluster.moves ?? []).flatMap((move) => move.left ?? [])];
     const axis = element("p.axis", {}, element("span", {}, "0"),
-        element("span", {}, moving.length > 0 && "dotted slots are moving"), element("span", {}, String(SLOTS - 1)));
+        element("span", {}, moving.length > 0 && "dotted slots are moving"),
+        element("span", {}, `${SLOTS - 1}${cluster.is_anchored ? `, with the databases from ${cluster.spread_databases} on` : ""}`));
     if (model.self.report?.slots === undefined) {
         return section("slots", "Slots", undefined, drawBand(model, moving), axis, forbidden("CLUSTER SLOT-STATS"));
     }

@@ -60,6 +60,10 @@ interface ClusterReport {
     owners?: [first: number, last: number, shard: number][];
     /** Slots that a tool moves key by key. */
     marked?: SlotRange[];
+    /** The databases from this number on lie whole on the shard of the last slot. */
+    spread_databases?: number;
+    /** Whole databases have keys. */
+    is_anchored?: boolean;
     moves?: Move[];
 }
 

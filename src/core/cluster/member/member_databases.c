@@ -1,0 +1,120 @@
+#include "base/memory.h"
+#include "core/cluster/map/map_databases.h"
+#include "core/cluster/member/member_core.h"
+#include "core/store/features.h"
+
+/* What a node does about the databases of its group (core/cluster/map/map_databases.h).
+ *
+ *  - Each hello tells how many databases a node has. A group takes no node that has too few.
+ *  - A node that starts alone in its group proposes its option cluster-databases.
+ *  - The anchor's primary keeps the map informed of whether whole databases have keys. */
+
+/* ---- how many the nodes have ---- */
+
+void member_databases_count(struct member *member) {
+    const struct map *map = member->state.map;
+    member->least_databases = member->plan.databases;
+    member->poorest_node = member_me(member);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        struct raft_id id;
+        memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
+        const struct member_node *node = member_node_find(member, &id);
+        if (node != NULL && node->databases.own != 0 &&
+            node->databases.own < member->least_databases) {
+            member->least_databases = node->databases.own;
+            member->poorest_node = i;
+        }
+    }
+}
+
+struct member_databases member_databases(const struct member *member) {
+    const struct map *map = member->state.map;
+    return (struct member_databases){
+        .own = member->plan.databases,
+        .least = member->least_databases,
+        .needed = map == NULL ? 0 : map_needed_databases(map),
+    };
+}
+
+uint16_t member_databases_poorest(const struct member *member) {
+    return member->poorest_node;
+}
+
+/* Whether a group with that least number, if it is known, lacks databases. */
+static bool lacks(uint32_t least, uint32_t needed) {
+    return least != 0 && least < needed;
+}
+
+bool member_databases_clash(const struct member *member, const struct member_node *node) {
+    const struct member_databases own = member_databases(member);
+    return lacks(node->databases.least, own.needed) || lacks(own.least, node->databases.needed);
+}
+
+/* ---- proposals ---- */
+
+/* Ends a proposal. If the change is still needed, the next member_databases_tell() repeats it. */
+static void propose_done(struct member *member, uint64_t ticket, const char *error) {
+    (void)ticket;
+    (void)error;
+    member->is_databases_proposed = false;
+}
+
+/* Proposes a change with a number of databases, or first the level that it needs. A count of 0
+ * releases the anchor. Returns whether the change itself was proposed. */
+static bool propose(struct member *member, enum map_change_kind kind, uint32_t count) {
+    if (member->state.features < FEATURES_ONE_SERVER) {
+        member_features_propose(member, FEATURES_ONE_SERVER);
+        return false;
+    }
+    struct buffer changes = BUFFER_EMPTY;
+    struct map_change *change = memory_alloc_zeroed(sizeof(*change));
+    change->kind = kind;
+    change->epoch = count;
+    change->flag = count != 0;
+    memcpy(change->node, member->file.id.bytes, MAP_ID_BYTES);
+    map_change_write(change, &changes);
+    memory_free(change);
+    member->is_databases_proposed = true;
+    member_propose_changes(member, &changes, propose_done, 0);
+    return true;
+}
+
+/* Proposes the option, once, if the node is alone. The default of 1 changes nothing: so a start
+ * without the option does not undo CLUSTER SET-DATABASES. Returns whether it has proposed. */
+static bool offer_spread(struct member *member) {
+    const struct map *map = member->state.map;
+    const uint32_t wish = member->plan.spread_databases;
+    if (member->has_offered_spread || map->nodes_count > 1 || wish <= 1 ||
+        wish == map->spread_databases) {
+        member->has_offered_spread = true;
+        return false;
+    }
+    member->has_offered_spread = propose(member, MAP_SPREAD, wish);
+    return true;
+}
+
+/* Anchors or releases the map if this node is the anchor's primary. Returns whether it has
+ * proposed. */
+static bool follow_keys(struct member *member, uint32_t filled, uint64_t now_ms) {
+    const struct map *map = member->state.map;
+    const bool is_owner = map_slot_owner(map, SLOT_ANCHOR) == member_me(member);
+    const bool is_filled = filled > map->spread_databases;
+    if (!is_owner || is_filled || !map->is_anchored || member->filled_ms == 0) {
+        member->filled_ms = now_ms;
+    }
+    if (is_owner && is_filled && (!map->is_anchored || filled > map->used_databases)) {
+        propose(member, MAP_ANCHOR, filled);
+        return true;
+    }
+    return now_ms - member->filled_ms >= MEMBER_ANCHOR_IDLE_MS && propose(member, MAP_ANCHOR, 0);
+}
+
+void member_databases_tell(struct member *member, uint32_t filled, uint64_t now_ms) {
+    if (member->state.map == NULL || member_me(member) == MAP_NOBODY ||
+        member->is_databases_proposed) {
+        return;
+    }
+    if (offer_spread(member) || follow_keys(member, filled, now_ms)) {
+        member_tick(member, now_ms);
+    }
+}

@@ -1,0 +1,20 @@
+/* Cluster databases: how a node follows the databases of its map
+ * (core/cluster/map/map_databases.h).
+ *
+ * The option cluster-databases counts while a node is alone. From then on the map's number counts,
+ * and CONFIG GET tells it: valkey-cli moves the keys of so many databases.
+ *
+ * Thread: under a stop of all workers.
+ */
+#ifndef TARN_CLUSTER_CLUSTER_DATABASES_H
+#define TARN_CLUSTER_CLUSTER_DATABASES_H
+
+#include "node/cluster/cluster.h"
+
+/* The workers see a new map. `before` has the whole slots of the former one. */
+void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *before);
+/* Whether the node has as many databases as the map needs. If not, logs why it cannot start. On the
+ * main thread, before the workers run. */
+bool cluster_databases_suffice(const struct server *server, const struct map *map);
+
+#endif
