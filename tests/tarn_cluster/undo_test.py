@@ -62,8 +62,8 @@ class Node(Link):
         return dict(zip(keys, self.ask_each([("GET", key) for key in keys])))
 
 
-class Undo(unittest.TestCase):
-    """Each test is named after what it proves."""
+class Tools(unittest.TestCase):
+    """Starts servers, and runs the tool in this process."""
 
     def setUp(self) -> None:
         self.nodes: List[Node] = []     # the tool is pointed to the first
@@ -145,6 +145,10 @@ class Undo(unittest.TestCase):
         with mock.patch.object(UndoJobs, "begin", begin_later):
             yield
         self.assertEqual(events, [])
+
+
+class Undo(Tools):
+    """Each test is named after what it proves."""
 
     def test_a_cluster_with_replicas_goes_back_before_flushall_and_forth_again(self) -> None:
         self.create(4, replicas=1)

@@ -118,6 +118,8 @@ class Backup:
             raise failures[0]
         shards = [job.result() for job in jobs]
         text = json.dumps({"format": FORMAT, "started": started, "ended": _now(), **self._conclude(),
+                           "spread_databases": self.cluster.spread_databases,
+                           "used_databases": self.cluster.used_databases,
                            "nodes": len(self.cluster.nodes), "shards": shards}, indent=2)
         with open(os.path.join(self._partial, DESCRIPTION), "w", encoding="utf-8") as file:
             file.write(text + "\n")
@@ -201,6 +203,8 @@ class Shard(NamedTuple):
     keys: int                   # about
     version: str
     slots: Tuple[int, ...] = () # that the shard owned; none: not known
+    spread_databases: Optional[int] = None  # the others lay whole on the anchor's shard; None: all were spread
+    used_databases: int = 1
 
 
 def read_backup(folder: str) -> Tuple[str, List[Shard]]:
@@ -215,7 +219,8 @@ def read_backup(folder: str) -> Tuple[str, List[Shard]]:
             raise NodeError(f"{folder} was made by a newer tarn-cluster")
         shards = [Shard(os.path.join(os.path.abspath(folder), os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
-                        parse_slots(row["slots"]))
+                        parse_slots(row["slots"]), int(facts.get("spread_databases") or 0) or None,
+                        int(facts.get("used_databases", 1)))
                   for row in facts["shards"]]
         return f"the moment {facts['moment']}" if "moment" in facts else str(facts["started"]), shards
     except FileNotFoundError as error:

@@ -9,8 +9,8 @@ from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, NodeError
-from .node import Node, owners_of, parse_info, parse_zones, read_nodes
-from .plan import SLOTS, Holder
+from .node import Node, database_keys, owners_of, parse_info, parse_zones, read_nodes
+from .plan import ANCHOR, SLOTS, Holder
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
@@ -51,6 +51,22 @@ class Cluster:
                 if job.state == RUNNING and node.dialect and {job.source, job.target} <= self.nodes.keys()
                 and node.id == (job.target if node.dialect.asks_target else job.source)]
 
+    @property
+    def spread_databases(self) -> Optional[int]:
+        """cluster-databases of Tarn; None if no node has whole databases."""
+        return max((node.spread_databases or 0 for node in self.nodes.values()), default=0) or None
+
+    @property
+    def used_databases(self) -> int:
+        """A number above each database that has had keys, as far as the nodes tell."""
+        return max([1, *(node.number("tarn_cluster_databases_used") for node in self.nodes.values()),
+                    *(number + 1 for node in self.nodes.values() for number in database_keys(node.info))])
+
+    @property
+    def anchored(self) -> Optional[Node]:
+        """The primary that must keep the anchor, because its whole databases have keys."""
+        return next((node for node in self.nodes.values() if node.whole_keys and ANCHOR in node.slots), None)
+
     def find(self, name: str) -> Node:
         """A node by its address, its port, or the beginning of its ID, if only one fits."""
         found = [node for node in self.nodes.values()
@@ -67,7 +83,9 @@ class Cluster:
 
     def holders(self, shares: Mapping[str, float]) -> Dict[str, Holder]:
         """The primaries that can have slots, for a plan; shares by ID, 1 for the others."""
-        return {shard[0].id: Holder(shard[0].slots, shares.get(shard[0].id, 1.0), shard[0].zone)
+        anchored = self.anchored
+        return {shard[0].id: Holder(shard[0].slots, shares.get(shard[0].id, 1.0), shard[0].zone,
+                                    (ANCHOR,) if shard[0] is anchored else ())
                 for shard in self.shards if not shard[0].failed}
 
 

@@ -10,6 +10,7 @@ from .heal import spare_replicas
 from .jobs import Job
 from .layout import closeness, moves_apart
 from .node import Node, count_text, slot_ranges
+from .plan import ANCHOR
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
@@ -34,8 +35,8 @@ def findings(cluster: Cluster) -> List[Finding]:
                         "is not where the cluster's map has it",
                         f"for each other node: redis-cli -h {cluster.moved_to.host} -p {cluster.moved_to.port} "
                         "CLUSTER MEET NEW-IP PORT")]
-    found = [*_of_slots(cluster), *_of_nodes(cluster), *_of_copies(cluster), *_of_voters(cluster),
-             *_of_differences(cluster)]
+    found = [*_of_slots(cluster), *_of_databases(cluster), *_of_nodes(cluster), *_of_copies(cluster),
+             *_of_voters(cluster), *_of_differences(cluster)]
     return list(dict.fromkeys(found))
 
 
@@ -57,6 +58,15 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
                           "see the logs of both nodes")
     if len({node.owners for node in cluster.nodes.values() if node.owners}) > 1:
         yield Finding("the nodes disagree on who owns which slot", "if it stays so for a minute: tarn-cluster heal")
+
+
+def _of_databases(cluster: Cluster) -> Iterator[Finding]:
+    """Keys of whole databases that no client can reach."""
+    for node in cluster.nodes.values():
+        if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
+            yield Finding(f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in whole "
+                          f"databases, but does not own slot {ANCHOR}: nobody is served them",
+                          f"redis-cli -h {node.address.host} -p {node.address.port} --rdb FILE saves them")
 
 
 def job_text(cluster: Cluster, job: Job) -> str:

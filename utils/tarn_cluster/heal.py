@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from functools import partial
-from typing import Callable, Container, Dict, List, NamedTuple, Set, Tuple
+from typing import Callable, Container, Dict, List, NamedTuple, Sequence, Set, Tuple
 
 from . import plan
 from .cluster import Cluster, living_shards
 from .layout import moves_apart, spare_moves
+from .link import DatabaseLink, NodeError, Refusal
 from .members import replicate
-from .move import set_slots
+from .move import set_slots, spread_with_keys
 from .node import Node, slot_ranges
 
 Slots = Dict[str, List[int]]    # by the ID of a node
@@ -59,9 +61,24 @@ def _keeper(cluster: Cluster, slot: int, owner: str) -> str:
     """Another primary that has keys of the slot, or nothing."""
     for shard in cluster.shards:
         if shard[0].id != owner and not shard[0].failed \
-                and cluster.link(shard[0]).ask("CLUSTER", "COUNTKEYSINSLOT", slot):
+                and _count_keys(cluster, shard[0], [slot])[0]:
             return shard[0].id
     return ""
+
+
+def _count_keys(cluster: Cluster, node: Node, slots: Sequence[int]) -> List[int]:
+    """The node's keys in each of the slots, over all spread databases."""
+    counts = [0] * len(slots)
+    with closing(cluster.link(node)) as link:
+        databases = spread_with_keys(link)
+    for database in databases:
+        with closing(DatabaseLink(node.address, cluster.access, database)) as link:
+            answers = link.ask_each([("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in slots])
+        for answer in answers:
+            if isinstance(answer, Refusal):
+                raise NodeError(f"{node.address} cannot count its keys: {answer}")
+        counts = [count + answer for count, answer in zip(counts, answers)]
+    return counts
 
 
 def steps(cluster: Cluster, stale: Slots) -> List[Step]:
@@ -87,8 +104,10 @@ def _free_slots(cluster: Cluster) -> Slots:
     given: Slots = {}
     if not free or not holders:
         return given
-    keys = {name: cluster.link(cluster.nodes[name]).ask_each(
-        [("CLUSTER", "COUNTKEYSINSLOT", slot) for slot in free]) for name in holders}
+    keys = {name: _count_keys(cluster, cluster.nodes[name], free) for name in holders}
+    if plan.ANCHOR in free:
+        for name, counts in keys.items():
+            counts[-1] += sum(cluster.nodes[name].whole_keys.values())
     empty = []
     for i, slot in enumerate(free):
         count, owner = max((counts[i], name) for name, counts in keys.items())

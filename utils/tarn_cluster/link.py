@@ -142,7 +142,7 @@ class Link:
             raise NodeError(f"{self.address} does not answer: {reason}") from None
         self.access = Access(tls=self.access.tls)
         self._connection = self._new()
-        return self.ask_each(commands)
+        return Link.ask_each(self, commands)
 
     def ask_together(self, commands: Sequence[Sequence[Word]]) -> None:
         """Runs commands as one transaction; each must succeed."""
@@ -181,3 +181,28 @@ class Link:
         # Some commands have a password among their later words, which an unknown command's error repeats.
         command = " ".join(str(word) for word in words[:3])
         return RefusedError(f"{self.address} refuses {command}: {str(error).partition(', with args')[0]}")
+
+
+class DatabaseLink(Link):
+    """A link whose commands run in one database, which may be a whole one of a Tarn cluster."""
+
+    def __init__(self, address: Address, access: Access, database: int,
+                 answer_seconds_max: float = ANSWER_SECONDS_MAX) -> None:
+        super().__init__(address, access, answer_seconds_max)
+        self.database = database
+        self._is_selected = False
+
+    def ask_each(self, commands: Sequence[Sequence[Word]]) -> List[Any]:
+        """Selects the database on a new connection. No command is sent before that has worked."""
+        if self.database and not self._is_selected:
+            # Other servers refuse or ignore the capability.
+            answer = super().ask_each([("CLIENT", "CAPA", "databases"), ("SELECT", self.database)])[1]
+            if isinstance(answer, Refusal):
+                raise self._refusal(("SELECT", self.database), answer)
+            self._is_selected = True
+        return super().ask_each(commands)
+
+    def close(self) -> None:
+        """Ends the connection."""
+        self._is_selected = False
+        super().close()

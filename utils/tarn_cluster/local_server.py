@@ -8,10 +8,11 @@ import subprocess
 import tempfile
 import time
 
-from .link import Access, Address, Link, NodeError
+from .link import Access, Address, DatabaseLink, Link, NodeError
 
 PROGRAMS = ("tarn-server", "redis-server")
 BUILT = "../../build/server"    # where utils/run puts tarn-server
+USUAL_DATABASES = 16
 LOG_LINES = 3
 POLL_SECONDS = 0.05
 
@@ -36,7 +37,7 @@ def find_program(version: str) -> str:
 class LocalServer:
     """Listens on a unix socket that only this user reaches. It ends with this process, however that ends."""
 
-    def __init__(self, program: str, path: str) -> None:
+    def __init__(self, program: str, path: str, databases: int = 1) -> None:
         self._program = program
         self._path = path
         self._folder = tempfile.mkdtemp(prefix="tarn-restore-")
@@ -45,7 +46,7 @@ class LocalServer:
         os.symlink(path, os.path.join(self._folder, "dump.rdb"))
         words = ["setpriv", "--pdeathsig", "KILL", program, "--port", "0", "--unixsocket", self._socket,
                  "--unixsocketperm", "700", "--dir", self._folder, "--dbfilename", "dump.rdb",
-                 "--appendonly", "no", "--save", ""]
+                 "--appendonly", "no", "--save", "", "--databases", str(max(databases, USUAL_DATABASES))]
         with open(self._log, "wb") as log:
             # Ctrl-C is for us; the server ends after us.
             self._process = subprocess.Popen(  # pylint: disable=consider-using-with
@@ -59,9 +60,9 @@ class LocalServer:
         self._process.wait()
         shutil.rmtree(self._folder, ignore_errors=True)
 
-    def link(self, answer_seconds_max: float = 10) -> Link:
-        """A new connection."""
-        return Link(Address(self._socket, 0), Access(), answer_seconds_max)
+    def link(self, answer_seconds_max: float = 10, database: int = 0) -> Link:
+        """A new connection, in that database."""
+        return DatabaseLink(Address(self._socket, 0), Access(), database, answer_seconds_max)
 
     def is_ready(self) -> bool:
         """Whether it has loaded its file. Waits a moment if not."""

@@ -9,7 +9,7 @@ from .cluster import Cluster, read_cluster
 from .jobs import find_dialect
 from .layout import Place, neediest_shard
 from .link import Access, Address, Link, NodeError, Refusal, ip_address
-from .node import Node, count_text, own_row, owners_of, parse_info, read_nodes
+from .node import Node, count_text, database_keys, own_row, owners_of, parse_info, read_nodes
 from .plan import SLOTS
 
 PATIENCE_SECONDS = 60
@@ -33,7 +33,7 @@ class Newcomer:
         if self.row.slots and len(rows) == 1:
             raise NodeError(f"{address} has {count_text(len(self.row.slots), 'slot')} already: "
                             "`CLUSTER RESET` frees them")
-        if self.link.ask("DBSIZE"):
+        if any(database_keys(parse_info(self.link.text("INFO", "keyspace"))).values()):
             raise NodeError(f"{address} has keys: a new node must be empty")
         zone = self.link.ask_each([("CONFIG", "GET", "availability-zone")])[0]
         self.row.zone = zone[1].decode(errors="replace") if isinstance(zone, list) and zone else ""

@@ -10,13 +10,14 @@ import threading
 import time
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from typing import Deque, Iterable, List, NamedTuple, Sequence, Tuple
 
 from .cluster import Cluster
 from .effort import Amount
-from .link import Link, NodeError, Refusal, Word
+from .link import DatabaseLink, Link, NodeError, Refusal, Word
 from .members import settle
-from .node import Node, own_row
+from .node import Node, database_keys, own_row, parse_info
 from .plan import Move
 
 LANES = 4                       # groups that move at once
@@ -85,7 +86,11 @@ class Mover:
                     raise NodeError(f"slot {slot} of {source.address} is being moved by another run")
             set_slots(target, group.target, group.slots, "IMPORTING", group.source.id)
             set_slots(source, group.source, group.slots, "MIGRATING", group.target.id)
-            self._move_keys(source, group)
+            # The source makes no new key in a marked slot, so no further database can get one.
+            for database in spread_with_keys(source):
+                with closing(DatabaseLink(source.address, source.access, database,
+                                          2 * MIGRATE_TIMEOUT_MS / 1000)) as link:
+                    self._move_keys(link, group)
             set_slots(target, group.target, group.slots, "NODE", group.target.id)
             try:
                 set_slots(source, group.source, group.slots, "NODE", group.target.id)
@@ -103,8 +108,8 @@ class Mover:
             done = self.done
             self.done = Amount(done.slots + more.slots, done.keys + more.keys, done.bytes + more.bytes)
 
-    def _move_keys(self, source: Link, group: Group) -> None:
-        """Lists and migrates until no slot of the group has a key."""
+    def _move_keys(self, source: DatabaseLink, group: Group) -> None:
+        """Lists and migrates until no slot of the group has a key in the link's database."""
         slots = list(group.slots)
         batch_min = BATCH_KEYS_MAX if group.source.is_tarn else BATCH_KEYS_MIN
         batch = batch_min
@@ -118,7 +123,7 @@ class Mover:
             slots = [slot for slot, _ in waiting]
             while waiting:
                 started = time.monotonic()
-                count, commands = self._next_batch(waiting, batch, group)
+                count, commands = self._next_batch(waiting, batch, group, source.database)
                 _check(source, source.ask_each(commands))
                 self._count(Amount(keys=count, bytes=count * key_bytes))
                 spent = time.monotonic() - started
@@ -128,10 +133,10 @@ class Mover:
                     batch = min(batch * 2, BATCH_KEYS_MAX)
 
     def _next_batch(self, waiting: Deque[Tuple[int, List[bytes]]], keys_max: int,
-                    group: Group) -> Tuple[int, List[List[Word]]]:
+                    group: Group, database: int) -> Tuple[int, List[List[Word]]]:
         """Takes up to so many keys; those of each slot are a command."""
         access = self.cluster.access
-        words: List[Word] = ["MIGRATE", group.target.address.host, group.target.address.port, "", 0,
+        words: List[Word] = ["MIGRATE", group.target.address.host, group.target.address.port, "", database,
                              MIGRATE_TIMEOUT_MS]
         if access.password:
             words += ["AUTH2", access.user or "default", access.password]
@@ -171,6 +176,13 @@ def _groups(cluster: Cluster, moves: Iterable[Move]) -> Deque[Group]:
         groups.extend(row.popleft() for row in rows)
         rows = [row for row in rows if row]
     return groups
+
+
+def spread_with_keys(link: Link) -> List[int]:
+    """The databases of the node that go with their slots, and may have keys. Database 0 is always among them."""
+    info = {**parse_info(link.text("INFO", "cluster")), **parse_info(link.text("INFO", "keyspace"))}
+    end = int(info.get("tarn_cluster_databases", 0))
+    return sorted({0, *(number for number in database_keys(info) if not end or number < end)})
 
 
 def set_slots(link: Link, node: Node, slots: Iterable[int], *state: str) -> None:

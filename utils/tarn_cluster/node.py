@@ -40,7 +40,19 @@ class Node:  # pylint: disable=too-many-instance-attributes
     @property
     def keys(self) -> int:
         """How many it has, as INFO counts them."""
-        return int(self.info.get("db0", "keys=0").split(",")[0].partition("=")[2])
+        return sum(database_keys(self.info).values())
+
+    @property
+    def spread_databases(self) -> Optional[int]:
+        """The databases below this number go with their slots, and the others lie whole on the anchor's shard.
+        None: the server has no whole databases, so all that it has are spread."""
+        return self.number("tarn_cluster_databases") or None
+
+    @property
+    def whole_keys(self) -> Dict[int, int]:
+        """The number of keys in each whole database that has some."""
+        first = self.spread_databases
+        return {number: keys for number, keys in database_keys(self.info).items() if first and number >= first}
 
     @property
     def is_tarn(self) -> bool:
@@ -71,6 +83,12 @@ class Node:  # pylint: disable=too-many-instance-attributes
 def parse_info(text: str) -> Dict[str, str]:
     """INFO as names and values."""
     return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
+
+
+def database_keys(info: Dict[str, str]) -> Dict[int, int]:
+    """The number of keys in each database that INFO lists."""
+    return {int(name[2:]): int(facts.split(",")[0].partition("=")[2])
+            for name, facts in info.items() if name.startswith("db") and name[2:].isdigit()}
 
 
 def parse_nodes(text: str, asked: Address) -> List[Node]:

@@ -16,6 +16,7 @@ from .balance_board import NOBODY, WEIGHT_MAX, WHOLE, Problem, Tolerance
 from .balance_plan import balance_plan
 
 SLOTS = 16384
+ANCHOR = SLOTS - 1              # its owner has the whole databases
 ALIKE = (1,) * SLOTS
 NOTHING = (0,) * SLOTS
 LOAD_TOLERANCE = Tolerance(begin=2500, end=1250, floor=100000)  # as src/core/cluster/member/balance/balancer.c has it
@@ -38,6 +39,7 @@ class Holder(NamedTuple):
     slots: Tuple[int, ...]
     share: float = 1.0
     zone: str = ""
+    fixed: Tuple[int, ...] = ()     # those of its slots that cannot move
 
 
 def rebalance(holders: Mapping[str, Holder], weights: Weights, threshold: float, sizes: Weights = NOTHING,
@@ -58,7 +60,8 @@ def rebalance(holders: Mapping[str, Holder], weights: Weights, threshold: float,
         weights=_whole_shares([holder.share for holder in holders.values()]),
         zones=[zones.index(zone) for zone in zones], holders=owners, bytes=[round(size) for size in sizes],
         sizes=[round(weight) for weight in weights], loads=[round(load) for load in loads],
-        tolerances=(Tolerance(tolerance, tolerance), LOAD_TOLERANCE)))
+        tolerances=(Tolerance(tolerance, tolerance), LOAD_TOLERANCE),
+        fixed=[slot for holder in holders.values() for slot in holder.fixed]))
     found: Dict[Tuple[str, str], List[int]] = {}
     for slot in range(SLOTS):
         if after[slot] != owners[slot]:
@@ -83,8 +86,8 @@ def fill(holders: Mapping[str, Holder], new: str, keys: Weights) -> List[Move]:
 
 
 def drain(holders: Mapping[str, Holder], old: str, keys: Weights) -> List[Move]:
-    """Moves all slots of a primary to the others; those with least of them get most."""
-    holders = {**holders, old: Holder(holders[old].slots, 0)}
+    """Moves all slots of a primary that can move to the others; those with least of them get most."""
+    holders = {**holders, old: Holder(_movable(holders[old]), 0)}
     units = {node: len(holder.slots) for node, holder in holders.items()}
     after = _deal(holders, units, {node: 0 if node == old else units[node] for node in units},
                   {node: 0 if node == old else SLOTS for node in units})
@@ -94,8 +97,13 @@ def drain(holders: Mapping[str, Holder], old: str, keys: Weights) -> List[Move]:
 def take(holders: Mapping[str, Holder], source: str, target: str, weights: Weights,
          amount: float) -> List[Move]:
     """Moves slots that weigh `amount` together, as near as whole slots allow."""
-    slots = _run(holders[source].slots, weights, amount, weights)
+    slots = _run(_movable(holders[source]), weights, amount, weights)
     return [Move(source, target, slots)] if slots else []
+
+
+def _movable(holder: Holder) -> Tuple[int, ...]:
+    """The holder's slots without the fixed ones."""
+    return tuple(slot for slot in holder.slots if slot not in holder.fixed)
 
 
 def _deal(holders: Mapping[str, Holder], units: Units, low: Units, high: Units) -> Units:
@@ -127,7 +135,7 @@ def _choose(holders: Mapping[str, Holder], weights: Weights, changes: Mapping[st
     missing = dict(changes)
     moves = []
     for source, holder in holders.items():
-        slots = holder.slots
+        slots = _movable(holder)
         if holder.share:
             slots = _run(slots, weights, max(-changes[source], 0), keys)
         part: List[int] = []

@@ -9,15 +9,16 @@ import binascii
 import threading
 import time
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import closing
 from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
 
 from .backup import Shard, verify
 from .cluster import Cluster
 from .effort import Amount
-from .link import Address, Link, NodeError, Refusal, Word
+from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError, Word
 from .local_server import LocalServer
-from .node import count_text, owners_of, parse_info, read_nodes
-from .plan import SLOTS
+from .node import count_text, database_keys, owners_of, parse_info, read_nodes
+from .plan import ANCHOR, SLOTS
 
 LANES = 4                       # batches that are sent at once
 LISTED_KEYS = 1000              # in one batch
@@ -42,7 +43,7 @@ class Restore:
     def __init__(self, cluster: Cluster, shards: Sequence[Shard], program: str, replaces: bool) -> None:
         self.done = Amount()
         self.restored = 0               # keys
-        self.kept: Set[bytes] = set()   # keys that exist in the cluster, and were left alone
+        self.kept: Set[Tuple[int, bytes]] = set()   # with their databases: keys that exist in the cluster, and were left alone
         self.notes: List[str] = []      # what else was not restored
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
@@ -51,6 +52,9 @@ class Restore:
         self._access = cluster.access
         self._addresses = {node.id: node.address for node in cluster.nodes.values() if not node.failed}
         self._owners = cluster.owners
+        self._spread_databases = cluster.spread_databases
+        self._used_databases = cluster.used_databases
+        self._database = 0              # that is being sent
         self._has_functions = False
         self._key_bytes = 0.0           # of the file under way ...
         self._carries_expiries = False  # ... and whether its keys with an expiry must do without MIGRATE
@@ -64,37 +68,73 @@ class Restore:
         for shard in self._shards:
             if self.stop.is_set():
                 return
-            with LocalServer(self._program, shard.path) as server:
+            with LocalServer(self._program, shard.path, max(shard.used_databases, self._used_databases)) as server:
                 while not server.is_ready():
                     if self.stop.is_set():
                         return
-                link = server.link()
-                self._look_beside(link, shard)
-                self._carries_expiries = self._must_carry_expiries(link)
-                size = int(link.ask("DBSIZE"))
-                self._key_bytes = shard.size_bytes / max(size, 1)
-                try:
-                    self._send(server, link, set(shard.slots or range(SLOTS)))
-                finally:
-                    # A key may be listed twice; those that were kept or left out are still here.
-                    self.restored += size - int(link.ask("DBSIZE"))
-                link.close()
+                with closing(server.link()) as link:
+                    self._send_functions(link)
+                    sizes = database_keys(parse_info(link.text("INFO", "keyspace")))
+                self._key_bytes = shard.size_bytes / max(sum(sizes.values()), 1)
+                for database in sorted(sizes):
+                    self._database = database
+                    self._restore_database(server, shard, sizes[database])
+
+    def _restore_database(self, server: LocalServer, shard: Shard, size: int) -> None:
+        """Sends the loaded file's keys of the database under way, or notes why the cluster cannot take them."""
+        slots = set(shard.slots or range(SLOTS))
+        if shard.spread_databases and self._database >= shard.spread_databases:
+            slots = set(range(SLOTS)) if ANCHOR in slots else set()
+        if not slots or self.stop.is_set():
+            return
+        if refusal := self._why_no_database():
+            self.notes.append(f"{count_text(size, 'key')} of database {self._database} in {shard.path} not restored: "
+                              + refusal)
+            return
+        with closing(server.link(database=self._database)) as link:
+            self._carries_expiries = self._must_carry_expiries(link)
+            try:
+                self._send(server, link, slots)
+            finally:
+                # A key may be listed twice; those that were kept or left out are still here.
+                self.restored += size - int(link.ask("DBSIZE"))
+
+    @property
+    def _is_whole(self) -> bool:
+        """Whether the cluster keeps the database under way on the anchor's shard."""
+        return self._spread_databases is not None and self._database >= self._spread_databases
+
+    def _link(self, address: Address) -> Link:
+        """A connection to a node, in the database under way."""
+        return DatabaseLink(address, self._access, self._database, MIGRATE_TIMEOUT_MS / 1000)
+
+    def _why_no_database(self) -> str:
+        """The cluster's refusal of the database under way; empty if the cluster has that database."""
+        if not self._database:
+            return ""
+        with closing(self._link(self._addresses[self._owners[ANCHOR]])) as link:
+            try:
+                link.ask("PING")
+            except RefusedError as error:
+                return str(error)
+        return ""
 
     def _must_carry_expiries(self, link: Link) -> bool:
-        """Whether the loaded file has keys that expire, and MIGRATE would not keep their moments. Tarn keeps them
+        """Whether the database has keys that expire, and MIGRATE would not keep their moments. Tarn keeps them
         since the version that has atomic moves."""
         info = parse_info(link.text("INFO"))
-        is_exact = self._is_tarn and not self._access.tls and "tarn_version" in info \
+        is_exact = self._is_tarn and not self._carries_all and "tarn_version" in info \
             and link.ask("COMMAND", "INFO", "cluster|migration") != [None]
-        return not is_exact and ",expires=0," not in info.get("db0", "")
+        return not is_exact and ",expires=0," not in info.get(f"db{self._database}", "")
 
-    def _look_beside(self, link: Link, shard: Shard) -> None:
-        """Notes other databases, which a cluster does not have. Sends functions to all primaries."""
-        for name, facts in parse_info(link.text("INFO", "keyspace")).items():
-            if name != "db0":
-                count = int(facts.split(",")[0].partition("=")[2])
-                self.notes.append(f"{count_text(count, 'key')} of database {name[2:]} in {shard.path} not restored: "
-                                  "a cluster has only database 0")
+    @property
+    def _carries_all(self) -> bool:
+        """Whether MIGRATE cannot be used. The local server has no certificate, and may not select a whole
+        database at the cluster's port."""
+        return bool(self._access.tls) or self._is_whole
+
+    def _send_functions(self, link: Link) -> None:
+        """Sends the functions of the loaded file to all primaries."""
         library = link.ask_each([("FUNCTION", "DUMP")])[0]
         if self._has_functions or not isinstance(library, bytes) or not link.ask_each([("FUNCTION", "LIST")])[0]:
             return
@@ -128,7 +168,7 @@ class Restore:
 
     def _send_batch(self, server: LocalServer, keys: List[bytes]) -> None:
         """Sends keys until none is left, but for those that the cluster has."""
-        link = server.link(2 * MIGRATE_TIMEOUT_MS / 1000)
+        link = server.link(2 * MIGRATE_TIMEOUT_MS / 1000, self._database)
         deadline = time.monotonic() + PATIENCE_SECONDS
         while keys:
             left, failure = self._try(link, keys)
@@ -149,8 +189,8 @@ class Restore:
     def _try(self, link: Link, keys: Sequence[bytes]) -> Tuple[List[bytes], str]:
         """Sends keys. Answers those that are still to be sent, and a reason."""
         expiries = _expiries(link, keys) if self._carries_expiries else {}
-        migrated = self._parts(key for key in keys if not self._access.tls and key not in expiries)
-        carried = self._parts(key for key in keys if self._access.tls or key in expiries)
+        migrated = self._parts(key for key in keys if not self._carries_all and key not in expiries)
+        carried = self._parts(key for key in keys if self._carries_all or key in expiries)
         answers = [*link.ask_each([self._migrate(*part) for part in migrated]),
                    *(self._carry(link, *part, expiries) for part in carried)]
         left: List[bytes] = []
@@ -161,11 +201,11 @@ class Restore:
             # Some of them may have arrived.
             there = _existing(link, part)
             if "BUSYKEY" in str(answer):
-                owner = Link(address, self._access)
+                owner = self._link(address)
                 busy = _existing(owner, there)
                 owner.close()
                 with self._lock:
-                    self.kept |= busy
+                    self.kept |= {(self._database, key) for key in busy}
                 there -= busy
             if there:
                 failure = str(answer)
@@ -176,12 +216,13 @@ class Restore:
         """The keys by their owners, as many together as one command takes."""
         groups: Dict[Address, List[bytes]] = {}
         for key in keys:
-            groups.setdefault(self._addresses[self._owners[slot_of(key)]], []).append(key)
+            owner = self._owners[ANCHOR if self._is_whole else slot_of(key)]
+            groups.setdefault(self._addresses[owner], []).append(key)
         return [(address, group[first:first + MIGRATED_KEYS]) for address, group in groups.items()
                 for first in range(0, len(group), MIGRATED_KEYS)]
 
     def _migrate(self, address: Address, keys: Sequence[bytes]) -> List[Word]:
-        words: List[Word] = ["MIGRATE", address.host, address.port, "", 0, MIGRATE_TIMEOUT_MS]
+        words: List[Word] = ["MIGRATE", address.host, address.port, "", self._database, MIGRATE_TIMEOUT_MS]
         if self._replaces:
             words.append("REPLACE")
         if self._access.password:
@@ -190,11 +231,10 @@ class Restore:
 
     def _carry(self, link: Link, address: Address, keys: Sequence[bytes],
                expiries: Mapping[bytes, int]) -> Optional[Refusal]:
-        """Does what MIGRATE would, with exact expiries. Nodes that speak TLS get all keys this way, since the
-        local server has no certificate."""
+        """Does what MIGRATE would, with exact expiries."""
         found = [(key, expiries.get(key, 0), payload, "ABSTTL")
                  for key, payload in zip(keys, link.ask_each([("DUMP", key) for key in keys])) if payload is not None]
-        owner = Link(address, self._access, MIGRATE_TIMEOUT_MS / 1000)
+        owner = self._link(address)
         try:
             answers = owner.ask_each([("RESTORE", *words, *["REPLACE"] * self._replaces) for words in found])
         except NodeError as error:

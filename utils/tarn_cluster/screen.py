@@ -19,7 +19,7 @@ from rich.text import Text
 from .cluster import Cluster
 from .effort import Amount, progress_text, size_text
 from .findings import Finding, job_text, not_survived, totals, version_of, weaknesses
-from .node import count_text, slot_ranges
+from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
 
 CELL_SLOTS = 64
@@ -54,6 +54,8 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for node in cluster.nodes.values():
         if node.problem:
             console.print(node.problem, soft_wrap=True)
+    for line in database_lines(cluster):
+        console.print(line, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"Under way: {job_text(cluster, job)}, {job.slots_left:,} left"
                       + (f". Its last error: {job.error}" if job.error else ""), soft_wrap=True)
@@ -75,6 +77,27 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         console.print("No single node, host or zone has the only copy of a slot")
     for text in weaknesses(cluster):
         console.print(text)
+
+
+def databases(cluster: Cluster) -> List[Dict[str, Any]]:
+    """Each database with keys: their number, and for a whole database the primary that has it."""
+    keys: Counter[int] = Counter()
+    for node in cluster.nodes.values():
+        if node.slots:
+            keys.update({number: count for number, count in database_keys(node.info).items()
+                         if number not in node.whole_keys or node is cluster.anchored})
+    holder = cluster.anchored
+    return [{"db": number, "keys": keys[number],
+             "whole_at": str(holder.address) if holder and number in holder.whole_keys else None}
+            for number in sorted(keys)]
+
+
+def database_lines(cluster: Cluster) -> List[str]:
+    """A line for each database with keys, unless that is only database 0."""
+    rows = databases(cluster)
+    return [f"Database {row['db']}: {count_text(row['keys'], 'key')}, "
+            + (f"whole at {row['whole_at']}" if row["whole_at"] else "spread over the slots")
+            for row in rows] if any(row["db"] for row in rows) else []
 
 
 def nodes_table(cluster: Cluster, console: Console) -> Table:
@@ -145,6 +168,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
     """What `status --json` prints."""
     return {
         **totals(cluster),
+        "databases": databases(cluster),
         "not_survived": not_survived(cluster),
         "findings": [finding._asdict() for finding in found],
         "moves": [{**job._asdict(), "slots": slot_ranges(job.slots)} for job in cluster.running_jobs],

@@ -48,7 +48,7 @@ class Choice(NamedTuple):
         if self.pattern is not None:
             words += ["MATCH", self.pattern]
         if self.keys is not None:
-            keys = [key for slot in slots for key in self.keys[slot]]
+            keys = list(dict.fromkeys(key for slot in slots for key in self.keys[slot]))
             words += ["KEYS", len(keys), *keys]
         return words
 

@@ -20,7 +20,7 @@ from .effort import Amount, size_text
 from .key_file import key_text, read_keys
 from .link import Access, NodeError
 from .node import Node, count_text
-from .plan import SLOTS
+from .plan import ANCHOR, SLOTS
 from .restore import slot_of
 from .screen import watch
 from .times import When, moment_text
@@ -149,9 +149,21 @@ class UndoRun:
 
     def _read_wish(self) -> Tuple[Choice, Goal]:
         slots: FrozenSet[int] = frozenset(self.shards.primary_of(self.args.shard).slots if self.args.shard else range(SLOTS))
-        keys = _by_slot(read_keys(self.args.keys), slots) if self.args.keys else None
-        if self.args.db and not self.shards.is_single:
-            raise NodeError("a cluster has only database 0")
+        cluster = self.shards.cluster
+        first_whole = None if self.shards.is_single else cluster.spread_databases
+        if self.args.db and not self.shards.is_single and first_whole is None:
+            raise NodeError("a cluster of this version has only database 0")
+        if first_whole is not None and self.args.db is not None and self.args.db >= first_whole:
+            slots &= {ANCHOR}
+            if not slots:
+                raise NodeError(f"database {self.args.db} lies whole on another shard: that of slot {ANCHOR}")
+        keys = None
+        if self.args.keys:
+            names = list(read_keys(self.args.keys))
+            keys = _by_slot(names, slots)
+            last = cluster.used_databases - 1 if self.args.db is None else self.args.db
+            if first_whole is not None and last >= first_whole and ANCHOR in slots:
+                keys[ANCHOR] = names    # any of them may be in a whole database
         choice = Choice(slots if keys is None else frozenset(keys), self.args.db,
                         os.fsencode(self.args.match) if self.args.match else None, keys)
         return choice, self._read_goal(self.shards.owners(choice.slots))
@@ -177,7 +189,7 @@ class UndoRun:
         return min(clock.now_ms for clock in clocks)
 
     def _choice_text(self, choice: Choice) -> str:
-        text = "all keys" if choice.keys is None else count_text(sum(map(len, choice.keys.values())), "named key")
+        text = "all keys" if choice.keys is None else count_text(len(set().union(*choice.keys.values())), "named key")
         if choice.pattern:
             text = f"{'the keys' if choice.keys is None else 'those of ' + text} that match {key_text(choice.pattern)}"
         if choice.database is not None:
