@@ -7,6 +7,7 @@
 
 #define SHARDED 1
 #define SET_AS_BITS 0
+#define SPREAD_MARK 1
 /* A note's effect has at least so many bytes beside its text. */
 #define OVERHEAD_BYTES_MIN (sizeof(NOTE_CHANNEL) + 7)
 
@@ -78,11 +79,15 @@ static bool take_change(struct span *rest, struct note_change *change) {
 static bool take_spread(struct span *rest, struct note *note) {
     uint64_t before = 1;
     uint64_t after = 1;
-    const bool is_read =
-        rest->length == 0 || (varint_read(rest, &before) && varint_read(rest, &after));
+    if (rest->length > 0 && rest->bytes[0] == SPREAD_MARK) {
+        *rest = span_of(rest->bytes + 1, rest->length - 1);
+        if (!varint_read(rest, &before) || !varint_read(rest, &after)) {
+            return false;
+        }
+    }
     note->spread = (uint32_t)before;
     note->spread_after = (uint32_t)after;
-    return is_read && before <= STORE_DATABASES_MAX && after <= STORE_DATABASES_MAX;
+    return before <= STORE_DATABASES_MAX && after <= STORE_DATABASES_MAX;
 }
 
 bool note_read(const struct effect *effect, struct note *note) {
@@ -160,6 +165,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
         put_set(room, &note->slots);
         put_set(room, &difference);
         if (note->spread > 1 || note->spread_after > 1) {
+            buffer_append_byte(room, SPREAD_MARK);
             varint_append(room, note->spread);
             varint_append(room, note->spread_after);
         }

@@ -13,7 +13,7 @@
  *   KIND     BEHIND THE FIRST BYTE
  *   change   keys, then the texts command, arguments, client, name and user
  *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
- *            unless both are 1, then the numbers `spread` and `spread_after`
+ *            then the byte 1, `spread` and `spread_after`, unless both numbers are 1
  *   padding  zeros
  *
  * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the

@@ -53,6 +53,14 @@ START_TEST(slots_take_a_few_bytes_in_runs_and_never_more_than_their_bits) {
 }
 END_TEST
 
+START_TEST(slots_note_tells_the_spread_databases_unless_there_is_one) {
+    struct note note = {.kind = NOTE_SLOTS, .spread = 1, .spread_after = 1};
+    ck_assert_uint_eq(expect_line(&note, "note slots=none slots_after=none\n"), 3);
+    note.spread_after = 300;
+    expect_line(&note, "note slots=none slots_after=none spread=1 spread_after=300\n");
+}
+END_TEST
+
 START_TEST(other_messages_unknown_kinds_and_runs_beyond_the_slots_are_not_read) {
     struct note note;
     struct effect effect = {.kind = EFFECT_MESSAGE,
@@ -89,6 +97,7 @@ int main(void) {
     const TTest *const tests[] = {
         change_note_keeps_all_of_its_fields,
         slots_take_a_few_bytes_in_runs_and_never_more_than_their_bits,
+        slots_note_tells_the_spread_databases_unless_there_is_one,
         other_messages_unknown_kinds_and_runs_beyond_the_slots_are_not_read,
         arguments_are_few_short_and_printable,
     };

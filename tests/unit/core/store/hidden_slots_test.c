@@ -2,6 +2,8 @@
 
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
+#include "core/store/image/digest.h"
+#include "core/store/spread_keys.h"
 #include "tests/unit/core/store/store_fixture.h"
 #include "tests/unit/unit.h"
 
@@ -83,11 +85,35 @@ START_TEST(hidden_keys_expire_only_once_they_are_shown) {
 }
 END_TEST
 
+START_TEST(keys_of_whole_databases_in_a_hidden_slot_show_and_expire) {
+    struct store_fixture fixture;
+    open_with_hidden_keys(&fixture);
+    struct store *store = fixture.store;
+    const uint16_t slot = slot_of_key(span_of_string("a"));
+    store->spread_databases = 2;
+    store_fixture_put(&fixture, 1, "{a}", fixture.now_ms + LIFE_MS);
+    const uint64_t digest = digest_spread_slot(store, slot, 1);
+    store_fixture_put(&fixture, 2, "{a}", fixture.now_ms + LIFE_MS);
+    ck_assert_uint_eq(store_visible_keys(store, 1), 0);
+    ck_assert_uint_eq(store_visible_keys(store, 2), 1);
+    ck_assert_uint_eq(store_next_visible_slot(store, 2, 0), slot);
+    ck_assert_uint_eq(store_spread_keys(store, slot), HIDDEN_KEYS + 1);
+    ck_assert_uint_eq(store_whole_keys(store), 1);
+    ck_assert_uint_eq(digest_spread_slot(store, slot, 1), digest);
+    ck_assert_uint_ne(digest_slot(store, slot, 1), digest);
+    expire_for_a_while(&fixture);
+    ck_assert_uint_eq(store_keys(store, 1), 1);
+    ck_assert_uint_eq(store_keys(store, 2), 0);
+    store_fixture_close(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         hidden_keys_are_not_counted_listed_or_drawn,
         hidden_keys_are_not_evicted,
         hidden_keys_expire_only_once_they_are_shown,
+        keys_of_whole_databases_in_a_hidden_slot_show_and_expire,
     };
     return unit_run(unit_suite("hidden_slots", tests, UNIT_COUNT(tests)));
 }

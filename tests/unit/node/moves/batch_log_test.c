@@ -94,6 +94,37 @@ START_TEST(only_changes_of_the_batch_behind_each_image_are_kept) {
 }
 END_TEST
 
+/* Adds a flush or a swap, and returns how a read up to there ends. */
+static enum batch_log_status read_behind(struct fixture *fixture, enum effect_kind kind,
+                                         int64_t number) {
+    effect_write(&fixture->frame.bytes,
+                 &(struct effect_record){.effect = {.kind = kind, .number = number},
+                                         .slot = EFFECT_NODE_SLOT});
+    return read_keys(fixture, end_frame(fixture));
+}
+
+/* The fixture spreads the databases 0 and 1. */
+START_TEST(changes_of_whole_databases_are_left_out) {
+    struct fixture *fixture = open_fixture();
+    batch_log_add_image(&fixture->log, 1, 0);
+    for (uint32_t database = 0; database < 3; database++) {
+        effect_write(&fixture->frame.bytes,
+                     &(struct effect_record){.effect = {.kind = EFFECT_KEY_DELETE},
+                                             .key = span_of(&"abc"[database], 1),
+                                             .database = database,
+                                             .slot = 1});
+    }
+    ck_assert_int_eq(read_behind(fixture, EFFECT_DATABASE_FLUSH, 2), BATCH_LOG_AT_END);
+    ck_assert_str_eq(fixture->keys.bytes, "ab");
+    ck_assert_int_eq(read_behind(fixture, EFFECT_DATABASE_SWAP, INT64_C(2) << 32 | 3),
+                     BATCH_LOG_AT_END);
+    ck_assert_int_eq(read_behind(fixture, EFFECT_DATABASE_SWAP, INT64_C(2) << 32 | 1),
+                     BATCH_LOG_FLUSHED);
+    ck_assert_int_eq(read_behind(fixture, EFFECT_DATABASE_FLUSH, 1), BATCH_LOG_FLUSHED);
+    close_fixture(fixture);
+}
+END_TEST
+
 START_TEST(large_frame_is_read_in_bounded_pieces) {
     const size_t count = BATCH_LOG_SEEN_BYTES / 4;
     struct fixture *fixture = open_fixture();
@@ -123,6 +154,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         only_changes_of_the_batch_behind_each_image_are_kept,
+        changes_of_whole_databases_are_left_out,
         large_frame_is_read_in_bounded_pieces,
     };
     return unit_run(unit_suite("batch_log", tests, UNIT_COUNT(tests)));
