@@ -57,7 +57,13 @@ START_TEST(slots_note_tells_the_spread_databases_unless_there_is_one) {
     struct note note = {.kind = NOTE_SLOTS, .spread = 1, .spread_after = 1};
     ck_assert_uint_eq(expect_line(&note, "note slots=none slots_after=none\n"), 3);
     note.spread_after = 300;
-    expect_line(&note, "note slots=none slots_after=none spread=1 spread_after=300\n");
+    struct buffer room = BUFFER_EMPTY;
+    struct note read;
+    struct effect effect = note_effect(&note, &room);
+    ck_assert(note_read(&effect, &read) && read.spread == 1 && read.spread_after == 300);
+    effect.value.length--;
+    ck_assert(!note_read(&effect, &read));
+    buffer_free(&room);
 }
 END_TEST
 
