@@ -36,8 +36,11 @@ include src/core/cluster/raft/sources.am
 include src/core/cluster/map/sources.am
 include src/core/cluster/member/sources.am
 include src/core/moves/sources.am
+include src/core/forwarding/sources.am
 include src/tools/sources.am
+include src/node/dial/sources.am
 include src/node/worker/sources.am
+include src/node/forwarding/sources.am
 include src/node/config/sources.am
 include src/node/scripts/sources.am
 include src/node/snapshot/sources.am
@@ -192,6 +195,7 @@ nobase_dist_doc_DATA = \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
 	src/core/cluster/map/README.md src/core/cluster/member/README.md \
 	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
+	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \

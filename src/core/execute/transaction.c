@@ -17,6 +17,7 @@ void transaction_close(struct transaction *transaction) {
     transaction->commands_capacity = 0;
     transaction->queued_bytes = 0;
     transaction->behind_select = 0;
+    transaction->has_selected = false;
     transaction->is_open = false;
     transaction->is_aborted = false;
 }
@@ -35,6 +36,10 @@ void transaction_unwatch(struct transaction *transaction) {
 void transaction_free(struct transaction *transaction) {
     transaction_close(transaction);
     transaction_unwatch(transaction);
+    if (transaction->answers != NULL) {
+        reply_free(transaction->answers);
+        memory_free(transaction->answers);
+    }
 }
 
 static bool commands_grow(struct transaction *transaction) {

@@ -30,6 +30,12 @@ struct transaction {
     uint32_t watched_count;
     uint32_t watched_capacity;
     size_t watched_bytes; /* of the keys' names */
+
+    /* Of a transaction that another node runs: node/forwarding/forwarded_exec.h. */
+    uint32_t watching_tunnel; /* the number of the inlet in which keys are watched, or 0 */
+    uint16_t watching_slot;   /* whose owner has these keys */
+    bool has_lost_watch;      /* EXEC cannot run where the keys are watched */
+    struct reply *answers;    /* the owner's replies to the queue, once it has run it; or NULL */
 };
 
 void transaction_init(struct transaction *transaction);

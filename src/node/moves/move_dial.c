@@ -4,8 +4,6 @@
 
 #include <stdio.h>
 
-#define LINE_BYTES_MAX ((size_t)4096)
-
 /* Its identity has the secret and the password, behind its mutex. */
 static struct replica *replica_of(const struct move_dial *dial) {
     return dial->side->moves->replicator->server->replica;
@@ -15,78 +13,37 @@ static void fail(struct move_dial *dial, const char *what, struct span detail) {
     snprintf(dial->error, sizeof(dial->error), "%s%.*s", what, (int)detail.length, detail.bytes);
 }
 
-/* ---- requests. The caller has the replica's mutex ---- */
+/* ---- the greeting. The caller has the replica's mutex ---- */
 
-static void name_move(struct move_dial *dial) {
+/* Begins to log in, and to name the move. */
+static void greet(struct move_dial *dial) {
     char id[MAP_ID_TEXT_BYTES];
     handshake_nonce_draw(dial->nonce);
-    node_dial_send(&dial->node,
-                   (const char *[]){"REPLCONF", MOVE_LINK_WORD,
-                                    map_id_format(id, dial->side->progress.id), dial->nonce, NULL});
-    dial->stage = MOVE_DIAL_MOVE;
+    node_greeting_begin(&dial->greeting, &dial->node,
+                        (const char *[]){"REPLCONF", MOVE_LINK_WORD,
+                                         map_id_format(id, dial->side->progress.id), dial->nonce,
+                                         NULL});
+    dial->stage = MOVE_DIAL_GREETING;
 }
 
-static void greet(struct move_dial *dial) {
-    const struct replica_identity *identity = &replica_of(dial)->identity;
-    if (identity->cluster_secret[0] != '\0') {
-        node_dial_send_nonce(&dial->node);
-        dial->stage = MOVE_DIAL_NONCE;
-    } else if (identity->password[0] != '\0') {
-        node_dial_send_auth(&dial->node);
-        dial->stage = MOVE_DIAL_AUTH;
-    } else {
-        name_move(dial);
-    }
-}
-
-/* ---- answers. Likewise ---- */
-
-/* Takes the text of a status reply, and sends the next request. Returns true if the link is up. */
-static bool take_answer(struct move_dial *dial, struct span text) {
-    if (dial->stage == MOVE_DIAL_MOVE && handshake_nonce_is_valid(text)) {
+/* Takes the target's bytes. Returns true if the link is up. */
+static bool take_input(struct move_dial *dial, struct span bytes) {
+    const enum node_greeting_status status = node_greeting_take(&dial->greeting, bytes);
+    const struct span text = dial->greeting.text;
+    if (status == NODE_GREETING_DONE && handshake_nonce_is_valid(text)) {
         dial->seed = handshake_seed(span_of_string(dial->nonce), text);
         return true;
     }
-    if (dial->stage == MOVE_DIAL_NONCE && node_dial_send_proof(&dial->node, text)) {
-        dial->stage = MOVE_DIAL_PROOF;
-    } else if (dial->stage == MOVE_DIAL_AUTH ||
-               (dial->stage == MOVE_DIAL_PROOF && node_dial_peer_has_proved(&dial->node, text))) {
-        name_move(dial);
-    } else {
-        fail(dial, "it is not the node that the map names", span_of_string(""));
+    if (status == NODE_GREETING_DENIED || status == NODE_GREETING_REFUSED) {
+        fail(dial, "it refuses the link: ", text);
+        dial->is_denied = status == NODE_GREETING_DENIED;
+    } else if (status != NODE_GREETING_GOES_ON) {
+        fail(dial,
+             status == NODE_GREETING_GARBLED ? "it speaks another protocol"
+                                             : "it is not the node that the map names",
+             span_of_string(""));
     }
     return false;
-}
-
-/* Whether the error is about the login. Others, such as LOADING, pass by themselves. */
-static bool is_denial(struct span error) {
-    const char *blank = memchr(error.bytes, ' ', error.length);
-    const struct span word =
-        span_of(error.bytes, blank == NULL ? 0 : (size_t)(blank - error.bytes));
-    return span_is(word, "noauth") || span_is(word, "wrongpass") || span_is(word, "noperm");
-}
-
-/* The target sends nothing but one line for each request. True: the link is there. */
-static bool take_line(struct move_dial *dial) {
-    const struct span input = buffer_span(&dial->input);
-    const char *end = input.length == 0 ? NULL : memchr(input.bytes, '\n', input.length);
-    if (end == NULL && input.length <= LINE_BYTES_MAX) {
-        return false;
-    }
-    bool is_linked = false;
-    if (end == NULL || end < input.bytes + 2 || end[-1] != '\r') {
-        fail(dial, "it speaks another protocol", span_of_string(""));
-        return false;
-    }
-    const struct span text = span_of(input.bytes + 1, (size_t)(end - input.bytes) - 2);
-    if (input.bytes[0] == '+') {
-        is_linked = take_answer(dial, text);
-    } else {
-        fail(dial, "it refuses the link: ", text);
-        dial->is_denied = is_denial(text);
-    }
-    buffer_consume(&dial->input, (size_t)(end - input.bytes) + 1);
-    return is_linked;
 }
 
 /* ---- the connection ---- */
@@ -127,8 +84,10 @@ bool move_dial_step(struct move_dial *dial) {
     bool is_linked = false;
     mutex_lock(&replica->mutex);
     if (dial->stage != MOVE_DIAL_CONNECTING) {
-        trouble = move_side_read(dial->side, note_input, &dial->input);
-        is_linked = take_line(dial);
+        struct buffer input = BUFFER_EMPTY;
+        trouble = move_side_read(dial->side, note_input, &input);
+        is_linked = take_input(dial, buffer_span(&input));
+        buffer_free(&input);
     } else {
         trouble = node_dial_poll(&dial->node);
         if (stream_is_open(&dial->side->stream)) {
@@ -150,13 +109,13 @@ bool move_dial_step(struct move_dial *dial) {
 
 void move_dial_give_up(struct move_dial *dial) {
     node_dial_hang_up(&dial->node);
-    buffer_free(&dial->input);
+    node_greeting_free(&dial->greeting);
     dial->stage = MOVE_DIAL_OFF;
 }
 
 void move_dial_init(struct move_dial *dial, struct move_side *side, struct replicator *replicator) {
     *dial = (struct move_dial){.side = side};
-    node_dial_init(&dial->node, replicator, &side->stream);
+    replicator_init_dial(replicator, &dial->node, &side->stream);
 }
 
 void move_dial_destroy(struct move_dial *dial) {

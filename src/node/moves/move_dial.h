@@ -1,7 +1,7 @@
 /* Move dial: the source of a move connects to the target's port for clients, and makes a link of
  * that connection.
  *
- *   1. It connects (node/replication/node_dial.h), with TLS if tls-replication or tls-cluster asks
+ *   1. It connects (node/dial/node_dial.h), with TLS if tls-replication or tls-cluster asks
  *      for it.
  *   2. It proves the cluster's secret or logs in, as a replica does.
  *   3. It names the move (MOVE_LINK_WORD). The two nonces give the seed of the link's checksums.
@@ -14,16 +14,14 @@
 #ifndef TARN_REPLICATOR_MOVE_DIAL_H
 #define TARN_REPLICATOR_MOVE_DIAL_H
 
+#include "node/dial/node_greeting.h"
 #include "node/moves/move_side.h"
-#include "node/replication/node_dial.h"
+#include "node/replication/replicator.h"
 
 enum move_dial_stage {
     MOVE_DIAL_OFF,
     MOVE_DIAL_CONNECTING,
-    MOVE_DIAL_NONCE, /* this and the next ones: waits for the answer to that request */
-    MOVE_DIAL_PROOF,
-    MOVE_DIAL_AUTH,
-    MOVE_DIAL_MOVE,
+    MOVE_DIAL_GREETING,
 };
 
 struct move_dial {
@@ -31,7 +29,7 @@ struct move_dial {
     struct node_dial node;
     enum move_dial_stage stage;
     char nonce[HANDSHAKE_NONCE_BYTES]; /* sent with the name of the move */
-    struct buffer input;
+    struct node_greeting greeting;
     uint64_t seed;                    /* of the link, once the dial has succeeded */
     char error[MAP_MOVE_ERROR_BYTES]; /* why it has failed, or "" */
     bool is_denied;                   /* the target does not let this node log in */

@@ -170,7 +170,7 @@ static void read_link(struct outgoing *outgoing) {
         move_source_link_down(outgoing->step, dial->error);
     } else {
         move_source_link_up(outgoing->step, dial->seed);
-        move_source_receive(outgoing->step, buffer_span(&dial->input));
+        move_source_receive(outgoing->step, node_greeting_rest(&dial->greeting));
     }
 }
 

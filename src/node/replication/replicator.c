@@ -261,3 +261,12 @@ void replicator_free(struct replicator *replicator) {
     loop_free(replicator->loop);
     memory_free(replicator);
 }
+
+void replicator_init_dial(struct replicator *replicator, struct node_dial *dial,
+                          struct stream *stream) {
+    node_dial_init(dial,
+                   &(struct node_dial_owner){.loop = replicator->loop,
+                                             .tls = &replicator->server->node.tls,
+                                             .identity = &replicator->server->replica->identity,
+                                             .stream = stream});
+}

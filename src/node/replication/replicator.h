@@ -75,4 +75,8 @@ extern const struct command psync_commands[];    /* PSYNC, SYNC */
 extern const struct command replica_commands[];  /* REPLICAOF, SLAVEOF, ROLE */
 extern const struct command failover_commands[]; /* FAILOVER */
 
+/* Prepares a dial that runs on the replicator's thread, with the replica's identity. */
+void replicator_init_dial(struct replicator *replicator, struct node_dial *dial,
+                          struct stream *stream);
+
 #endif

@@ -115,6 +115,48 @@ static unsigned evalsha_flags(const struct worker *worker, const struct command 
     return flags;
 }
 
+/* ---- texts for forwarding: struct script_texts ---- */
+
+/* Reads the SHA-1 of EVALSHA or EVALSHA_RO. False: it is another command, or no SHA-1. */
+static bool sha_of(const struct queued_command *command, unsigned char sha[SHA1_BYTES]) {
+    return command->command->command->find_flags == evalsha_flags &&
+           script_parse_sha(command->args[1], sha);
+}
+
+static bool text_is_missing(const struct node *node, const struct queued_command *command) {
+    unsigned char sha[SHA1_BYTES];
+    return sha_of(command, sha) && !script_store_has(&node->scripts->store, sha);
+}
+
+static bool text_find(const struct node *node, const struct queued_command *command,
+                      struct buffer *text) {
+    unsigned char sha[SHA1_BYTES];
+    struct script *script =
+        sha_of(command, sha) ? script_store_find(&node->scripts->store, sha) : NULL;
+    if (script != NULL) {
+        buffer_append(text, script->source, script->length);
+        script_release(script);
+    }
+    return script != NULL;
+}
+
+static void text_keep(const struct node *node, struct span text) {
+    unsigned char sha[SHA1_BYTES];
+    sha1_bytes(text, sha);
+    script_release(script_store_add(&node->scripts->store, sha, text, false));
+}
+
+static void text_note_run(const struct node *node, const struct queued_command *command) {
+    if (command->command->command->find_flags == eval_flags) {
+        text_keep(node, command->args[1]);
+    }
+}
+
+const struct script_texts eval_script_texts = {
+    .is_missing = text_is_missing, .find = text_find, .keep = text_keep, .note_run = text_note_run};
+
+/* ---- rows ---- */
+
 #define EVAL_ROW                                                                                   \
     .arity = -3, .rules = RULE_RUNS_SCRIPT, .categories = CATEGORY_SCRIPTING,                      \
     .group = "scripting", .complexity = "Depends on the script that is executed."

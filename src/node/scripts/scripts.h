@@ -74,6 +74,9 @@ void scripts_read_figures(struct worker *worker, struct scripts_figures *figures
         }                                                                                          \
     }
 
+/* For node.script_texts. */
+extern const struct script_texts eval_script_texts;
+
 extern const struct command eval_commands[];     /* EVAL, EVALSHA, EVAL_RO, EVALSHA_RO */
 extern const struct command script_commands[];   /* SCRIPT */
 extern const struct command function_commands[]; /* FUNCTION */

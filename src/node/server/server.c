@@ -117,6 +117,8 @@ static void node_init(struct server *server) {
     node->describe_shortage = saving_describe_shortage;
     node->log_grew = log_grew;
     node->take_scrape = web_take_scrape;
+    node->read_identity = replica_lend_identity;
+    node->script_texts = &eval_script_texts;
     node->links = link_clients(server);
     cutting_turn_init(&node->cutting_turn);
     stop_init(&node->stop);

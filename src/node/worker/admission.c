@@ -134,13 +134,22 @@ static bool authorise_protected(struct worker *worker, struct connection *connec
     return refusal == NULL;
 }
 
+static bool needs_login(const struct command_entry *entry) {
+    return (entry->command->flags & COMMAND_NO_AUTH) == 0 &&
+           (entry->command->rules & RULE_LOGS_IN) == 0;
+}
+
+/* Whether another node has run the connection's transaction. Nothing may refuse its EXEC then. */
+static bool has_run_elsewhere(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->answers != NULL;
+}
+
 /* Whether the connection is logged in, and its user may run the request. False: the reply says why
  * not. A gather that has begun runs to its end, since some subscribers have its message. */
 static bool authorise_user(struct worker *worker, struct connection *connection,
                            const struct request *request) {
     const struct command_entry *entry = request->command;
-    if ((entry->command->flags & COMMAND_NO_AUTH) != 0 ||
-        (entry->command->rules & RULE_LOGS_IN) != 0 || connection->gather.store_count != 0) {
+    if (!needs_login(entry) || connection->gather.store_count != 0) {
         return true;
     }
     if (UNLIKELY(login_is_missing(connection))) {
@@ -155,26 +164,38 @@ static bool authorise_user(struct worker *worker, struct connection *connection,
     return true;
 }
 
+enum listener_refusal { LISTENER_MAY_RUN, LISTENER_IS_SUBSCRIBED, LISTENER_IS_MONITOR };
+
+/* Why a connection that has subscribed, or a monitor, may not run the command. */
+static enum listener_refusal listener_refusal(const struct connection *connection,
+                                              const struct command_entry *entry) {
+    if (connection->reply.protocol == 2 && connection->face != FACE_TUNNEL &&
+        pubsub_subscriptions(connection) > 0 &&
+        (entry->command->rules & RULE_WHILE_SUBSCRIBED) == 0) {
+        return LISTENER_IS_SUBSCRIBED;
+    }
+    const unsigned uses_data = COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE;
+    return (connection->flags & CONNECTION_MONITOR) != 0 && (entry->command->flags & uses_data) != 0
+               ? LISTENER_IS_MONITOR
+               : LISTENER_MAY_RUN;
+}
+
 /* Whether a connection that has subscribed, or a monitor, may run the command. False: the reply
  * says why not. */
 static bool authorise_listener(struct worker *worker, struct connection *connection,
                                const struct command_entry *entry) {
-    if (connection->reply.protocol == 2 && pubsub_subscriptions(connection) > 0 &&
-        (entry->command->rules & RULE_WHILE_SUBSCRIBED) == 0) {
+    const enum listener_refusal refusal = listener_refusal(connection, entry);
+    if (refusal == LISTENER_IS_SUBSCRIBED) {
         size_t reply_at = connection->reply.buffer.length;
         reply_error_format(&connection->reply,
                            "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
                            "/ QUIT / RESET are allowed in this context",
                            entry->full_name);
         refused(worker, connection, entry, reply_at);
-        return false;
-    }
-    if ((connection->flags & CONNECTION_MONITOR) != 0 &&
-        (entry->command->flags & (COMMAND_READONLY | COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0) {
+    } else if (refusal == LISTENER_IS_MONITOR) {
         admission_reject(worker, connection, entry, "ERR Replica can't interact with the keyspace");
-        return false;
     }
-    return true;
+    return refusal == LISTENER_MAY_RUN;
 }
 
 /* Everything that is known without looking at data. False: the reply says why not. */
@@ -654,20 +675,59 @@ bool admission_is_fresh(const struct worker *worker) {
     return worker->private_may_refuse || !has_steady_cause(worker);
 }
 
+bool admission_lets_leave(const struct worker *worker, const struct connection *connection,
+                          const struct request *request) {
+    const struct command_entry *entry = request->command;
+    if (entry == NULL || !command_arity_fits(entry->command, request->args_count)) {
+        return false;
+    }
+    if (LIKELY(admission_has_plain_client(connection) && !worker->is_paused)) {
+        return true;
+    }
+    return has_run_elsewhere(connection) ||
+           (!is_suspended(worker, connection, request) &&
+            listener_refusal(connection, entry) == LISTENER_MAY_RUN &&
+            (!needs_login(entry) ||
+             (!login_is_missing(connection) && permission_allows_request(connection, request))));
+}
+
+/* Whether the node's role and disk are no reason to refuse a request that needs no shard. The
+ * client takes this node for a primary, and the owner of the keys judges what MULTI queues. */
+static bool ignores_state(const struct worker *worker, const struct connection *connection,
+                          const struct request *request) {
+    const struct node *node = worker->node;
+    return request->is_for_node &&
+           (request_is_queued(connection, request) ||
+            (node_is_led(node) && node_state(node)->busy_error == NULL &&
+             (request->command->command->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0));
+}
+
+/* Admits a request by the cluster's map and moves. A pause of the front comes first, since its
+ * request may be for another shard. */
+static enum admission for_cluster(struct worker *worker, struct connection *connection,
+                                  const struct request *request) {
+    if (UNLIKELY(connection->face == FACE_STANDALONE) &&
+        is_suspended(worker, connection, request)) {
+        return ADMISSION_SUSPENDED;
+    }
+    const enum admission admission = cluster_holds_slots(worker->node->cluster)
+                                         ? for_moves(worker, connection, request)
+                                         : ADMISSION_GRANTED;
+    return admission == ADMISSION_GRANTED ? for_slots(worker, connection, request) : admission;
+}
+
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request) {
     const struct command_entry *entry = request->command;
+    if (UNLIKELY(has_run_elsewhere(connection))) {
+        return node_state(worker->node)->busy_error == NULL ? ADMISSION_GRANTED
+                                                            : held_for(worker, WAIT_FOR_STORE);
+    }
     if (UNLIKELY(!authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;
     }
-    if (cluster_holds_slots(worker->node->cluster)) {
-        enum admission admission = for_moves(worker, connection, request);
-        if (admission != ADMISSION_GRANTED) {
-            return admission;
-        }
-    }
-    if (UNLIKELY(worker->node->cluster != NULL)) {
-        const enum admission admission = for_slots(worker, connection, request);
+    if (UNLIKELY(worker->node->cluster != NULL) && !request->is_for_node) {
+        const enum admission admission = for_cluster(worker, connection, request);
         if (UNLIKELY(admission != ADMISSION_GRANTED)) {
             return admission;
         }
@@ -675,7 +735,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (UNLIKELY(is_suspended(worker, connection, request))) {
         return ADMISSION_SUSPENDED;
     }
-    if (LIKELY(!admission_may_refuse(worker))) {
+    if (LIKELY(!admission_may_refuse(worker)) || ignores_state(worker, connection, request)) {
         return for_features(worker, connection, request);
     }
     const char *busy_error = node_state(worker->node)->busy_error;
@@ -689,7 +749,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (waits_for_loading(worker, entry)) {
         return held_for(worker, WAIT_FOR_LOADING);
     }
-    if (UNLIKELY(worker->lacks_lease) && needs_lease(connection, entry) &&
+    if (UNLIKELY(worker->lacks_lease) && !request->is_for_node && needs_lease(connection, entry) &&
         !node_has_flag(worker->node, NODE_IS_LOADING)) {
         enum admission admission = without_lease(worker, connection, entry);
         if (admission != ADMISSION_GRANTED) {

@@ -43,6 +43,11 @@ bool admission_is_fresh(const struct worker *worker);
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request);
 
+/* Whether the front may forward the request. False: admission_decide() is going to refuse it for
+ * its arguments or its client, or CLIENT PAUSE holds it. Writes nothing. */
+bool admission_lets_leave(const struct worker *worker, const struct connection *connection,
+                          const struct request *request);
+
 /* Whether the client is logged in as a user without rules, and neither subscribes nor monitors. */
 static inline bool admission_has_plain_client(const struct connection *connection) {
     const unsigned login = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;

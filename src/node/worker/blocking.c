@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/forwarding/outlet.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/deadlines.h"
@@ -26,10 +27,11 @@ void blocking_begin(struct connection *connection, struct blocked *blocked) {
         blocked->due_us = DEADLINE_NEVER;
         return;
     }
-    atomic_fetch_add(&node->counters.blocked_clients, 1);
-    if (blocked->due_us != DEADLINE_NEVER) {
-        atomic_fetch_add(&node->counters.blocked_with_timeout, 1);
-    }
+    /* The client of a tunnel counts at its front. */
+    const bool counts = connection->face != FACE_TUNNEL;
+    atomic_fetch_add(&node->counters.blocked_clients, counts);
+    atomic_fetch_add(&node->counters.blocked_with_timeout,
+                     counts && blocked->due_us != DEADLINE_NEVER);
     if (blocked->kind->is_there != NULL) {
         gate_await_begin(node);
     }
@@ -77,6 +79,9 @@ void blocking_arrive(struct connection *connection) {
     if (list->next == list->count) {
         connection_requests_done(connection);
     }
+    if (connection->face == FACE_TUNNEL && !blocking_is_for_job(blocked)) {
+        outlet_tell_wait(connection);
+    }
     connection_take_deferred(connection); /* Pushes of its first run do not wait with it. */
     connection_mark_output(connection);
     if (connection->closes) {
@@ -111,9 +116,10 @@ void blocking_forget(struct connection *connection) {
         return;
     }
     if (!blocking_is_for_job(blocked)) {
-        atomic_fetch_sub(&home->node->counters.blocked_clients, 1);
+        const bool counts = connection->face != FACE_TUNNEL;
+        atomic_fetch_sub(&home->node->counters.blocked_clients, counts);
         atomic_fetch_sub(&home->node->counters.blocked_with_timeout,
-                         blocked->due_us != DEADLINE_NEVER);
+                         counts && blocked->due_us != DEADLINE_NEVER);
         if (blocked->kind->is_there != NULL) {
             gate_await_end(home->node);
         }

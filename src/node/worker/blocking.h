@@ -19,6 +19,8 @@
 
 #include "node/worker/session/session.h"
 
+#define BLOCKING_UNBLOCKED "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+
 struct blocked;
 
 struct blocking_kind {

@@ -427,6 +427,8 @@ static enum redirect_kind decide(struct inquiry *inquiry, const struct cluster *
         .count = counts ? count_keys : count_none,
         .context = inquiry,
     };
+    /* A client that sees one server keeps the keys of this shard while another shard is down. */
+    plan.state.is_ok |= connection_sees_one_server(inquiry->connection);
     struct redirect_request request = {
         .slot = inquiry->slot,
         .writes = (flags & COMMAND_WRITE) != 0 ||

@@ -1,6 +1,7 @@
 #include "node/worker/dispatch.h"
 
 #include "core/commands/wait.h"
+#include "node/forwarding/outlet.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
@@ -374,11 +375,17 @@ static bool run_data_or_wait(struct worker *worker, struct connection *connectio
     struct reply_mark mark = reply_mark_here(&connection->reply);
     struct call call = call_of(worker, connection, command);
     call.waiting = &waiting;
+    if (UNLIKELY(connection->face == FACE_TUNNEL)) {
+        outlet_resume_note(connection, &waiting);
+    }
     size_t reply_before = reply_bytes(&connection->reply);
     struct execution_timer timer =
         executor_begin(&worker->executor, command->command, &connection->reply, false);
     executor_run(&worker->executor, &call);
     connection->flags |= CONNECTION_FOLLOWS;
+    if (UNLIKELY(connection->face == FACE_TUNNEL)) {
+        outlet_resume_timeout(connection, &waiting);
+    }
     if (waiting.is_wanted) {
         if (waiter_begin(worker, connection, command, &waiting)) {
             return false;
@@ -613,7 +620,7 @@ static void queue(struct worker *worker, struct connection *connection,
         return;
     }
     struct queued_command queued = command_of(connection, request);
-    if (UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
+    if (!request->is_for_node && UNLIKELY(worker_make_room(worker) == REMOVAL_NO_ROOM) &&
         (queued_command_flags(worker, &queued) & COMMAND_DENY_OOM) != 0) {
         admission_reject(worker, connection, request->command, ADMISSION_OUT_OF_MEMORY);
         return;
@@ -705,6 +712,11 @@ static inline void end_reply(struct worker *worker, struct connection *connectio
     }
 }
 
+void dispatch_end_reply(struct worker *worker, struct connection *connection,
+                        struct reply_mark mark) {
+    end_reply(worker, connection, mark);
+}
+
 /* Admits and runs any request. Out of line, so that dispatch_plain() stays short. */
 __attribute__((noinline)) static enum dispatch_outcome
 dispatch_any(struct worker *worker, struct connection *connection, const struct request *request,
@@ -719,6 +731,9 @@ dispatch_any(struct worker *worker, struct connection *connection, const struct 
         outcome = proceed(worker, connection, request, is_stopped, route, &mark);
         break;
     case ADMISSION_REFUSED:
+        if (connection->face == FACE_TUNNEL) {
+            outlet_turn_away(connection, mark);
+        }
         break;
     case ADMISSION_SUSPENDED:
         return DISPATCH_SUSPEND;
@@ -783,6 +798,9 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     worker->redacted_args = blocked->redacted_args;
     size_t bytes_before = reply_bytes(&connection->reply);
     answer(connection);
+    if (connection->face == FACE_TUNNEL && !blocking_is_for_job(blocked)) {
+        outlet_turn_away(connection, mark);
+    }
     note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
     int64_t duration_us =
         executor_end(&worker->executor, command->command, &connection->reply, &timer);

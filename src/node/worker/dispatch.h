@@ -36,4 +36,9 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
 void dispatch_queued(struct worker *worker, struct connection *connection,
                      const struct queued_command *queued);
 
+/* A request has got its reply, which begins at the mark, in another way than by dispatch. Applies
+ * CLIENT REPLY, the quorum gate, and what else ends with a request. */
+void dispatch_end_reply(struct worker *worker, struct connection *connection,
+                        struct reply_mark mark);
+
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/io/clock.h"
 #include "core/commands/effect_codec.h"
+#include "core/forwarding/flight.h"
 #include "node/worker/blocking.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/hot/read_leases.h"
@@ -264,7 +265,7 @@ void gate_deny_each(struct connection *connection, const struct reply *held, int
     for (struct reply_mark begin = {0}, next; begin.at < held->buffer.length; begin = next) {
         next = reply_skip(held, begin);
         char type = held->buffer.bytes[begin.at];
-        if (type == '-' || type == '>') {
+        if (type == '-' || type == '>' || type == FLIGHT_REFUSAL_TYPE) {
             reply_append_part(&connection->reply, held, begin, next);
         } else {
             deny(connection->home, &connection->reply, error);

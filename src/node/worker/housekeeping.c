@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/forwarding/forwarder.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/databases.h"
@@ -47,13 +48,16 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
     }
     connection_check_output_limit(connection);
     if (timeout_ms != 0 && worker->steady_ms - connection->last_active_ms > timeout_ms &&
-        connection_class(connection) == CLIENT_CLASS_NORMAL &&
+        connection_class(connection) == CLIENT_CLASS_NORMAL && connection->face != FACE_TUNNEL &&
         (connection->flags & CONNECTION_MONITOR) == 0 && !connection_is_kept(connection)) {
         log_verbose("Closing idle client");
         connection_close(connection);
         return;
     }
     trim(connection);
+    if (connection->forwarder != NULL) {
+        forwarder_sweep(connection);
+    }
 }
 
 /* Looks at a tenth of the connections per period: one timer instead of one per connection. */
@@ -137,6 +141,9 @@ void housekeeping_tick(struct worker *worker) {
     worker->cron_is_due = false;
     worker->cron_runs++;
     worker->steady_ms = clock_monotonic_us() / 1000;
+    if (worker->forwarding != NULL) {
+        forwarding_cron(worker);
+    }
     sweep(worker);
     if (worker->listeners != NULL) {
         listeners_resume(worker->listeners);

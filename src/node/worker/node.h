@@ -53,6 +53,8 @@ struct tls;
 struct tls_options;
 struct trackers;
 struct transport;
+struct queued_command;
+struct replica_identity;
 
 /* Room for a word, the longest name of a host, and a port. */
 #define NODE_REDIRECTION_BYTES 288
@@ -66,6 +68,22 @@ struct cutting_turn {
     pthread_cond_t changed;
     bool is_taken;
     uint32_t waiting;
+};
+
+struct node;
+
+/* What forwarding needs of the texts of scripts. Any worker may call these functions with any
+ * command. */
+struct script_texts {
+    /* Whether the command is EVALSHA of a script that the node lacks. */
+    bool (*is_missing)(const struct node *node, const struct queued_command *command);
+    /* Appends the text, if the command is EVALSHA of a script that the node has. */
+    bool (*find)(const struct node *node, const struct queued_command *command,
+                 struct buffer *text);
+    /* Keeps the text, as EVAL does. */
+    void (*keep)(const struct node *node, struct span text);
+    /* Another node has run the command. If that is EVAL, this node keeps the text, too. */
+    void (*note_run)(const struct node *node, const struct queued_command *command);
 };
 
 /* Figures of a slot that each request needs. */
@@ -201,6 +219,10 @@ struct node {
     /* A client's input begins with a request for the metrics. True: the server layer has taken the
      * transport. Called on the connection's home; NULL: every client speaks RESP. */
     bool (*take_scrape)(struct node *node, struct transport *transport, struct span input);
+    /* Lends the options with which this node logs in at others, until the next stop. Returns
+     * whether links between nodes are to use TLS. */
+    bool (*read_identity)(const struct node *node, struct replica_identity *identity);
+    const struct script_texts *script_texts;
     /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS. May be NULL. */
     void (*cron)(struct node *node);
     /* node_measure_memory(), or NULL: the figures of memory stay as they are. */

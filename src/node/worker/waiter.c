@@ -221,6 +221,11 @@ static const struct blocking_kind waiter_kind = {
     .release = release,
 };
 
+struct span waiter_note(const struct blocked *blocked) {
+    return blocked->kind == &waiter_kind ? buffer_span(&waiter_of(blocked)->waiting.note)
+                                         : span_of("", 0);
+}
+
 void waiter_give(struct waiter *waiter) {
     if (waiter->connection != NULL) {
         blocking_finish(waiter->connection);

@@ -72,6 +72,9 @@ struct waiter {
 bool waiter_begin(struct worker *worker, struct connection *connection,
                   const struct queued_command *command, struct call_waiting *waiting);
 
+/* The call_waiting.note of a blocked command. Empty if the command waits for no key. */
+struct span waiter_note(const struct blocked *blocked);
+
 /* True: the caller runs it, and calls waiter_go_on() or waiter_end() then. False: somebody else
  * does, or it is over. */
 bool waiter_take(struct waiter *waiter);

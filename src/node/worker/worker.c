@@ -4,6 +4,8 @@
 #include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/forwarding/forwarding.h"
+#include "node/forwarding/outlet.h"
 #include "node/worker/access/certificate_login.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
@@ -212,6 +214,18 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         if (UNLIKELY(!request->is_known)) {
             look_ahead_know(worker, connection, request);
         }
+        if (UNLIKELY(connection_sees_one_server(connection)) &&
+            !forwarding_is_needless(worker, connection, request)) {
+            const enum forwarding_outcome outcome = forwarding_take(worker, connection, request);
+            if (outcome == FORWARDING_TAKEN) {
+                return;
+            }
+            if (outcome == FORWARDING_DONE) {
+                list->next++;
+                worker->work.requests++;
+                continue;
+            }
+        }
         struct route route = {.kind = ROUTE_HERE, .stores = 1};
         if (UNLIKELY(worker->node->worker_count > 1)) {
             find_route(worker, connection, request, &route);
@@ -278,15 +292,17 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
         admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
         struct request *request = &list->items[list->next];
         worker->running = connection;
-        bool lacks_room =
-            may_write(worker, connection, request) &&
-            cutting_holds(connection->home, connection, request, worker->locks.usable);
-        outcome = lacks_room ? DISPATCH_HOLD
-                             : dispatch_request(worker, connection, request, true, &route);
+        bool must_wait =
+            (connection_sees_one_server(connection) &&
+             !forwarding_allows(worker, connection, request)) ||
+            (may_write(worker, connection, request) &&
+             cutting_holds(connection->home, connection, request, worker->locks.usable));
+        outcome =
+            must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
         worker->running = NULL;
     }
-    /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, or an image
-     * has no room for it: it waits at home. */
+    /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, an image has
+     * no room for it, or it is to be forwarded now: it waits at home. */
     if (outcome != DISPATCH_SUSPEND && outcome != DISPATCH_HOLD) {
         ASSERT(outcome == DISPATCH_DONE || outcome == DISPATCH_BLOCK);
         list->next++;
@@ -439,6 +455,9 @@ static void write_stage(struct worker *worker) {
         if (UNLIKELY(!cluster_may_leave(worker, connection))) {
             client_info_log(LOG_WARNING, "The lease ended while it was served: client ", connection,
                             " is disconnected.");
+            if (connection->face == FACE_TUNNEL) {
+                connection->outlet->end = MUX_BREAK; /* The front may send reads again. */
+            }
             connection_close(connection);
             continue;
         }
@@ -456,6 +475,18 @@ static void write_stage(struct worker *worker) {
             continue;
         }
         connection_write(connection);
+    }
+}
+
+/* Writes all that leaves in this tick. Forwarded requests go first, so that their owners work while
+ * this worker writes to its clients. */
+static void send_stage(struct worker *worker) {
+    if (UNLIKELY(worker->forwarding != NULL)) {
+        forwarding_depart(worker);
+    }
+    write_stage(worker);
+    if (UNLIKELY(worker->forwarding != NULL)) {
+        forwarding_flush(worker);
     }
 }
 
@@ -486,10 +517,17 @@ static void run_busy(struct worker *worker, struct connection *connection) {
         if (!request->is_known) {
             look_ahead_know(worker, connection, request);
         }
+        const enum forwarding_outcome outcome = connection_sees_one_server(connection)
+                                                    ? forwarding_take(worker, connection, request)
+                                                    : FORWARDING_RUNS_HERE;
+        if (outcome == FORWARDING_TAKEN) {
+            return;
+        }
         struct route route = {0};
         worker->hold_cause = WAIT_FOR_STORE;
-        if (connection->gather.store_count != 0 ||
-            dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE) {
+        if (outcome == FORWARDING_RUNS_HERE &&
+            (connection->gather.store_count != 0 ||
+             dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE)) {
             hold(worker, connection);
             return;
         }
@@ -531,6 +569,9 @@ void worker_serve_busy(struct worker *worker) {
     admission_refresh(worker);
     loop_run(worker->loop, 0);
     mail_receive_travellers(worker);
+    if (worker->forwarding != NULL) {
+        forwarding_receive(worker);
+    }
     skip_readers(worker);
     read_stage(worker);
     release_allowed(worker);
@@ -551,7 +592,7 @@ void worker_serve_busy(struct worker *worker) {
         }
     }
     leave_group(worker);
-    write_stage(worker);
+    send_stage(worker);
     if (has_appended) {
         mail_send_stage(worker);
     }
@@ -653,6 +694,9 @@ void worker_tick(struct worker *worker) {
     if (UNLIKELY(has_waited)) {
         housekeeping_of_store(worker, true); /* While the store is still reserved. */
     }
+    if (UNLIKELY(worker->forwarding != NULL)) {
+        forwarding_receive(worker);
+    }
     read_stage(worker);
     tracking_deliver(worker);
     if (LIKELY(freshness_check(worker))) {
@@ -668,7 +712,7 @@ void worker_tick(struct worker *worker) {
         serving_send(worker);
     }
     tracking_deliver(worker);
-    write_stage(worker);
+    send_stage(worker);
     mail_send_stage(worker);
     if (!list_is_empty(&worker->closing)) {
         close_stage(worker);
@@ -836,8 +880,9 @@ static void close_connections(struct worker *worker) {
 /* Lets go of what workers hold of each other: all threads have ended, the worker may be the first
  * of several to be freed, and connections may be anywhere. */
 static void part(const struct node *node) {
-    void (*const steps[])(struct worker *) = {drop_travellers, mail_run_posts, close_connections,
-                                              mail_run_posts, mail_run_store_posts};
+    void (*const steps[])(struct worker *) = {drop_travellers, forwarding_end,
+                                              mail_run_posts,  close_connections,
+                                              mail_run_posts,  mail_run_store_posts};
     for (size_t step = 0; step < sizeof(steps) / sizeof(steps[0]); step++) {
         for (uint32_t i = 0; i < node->worker_count; i++) {
             if (node->workers[i] != NULL) {
@@ -850,6 +895,7 @@ static void part(const struct node *node) {
 void worker_free(struct worker *worker) {
     worker_listen_stop(worker);
     part(worker->node);
+    forwarding_free(worker);
     trackers_free(worker->node);
     worker->node->workers[worker->index] = NULL;
     loop_timer_stop(worker->loop, &worker->cron);

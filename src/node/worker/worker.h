@@ -157,24 +157,25 @@ struct worker {
     struct oplog_batch batch;      /* effects that are not appended yet */
     uint16_t changed_slots[SLOTS]; /* by those effects */
     uint32_t changed_count;
-    bool has_changed_all;       /* by an effect of node scope */
-    bool group_is_open;         /* the next effect is of the same group as the last one */
-    bool group_is_watched;      /* it may need a note: notes.h */
-    uint64_t appended;          /* log position that the replies of this worker wait for */
-    atomic_bool awaits_log;     /* the log's progress is to wake this worker */
-    atomic_bool awaits_quorum;  /* what replicas report likewise */
-    uint64_t writes_held;       /* for room in the log, so far */
-    atomic_bool awaits_room;    /* room for chunks likewise */
-    atomic_bool awaits_chunk;   /* a chunk that is stored likewise: for a write that waits */
-    bool cut_waits;             /* for room */
-    bool cut_is_idle;           /* the last tick in which it took a step had no requests */
-    struct list monitors;       /* by monitor_link */
-    struct pubsub *pubsub;      /* channels and patterns of this worker's connections */
-    struct notices *notices;    /* what other workers are to be told with the tick's mail */
-    struct connection *running; /* of this worker, while its requests run here */
-    struct list served;         /* waiters of other homes, served in this tick: serving.h */
-    bool serving_needs_stop;    /* no request runs here until that has served ready keys */
-    bool is_alone;              /* all others stand still for it: worker_is_alone() */
+    bool has_changed_all;          /* by an effect of node scope */
+    bool group_is_open;            /* the next effect is of the same group as the last one */
+    bool group_is_watched;         /* it may need a note: notes.h */
+    uint64_t appended;             /* log position that the replies of this worker wait for */
+    atomic_bool awaits_log;        /* the log's progress is to wake this worker */
+    atomic_bool awaits_quorum;     /* what replicas report likewise */
+    uint64_t writes_held;          /* for room in the log, so far */
+    atomic_bool awaits_room;       /* room for chunks likewise */
+    atomic_bool awaits_chunk;      /* a chunk that is stored likewise: for a write that waits */
+    bool cut_waits;                /* for room */
+    bool cut_is_idle;              /* the last tick in which it took a step had no requests */
+    struct list monitors;          /* by monitor_link */
+    struct pubsub *pubsub;         /* channels and patterns of this worker's connections */
+    struct notices *notices;       /* what other workers are to be told with the tick's mail */
+    struct connection *running;    /* of this worker, while its requests run here */
+    struct list served;            /* waiters of other homes, served in this tick: serving.h */
+    bool serving_needs_stop;       /* no request runs here until that has served ready keys */
+    struct forwarding *forwarding; /* NULL until it is needed: node/forwarding/forwarding.h */
+    bool is_alone;                 /* all others stand still for it: worker_is_alone() */
 
     /* The changes of the running script, EXEC or large command, for its note: notes.h. */
     struct key_tally group_keys;

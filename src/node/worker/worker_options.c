@@ -298,6 +298,18 @@ static const struct option rows[] = {
         .help = "Keys remembered for clients that cache on their side; beyond it they are told "
                 "to forget some. 0 sets no limit.",
     },
+    {
+        .name = "cluster-forward-timeout",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct worker_options, cluster_forward_timeout),
+        .min = 100,
+        .max = INT32_MAX,
+        .default_text = "10000",
+        .help =
+            "Milliseconds for which a request at cluster-standalone-port waits for a shard that "
+            "is down, before it gets an error. A link to a node that is silent for so long is "
+            "closed.",
+    },
     {.name = NULL, .help = "Quorums"},
     {
         .name = "write-quorum",

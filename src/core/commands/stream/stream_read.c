@@ -253,6 +253,11 @@ static bool parse_after(struct call *call, uint32_t i, const struct stream_value
 
 /* The ids of all keys: what "$" means stays the same in later runs. */
 static bool find_ids(struct call *call, const struct read *read, struct buffer *ids) {
+    /* An earlier run has found them, perhaps on another node. */
+    if (ids->length == read->keys_count * sizeof(struct stream_id)) {
+        return true;
+    }
+    buffer_clear(ids);
     for (uint32_t i = read->first_key; i < read->first_key + read->keys_count; i++) {
         const struct stream_value *stream;
         struct stream_id after;
@@ -315,7 +320,7 @@ static void xread(struct call *call) {
     struct read read;
     struct buffer own = BUFFER_EMPTY;
     struct buffer *ids = call->waiting == NULL ? &own : &call->waiting->note;
-    if (parse_read(call, &read) && (ids->length != 0 || find_ids(call, &read, ids))) {
+    if (parse_read(call, &read) && find_ids(call, &read, ids)) {
         answer_entries(call, &read, ids);
     }
     buffer_free(&own);

@@ -5,11 +5,12 @@
 #include "core/replication/handshake.h"
 #include "core/store/features.h"
 #include "node/config/parts.h"
+#include "node/dial/node_proof.h"
+#include "node/forwarding/forward_link.h"
 #include "node/moves/moves.h"
 #include "node/replication/failover.h"
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/following/replica.h"
-#include "node/replication/node_proof.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
@@ -325,6 +326,10 @@ static void replconf_command(struct session *session) {
     }
     if (is_link(session)) {
         begin_link(session);
+        return;
+    }
+    if (session->args_count == 3 && span_is(session->args[1], FORWARD_LINK_WORD)) {
+        forward_link_offer(session, secret_of(session).length > 0);
         return;
     }
     if (is_move_link(session)) {

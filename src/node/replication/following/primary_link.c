@@ -317,7 +317,7 @@ struct primary_link *primary_link_new(struct replicator *replicator) {
     struct primary_link *link = memory_alloc_zeroed(sizeof(*link));
     link->replicator = replicator;
     link->replica = replicator->server->replica;
-    node_dial_init(&link->dial, replicator, &link->stream);
+    replicator_init_dial(replicator, &link->dial, &link->stream);
     link->redis = redis_primary_new(replicator);
     following_step_init(&link->step);
     return link;

@@ -11,9 +11,10 @@
 #include "base/io/stream.h"
 #include "core/replication/follower.h"
 #include "core/replication/handshake.h"
+#include "node/dial/node_dial.h"
 #include "node/replication/following/following_step.h"
 #include "node/replication/following/primary_link.h"
-#include "node/replication/node_dial.h"
+#include "node/replication/replicator.h"
 
 enum link_stage {
     LINK_WAITING,

@@ -30,26 +30,37 @@ static void identity_clear(struct replica_identity *words) {
     memory_free(words->cluster_secret);
 }
 
-void replica_configure(struct replica *replica) {
-    ASSERT(node_is_stopped(&replica->server->node));
-    const struct server_options *options = &replica->server->options->server;
-    const struct tls_options *tls = &replica->server->options->tls;
-    int64_t own_port = tls->replication && tls->port != 0
-                           ? tls->port
-                           : options_main_port(replica->server->options);
+bool replica_lend_identity(const struct node *node, struct replica_identity *identity) {
+    const struct options *all = node->server->options;
+    const struct server_options *options = &all->server;
+    const struct tls_options *tls = &all->tls;
+    int64_t own_port = tls->replication && tls->port != 0 ? tls->port : options_main_port(all);
     int64_t port = options->replica_announce_port;
-    mutex_lock(&replica->mutex);
-    identity_clear(&replica->identity);
-    replica->identity = (struct replica_identity){
-        .user = memory_copy_string(options->masteruser),
-        .password = memory_copy_string(options->masterauth),
-        .announced_address = memory_copy_string(options->replica_announce_ip),
-        .source_address = memory_copy_string(options->bind_source_addr),
-        .cluster_secret = memory_copy_string(replica->server->options->cluster.secret),
+    *identity = (struct replica_identity){
+        .user = options->masteruser,
+        .password = options->masterauth,
+        .announced_address = options->replica_announce_ip,
+        .source_address = options->bind_source_addr,
+        .cluster_secret = all->cluster.secret,
         .announced_port = (uint16_t)(port != 0 ? port : own_port),
         .has_tls = tls_options_are_on(tls),
         .wants_tls = tls->replication,
     };
+    return tls->replication || tls->cluster;
+}
+
+void replica_configure(struct replica *replica) {
+    ASSERT(node_is_stopped(&replica->server->node));
+    struct replica_identity identity;
+    replica_lend_identity(&replica->server->node, &identity);
+    identity.user = memory_copy_string(identity.user);
+    identity.password = memory_copy_string(identity.password);
+    identity.announced_address = memory_copy_string(identity.announced_address);
+    identity.source_address = memory_copy_string(identity.source_address);
+    identity.cluster_secret = memory_copy_string(identity.cluster_secret);
+    mutex_lock(&replica->mutex);
+    identity_clear(&replica->identity);
+    replica->identity = identity;
     mutex_unlock(&replica->mutex);
 }
 

@@ -23,6 +23,7 @@
 #include "core/replication/follower.h"
 #include "core/replication/handshake.h"
 #include "core/replication/redis_follower.h"
+#include "node/dial/node_dial.h"
 #include "node/replication/following/replica_copy.h"
 #include "node/replication/following/replica_heal.h"
 #include "node/snapshot/saving_change.h"
@@ -58,19 +59,6 @@ enum replica_hand_over {
     HAND_OVER_ASKED, /* the link is to say so, until it is answered */
     HAND_OVER_DONE,
     HAND_OVER_REFUSED,
-};
-
-/* What the options say of the node as a replica, for a thread that does not stand still while they
- * change. */
-struct replica_identity {
-    char *user;
-    char *password;
-    char *announced_address;
-    char *source_address;
-    char *cluster_secret; /* "": there is none */
-    uint16_t announced_port;
-    bool has_tls;   /* certificates are loaded */
-    bool wants_tls; /* tls-replication */
 };
 
 /* Where a primary listens; 0 is none. REPLICAOF names one port, which stands for both. */
@@ -127,6 +115,8 @@ struct replica {
 };
 
 void replica_init(struct replica *replica, struct server *server);
+/* For node.read_identity. */
+bool replica_lend_identity(const struct node *node, struct replica_identity *identity);
 /* All threads have ended. */
 void replica_destroy(struct replica *replica);
 

@@ -1,5 +1,6 @@
 #include "node/worker/access/permission.h"
 
+#include "node/worker/route.h"
 #include "node/worker/waiter.h"
 
 #define CHANGED_SINCE_QUEUED                                                                       \
@@ -121,4 +122,18 @@ void permission_answer_waiter(struct connection *connection, const struct waiter
         struct command_attempt attempt = permission_attempt(connection, &waiter->blocked.command);
         refuse(connection->home, connection, &attempt, waiter->denial, PERMISSION_REQUEST);
     }
+}
+
+bool permission_allows_request(const struct connection *connection, const struct request *request) {
+    if ((connection->flags & CONNECTION_RESTRICTED) == 0 ||
+        request_is_queued(connection, request)) {
+        return true;
+    }
+    const struct queued_command command = {
+        .command = request->command,
+        .args = request_args(connection, request),
+        .args_count = request->args_count,
+    };
+    const struct command_attempt attempt = permission_attempt(connection, &command);
+    return permit_command(connection->user, &attempt).reason == DENIED_NOTHING;
 }

@@ -25,6 +25,10 @@ bool permission_check(struct worker *worker, struct connection *connection,
 bool permission_check_request(struct worker *worker, struct connection *connection,
                               const struct request *request);
 
+/* Whether permission_check_request() would allow the request. Writes and logs nothing. A command
+ * that MULTI is going to queue always counts as allowed here, since the front checks it then. */
+bool permission_allows_request(const struct connection *connection, const struct request *request);
+
 /* For call.is_confined. */
 static inline bool permission_confines(const struct connection *connection,
                                        const struct queued_command *command) {

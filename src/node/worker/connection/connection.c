@@ -3,6 +3,7 @@
 #include "base/io/tls/tls_transport.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/forwarding/forwarder.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -21,15 +22,18 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
     connection->home = home;
     connection->transport = transport_take(transport);
     connection->flags = is_unix ? CONNECTION_UNIX | CONNECTION_LOCAL : 0;
-    if (!is_unix && network_peer_is_local(fd)) {
+    if (!is_unix && fd >= 0 && network_peer_is_local(fd)) {
         connection->flags |= CONNECTION_LOCAL;
     }
     connection->id = atomic_fetch_add(&home->node->counters.next_client_id, 1) + 1;
-    char address[NETWORK_ADDRESS_BYTES];
-    network_peer_address(fd, address);
-    connection->peer = memory_copy_string(address);
-    network_own_address(fd, address);
-    connection->own = memory_copy_string(address);
+    char peer[NETWORK_ADDRESS_BYTES] = "?:0";
+    char own[NETWORK_ADDRESS_BYTES] = "?:0";
+    if (fd >= 0) {
+        network_peer_address(fd, peer);
+        network_own_address(fd, own);
+    }
+    connection->peer = memory_copy_string(peer);
+    connection->own = memory_copy_string(own);
     connection->is_writable = true;
     list_init(&connection->run_link);
     list_init(&connection->write_link);
@@ -49,6 +53,7 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
 void connection_free(struct connection *connection) {
     ASSERT(!connection->is_away);
     struct worker *home = connection->home;
+    forwarder_free(connection);
     quorum_gate_abandon(connection);
     waits_abandon(connection);
     pubsub_forget(connection);
@@ -89,7 +94,7 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
-    atomic_fetch_sub(&home->node->counters.clients, 1);
+    atomic_fetch_sub(&home->node->counters.clients, connection->face != FACE_TUNNEL);
 }
 
 void connection_detach(struct connection *connection, struct detachment *detachment) {
@@ -114,7 +119,7 @@ void connection_end_suspension(struct connection *connection) {
 }
 
 bool connection_is_kept(const struct connection *connection) {
-    return connection->is_suspended ||
+    return connection->is_suspended || forwarder_is_blocked(connection) ||
            (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
 }
 

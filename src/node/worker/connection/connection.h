@@ -64,6 +64,8 @@ struct blocked;
 struct long_restore;
 struct quorum_gate;
 struct tracker;
+struct forwarder;
+struct outlet;
 
 struct request {
     const struct command_entry *command;   /* NULL: no such command */
@@ -77,6 +79,7 @@ struct request {
     bool is_held;      /* has waited for room in an image */
     bool is_late;      /* has waited for room in the log */
     bool awaits_store; /* has waited for a busy store */
+    bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
     uint8_t tries;     /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
@@ -177,6 +180,9 @@ struct connection {
     unsigned flags;
     uint32_t database;
     enum client_face face; /* never changes */
+    /* Of a client that sees one server: node/forwarding/forwarding.h. */
+    bool is_diverted;         /* its next request needs more than the short check */
+    uint32_t settings_number; /* grows whenever user, database or the like may have changed */
     struct reply reply;
     const struct command_entry *last_command;
     const struct user *user; /* login.h */
@@ -185,6 +191,7 @@ struct connection {
     struct blocked *plan;       /* what EXEC wants of the cluster's map, or NULL: node.h */
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
+    struct outlet *outlet;      /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
 
     /* What stays at home. */
@@ -232,6 +239,7 @@ struct connection {
     /* Session. */
     struct detachment *detachment;       /* who takes the socket once the output is out, or NULL */
     struct replica_words *replica_words; /* or NULL */
+    struct forwarder *forwarder;         /* of a client whose requests are forwarded, or NULL */
     struct list monitor_link;
     char *peer;         /* address of the other side, as CLIENT LIST writes it */
     char *own;          /* and of this side */
@@ -286,6 +294,8 @@ void connection_read(struct connection *connection);
 bool connection_parse(struct connection *connection);
 /* All requests have run: gives back the list, and the input if it is empty. */
 void connection_requests_done(struct connection *connection);
+/* Gives back the unused room of the input, while parsed requests wait for long. At home. */
+void connection_shrink_input(struct connection *connection);
 /* Writes what there is, within the tick's budget. */
 void connection_write(struct connection *connection);
 /* The connection has output: queue it for the write stage. At home. */

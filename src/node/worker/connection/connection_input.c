@@ -492,3 +492,25 @@ void connection_requests_done(struct connection *connection) {
         input_release(connection);
     }
 }
+
+void connection_shrink_input(struct connection *connection) {
+    const char *old_input = connection->input;
+    const size_t length = connection->input_length;
+    const size_t parsed = connection->parsed;
+    if (connection->input_capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
+        return;
+    }
+    char *input = memory_alloc(length);
+    memcpy(input, old_input, length);
+    struct request_list *list = connection->requests;
+    for (uint32_t i = 0; list != NULL && i < list->spans_count; i++) {
+        const uintptr_t offset = (uintptr_t)list->spans[i].bytes - (uintptr_t)old_input;
+        list->spans[i].bytes = offset <= length ? input + offset : list->spans[i].bytes;
+    }
+    parser_rebase(&connection->parser, old_input + parsed, input + parsed);
+    input_release(connection);
+    connection->input = input;
+    connection->input_capacity = length;
+    connection->input_length = length;
+    connection->parsed = parsed;
+}

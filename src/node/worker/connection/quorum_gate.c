@@ -167,6 +167,11 @@ void quorum_gate_configure(struct connection *connection) {
     }
 }
 
+struct quorum_choice quorum_gate_choice(const struct connection *connection) {
+    return connection->quorum != NULL ? connection->quorum->choice
+                                      : (struct quorum_choice){.readers = 1, .timeout_ms = -1};
+}
+
 void quorum_gate_choose(struct connection *connection, const struct quorum_choice *choice) {
     gate_of(connection)->choice = *choice;
     quorum_gate_configure(connection);

@@ -57,6 +57,8 @@ struct quorum_choice {
 /* W, as the options say or the cluster has promised. */
 uint32_t quorum_gate_members(const struct node *node);
 
+/* What the connection asks for. */
+struct quorum_choice quorum_gate_choice(const struct connection *connection);
 /* Sets what the connection asks for. At home. */
 void quorum_gate_choose(struct connection *connection, const struct quorum_choice *choice);
 /* The options may have changed, or the connection is new. At home, or under a stop of all. */

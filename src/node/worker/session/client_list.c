@@ -1,6 +1,7 @@
 /* CLIENT LIST, KILL and UNBLOCK: all connections of the node, or those that fit. All workers stand
  * still. */
 #include "base/memory.h"
+#include "node/forwarding/forwarder.h"
 #include "node/worker/blocking.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/client_filter.h"
@@ -44,8 +45,10 @@ static void collect_link(struct clients *clients, const struct client_link *link
     };
 }
 
-/* To be freed. */
-static struct clients *clients_collect(const struct node *node) {
+/* Returns the clients that the session's client may see, to be freed. A client that sees one server
+ * sees no tunnels. */
+static struct clients *clients_collect(const struct session *session) {
+    const struct node *node = session_node(session);
     struct clients *clients = memory_alloc(sizeof(*clients));
     uint32_t links =
         node->links.read == NULL ? 0 : node->links.read(node->links.context, clients->links);
@@ -60,8 +63,12 @@ static struct clients *clients_collect(const struct node *node) {
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
+            struct connection *connection = LIST_ENTRY(link, struct connection, link);
             ASSERT(clients->count < most);
-            collect_connection(clients, LIST_ENTRY(link, struct connection, link));
+            if (connection->face != FACE_TUNNEL ||
+                !connection_sees_one_server(session->connection)) {
+                collect_connection(clients, connection);
+            }
         }
     }
     qsort(clients->items, clients->count, sizeof(clients->items[0]), compare_ids);
@@ -141,7 +148,7 @@ static bool list_fitting(struct session *session, const struct clients *clients,
 }
 
 void client_list_command(struct session *session) {
-    struct clients *clients = clients_collect(session_node(session));
+    struct clients *clients = clients_collect(session);
     struct buffer text = BUFFER_EMPTY;
     if ((has_only_ids(session) ? list_ids : list_fitting)(session, clients, &text)) {
         reply_verbatim(session->reply, "txt", buffer_span(&text));
@@ -172,7 +179,7 @@ void client_kill_command(struct session *session) {
         client_filter_free(&filter);
         return;
     }
-    struct clients *clients = clients_collect(session_node(session));
+    struct clients *clients = clients_collect(session);
     int64_t killed = 0;
     for (size_t i = 0; i < clients->count; i++) {
         const struct client *client = &clients->items[i];
@@ -199,6 +206,10 @@ static bool unblock(const struct node *node, int64_t id, const char *error) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
+            if (connection->id == (uint64_t)id && forwarder_is_blocked(connection)) {
+                forwarder_unblock(connection, error != NULL);
+                return true;
+            }
             if (connection->id == (uint64_t)id) {
                 return connection->blocked != NULL && blocking_end(connection, error);
             }
@@ -215,7 +226,7 @@ void client_unblock_command(struct session *session) {
         return;
     }
     if (session->args_count == 4 && span_is(session->args[3], "error")) {
-        error = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+        error = BLOCKING_UNBLOCKED;
     } else if (session->args_count == 4 && !span_is(session->args[3], "timeout")) {
         reply_error(session->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         return;

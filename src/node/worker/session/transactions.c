@@ -1,6 +1,7 @@
 #include "node/worker/session/transactions.h"
 
 #include "base/memory.h"
+#include "node/forwarding/forwarded_exec.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
@@ -138,7 +139,7 @@ void transaction_drop(struct worker *worker, struct connection *connection) {
     connection->transaction = NULL;
 }
 
-static struct transaction *transaction_of(struct connection *connection) {
+struct transaction *transaction_of(struct connection *connection) {
     if (connection->transaction == NULL) {
         connection->transaction = memory_alloc(sizeof(struct transaction));
         transaction_init(connection->transaction);
@@ -166,7 +167,7 @@ bool transaction_has_lost(const struct worker *worker, const struct connection *
             return true;
         }
     }
-    return false;
+    return transaction != NULL && transaction->has_lost_watch;
 }
 
 /* ---- the commands ---- */
@@ -198,6 +199,7 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct connection *connection = session->connection;
     struct reply_mark mark = reply_mark_here(session->reply);
     reply_array(session->reply, transaction->commands_count);
+    struct reply_mark answered = {.at = 0};
     bool was_killed = false;
     for (uint32_t i = 0;; i++) {
         if (UNLIKELY(connection_is_silent(connection) || was_killed)) {
@@ -208,8 +210,13 @@ static void run_queue(struct session *session, const struct transaction *transac
         }
         mark = reply_mark_here(session->reply);
         was_killed = (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0;
-        if (admission_for_user(session->worker, connection, &transaction->commands[i])) {
-            dispatch_queued(session->worker, connection, &transaction->commands[i]);
+        const struct queued_command *queued = &transaction->commands[i];
+        if (UNLIKELY(transaction->answers != NULL) &&
+            forwarded_exec_answer(transaction->answers, &answered, queued, session->reply)) {
+            continue;
+        }
+        if (admission_for_user(session->worker, connection, queued)) {
+            dispatch_queued(session->worker, connection, queued);
         }
         connection_check_reply(session->worker, connection);
     }

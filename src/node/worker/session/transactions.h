@@ -5,6 +5,8 @@
 
 #include "node/worker/session/session.h"
 
+/* The connection's transaction, which is made if there is none. */
+struct transaction *transaction_of(struct connection *connection);
 /* Forgets the connection's transaction and watched keys; run on `worker`, which tells the workers
  * that own the watched keys. */
 void transaction_drop(struct worker *worker, struct connection *connection);

@@ -1,4 +1,4 @@
-#include "node/replication/node_dial.h"
+#include "node/dial/node_dial.h"
 
 #include "base/io/tls/tls.h"
 #include "base/protocol/resp_command.h"
@@ -8,13 +8,12 @@
 #include <stdio.h>
 #include <string.h>
 
-static const struct replica_identity *identity_of(const struct node_dial *dial) {
-    return &dial->replicator->server->replica->identity;
-}
-
-void node_dial_init(struct node_dial *dial, struct replicator *replicator, struct stream *stream) {
-    *dial = (struct node_dial){
-        .replicator = replicator, .stream = stream, .lookup = lookup_new(replicator->loop)};
+void node_dial_init(struct node_dial *dial, const struct node_dial_owner *owner) {
+    *dial = (struct node_dial){.loop = owner->loop,
+                               .tls = owner->tls,
+                               .identity = owner->identity,
+                               .stream = owner->stream,
+                               .lookup = lookup_new(owner->loop)};
 }
 
 void node_dial_destroy(struct node_dial *dial) {
@@ -28,16 +27,16 @@ static void open_stream(struct node_dial *dial, int fd) {
     network_set_no_delay(fd);
     transport_open(&transport, fd);
     if (dial->uses_tls) {
-        tls_dial(dial->replicator->server->node.tls, &transport, dial->host);
+        tls_dial(*dial->tls, &transport, dial->host);
     }
     buffer_free(&dial->stream->out);
-    stream_begin(dial->stream, &(struct stream_plan){.loop = dial->replicator->loop,
-                                                     .transport = &transport,
-                                                     .is_connecting = true});
+    stream_begin(
+        dial->stream,
+        &(struct stream_plan){.loop = dial->loop, .transport = &transport, .is_connecting = true});
 }
 
 const char *node_dial_begin(struct node_dial *dial, const struct node_dial_plan *plan) {
-    const char *source = identity_of(dial)->source_address;
+    const char *source = dial->identity->source_address;
     const struct network_connect_options options = {
         .host = plan->host, .port = plan->port, .source_host = source};
     snprintf(dial->host, sizeof(dial->host), "%s", plan->host);
@@ -72,8 +71,7 @@ void node_dial_hang_up(struct node_dial *dial) {
 
 /* ---- logging in ---- */
 
-void node_dial_send(struct node_dial *dial, const char *const *words) {
-    struct buffer *out = &dial->stream->out;
+void node_dial_format(struct buffer *out, const char *const *words) {
     size_t count = 0;
     while (words[count] != NULL) {
         count++;
@@ -84,8 +82,12 @@ void node_dial_send(struct node_dial *dial, const char *const *words) {
     }
 }
 
+void node_dial_send(struct node_dial *dial, const char *const *words) {
+    node_dial_format(&dial->stream->out, words);
+}
+
 void node_dial_send_auth(struct node_dial *dial) {
-    const struct replica_identity *identity = identity_of(dial);
+    const struct replica_identity *identity = dial->identity;
     if (identity->user[0] == '\0') {
         node_dial_send(dial, (const char *[]){"AUTH", identity->password, NULL});
     } else {
@@ -105,7 +107,7 @@ static struct node_proof proof_of(const struct node_dial *dial) {
 }
 
 bool node_dial_send_proof(struct node_dial *dial, struct span reply) {
-    const struct span secret = span_of_string(identity_of(dial)->cluster_secret);
+    const struct span secret = span_of_string(dial->identity->cluster_secret);
     if (secret.length == 0 || !handshake_nonce_is_valid(reply)) {
         return false;
     }
@@ -118,7 +120,7 @@ bool node_dial_send_proof(struct node_dial *dial, struct span reply) {
 }
 
 bool node_dial_peer_has_proved(const struct node_dial *dial, struct span reply) {
-    const struct span secret = span_of_string(identity_of(dial)->cluster_secret);
+    const struct span secret = span_of_string(dial->identity->cluster_secret);
     const struct node_proof proof = proof_of(dial);
     return secret.length > 0 && node_proof_holds(&proof, NODE_PROOF_OF_PRIMARY, secret, reply);
 }

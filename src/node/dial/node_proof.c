@@ -1,4 +1,4 @@
-#include "node/replication/node_proof.h"
+#include "node/dial/node_proof.h"
 
 #include <stdio.h>
 

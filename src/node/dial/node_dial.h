@@ -1,5 +1,5 @@
 /* Node dial: connects to another node's port for clients, and logs in there. A replica reaches its
- * primary this way, and the source of a move its target.
+ * primary this way, the source of a move its target, and a front the owner of a client's keys.
  *
  *   1. node_dial_begin(), then node_dial_poll() until the owner's stream is open.
  *   2. With a cluster secret, both sides prove that they know it (node_proof.h):
@@ -7,18 +7,42 @@
  *      Without one, node_dial_send_auth() logs in with masteruser and masterauth.
  *
  * Requests are appended to the stream. The owner sends them, reads the replies, and words errors.
- * Thread: the replicator's. The steps need the replica's mutex, which guards the credentials.
+ * Thread: the loop's. The identity must not change during a call: the replicator holds the
+ * replica's mutex for that.
  */
-#ifndef TARN_REPLICATOR_NODE_DIAL_H
-#define TARN_REPLICATOR_NODE_DIAL_H
+#ifndef TARN_DIAL_NODE_DIAL_H
+#define TARN_DIAL_NODE_DIAL_H
 
 #include "base/io/lookup.h"
 #include "base/io/stream.h"
-#include "node/replication/node_proof.h"
-#include "node/replication/replicator.h"
+#include "node/dial/node_proof.h"
+
+struct tls;
+
+/* How this node presents itself to other nodes, as its options say. */
+struct replica_identity {
+    char *user;
+    char *password;
+    char *announced_address;
+    char *source_address;
+    char *cluster_secret; /* "": there is none */
+    uint16_t announced_port;
+    bool has_tls;   /* certificates are loaded */
+    bool wants_tls; /* tls-replication */
+};
+
+/* What a dial borrows for its whole life. */
+struct node_dial_owner {
+    struct loop *loop;
+    struct tls *const *tls; /* where the node has its certificates */
+    const struct replica_identity *identity;
+    struct stream *stream;
+};
 
 struct node_dial {
-    struct replicator *replicator;
+    struct loop *loop;
+    struct tls *const *tls;
+    const struct replica_identity *identity;
     struct stream *stream; /* the owner's */
     struct lookup *lookup;
     char host[NETWORK_HOST_BYTES]; /* for TLS, which checks the peer's name */
@@ -39,16 +63,17 @@ struct node_dial_plan {
     bool may_open_early;
 };
 
-void node_dial_init(struct node_dial *dial, struct replicator *replicator, struct stream *stream);
+void node_dial_init(struct node_dial *dial, const struct node_dial_owner *owner);
 void node_dial_destroy(struct node_dial *dial);
 
-/* Both return NULL, or why there is no connection. The replicator is woken when a poll is due. */
+/* Both return NULL, or why there is no connection. The loop is woken when a poll is due. */
 const char *node_dial_begin(struct node_dial *dial, const struct node_dial_plan *plan);
 const char *node_dial_poll(struct node_dial *dial);
 /* Gives up connecting, and closes the stream. */
 void node_dial_hang_up(struct node_dial *dial);
 
-/* Appends a request. NULL ends WORDS. */
+/* Appends a request to a buffer, or to the stream. NULL ends WORDS. */
+void node_dial_format(struct buffer *out, const char *const *words);
 void node_dial_send(struct node_dial *dial, const char *const *words);
 void node_dial_send_auth(struct node_dial *dial);
 void node_dial_send_nonce(struct node_dial *dial);

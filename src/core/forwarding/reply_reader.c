@@ -1,0 +1,161 @@
+#include "core/forwarding/reply_reader.h"
+
+#include "base/memory.h"
+
+#define LINE_END_BYTES 2
+
+void reply_reader_trim(struct reply_reader *reader) {
+    if (UNLIKELY(reader->collected != NULL) && reader->values_left == 0) {
+        reply_free(reader->collected);
+        memory_free(reader->collected);
+        reader->collected = NULL;
+    }
+}
+
+void reply_reader_free(struct reply_reader *reader) {
+    reader->values_left = 0;
+    reply_reader_trim(reader);
+    block_release(reader->large);
+    *reader = (struct reply_reader){.collected = NULL};
+}
+
+size_t reply_reader_bytes(const struct reply_reader *reader) {
+    return (reader->collected == NULL ? 0 : reply_bytes(reader->collected)) +
+           (reader->large == NULL ? 0 : reader->large->capacity);
+}
+
+/* Whether a line of this type has a length or a count. */
+static bool has_number(char type) {
+    return type == '$' || type == '*' || type == '%' || type == '~' || type == '>' || type == '=' ||
+           type == '|' || type == '!';
+}
+
+/* The line has ended. Notes what follows from its type and number. */
+static void end_line(struct reply_reader *reader) {
+    const char type = reader->type;
+    const int64_t number = reader->number;
+    reader->type = 0;
+    if (!has_number(type) || reader->is_negative) {
+        reader->values_left--;
+    } else if (type == '$' || type == '=' || type == '!') {
+        reader->bytes_left = (size_t)number + LINE_END_BYTES;
+    } else if (type == '|') {
+        reader->values_left += 2 * number; /* Attributes stand before their value. */
+    } else {
+        reader->values_left += (type == '%' ? 2 * number : number) - 1;
+    }
+}
+
+/* Reads on in a line. Returns where the reading has stopped, or NULL if the line is broken. */
+static const char *read_line(struct reply_reader *reader, const char *at, const char *end) {
+    if (reader->type == 0) {
+        reader->type = *at++;
+        reader->number = 0;
+        reader->line_length = 1;
+        reader->is_negative = false;
+    }
+    if (!has_number(reader->type)) {
+        const char *last = reader->type == 0 ? NULL : memchr(at, '\n', (size_t)(end - at));
+        if (last == NULL) {
+            return reader->type == 0 ? NULL : end;
+        }
+        end_line(reader);
+        return last + 1;
+    }
+    while (at < end) {
+        const char byte = *at++;
+        reader->line_length++;
+        if (byte >= '0' && byte <= '9') {
+            reader->number = reader->number * 10 + (byte - '0');
+        } else if (byte == '\n') {
+            end_line(reader);
+            break;
+        } else if (byte == '-') {
+            reader->is_negative = true;
+        } else if (byte != '\r') {
+            return NULL;
+        }
+        if (reader->number > REPLY_READER_COUNT_MAX ||
+            reader->line_length > REPLY_HEADER_BYTES_MAX) {
+            return NULL;
+        }
+    }
+    return reader->values_left > REPLY_READER_COUNT_MAX ? NULL : at;
+}
+
+/* Appends bytes of the unfinished reply to the collected ones. */
+static void collect(struct reply_reader *reader, const char *begin, const char *end) {
+    if (reader->collected == NULL) {
+        reader->collected = memory_alloc(sizeof(*reader->collected));
+        reply_init(reader->collected, 2);
+    }
+    buffer_append(&reader->collected->buffer, begin, (size_t)(end - begin));
+}
+
+/* Passes `length` bytes of the current string. Those of a large string go into its block. */
+static void read_string(struct reply_reader *reader, const char *at, size_t length) {
+    struct block *large = reader->large;
+    if (large != NULL) {
+        const size_t lacking = (size_t)reader->number - large->length;
+        const size_t taken = length < lacking ? length : lacking;
+        memcpy(large->bytes + large->length, at, taken);
+        large->length += taken;
+    }
+    reader->bytes_left -= length;
+    if (reader->bytes_left > 0) {
+        return;
+    }
+    reader->values_left--;
+    if (large != NULL) {
+        reply_bulk_block(reader->collected, large, 0, large->length);
+        block_release(large);
+        reader->large = NULL;
+    }
+}
+
+enum reply_reader_status reply_reader_take(struct reply_reader *reader, struct span *bytes,
+                                           struct reply *whole) {
+    const char *begin = bytes->bytes; /* of what is neither collected nor in a block */
+    const char *at = begin;
+    const char *end = begin + bytes->length;
+    if (bytes->length == 0) {
+        return REPLY_READER_INCOMPLETE;
+    }
+    if (reader->values_left == 0) {
+        reply_reader_trim(reader);
+        reader->values_left = 1;
+    }
+    while (reader->values_left > 0 && at < end) {
+        const size_t there = (size_t)(end - at);
+        if (reader->bytes_left > 0) {
+            const size_t length = reader->bytes_left < there ? reader->bytes_left : there;
+            begin = reader->large == NULL ? begin : at + length;
+            read_string(reader, at, length);
+            at += length;
+            continue;
+        }
+        const bool is_bulk = (reader->type == 0 ? *at : reader->type) == '$';
+        if ((at = read_line(reader, at, end)) == NULL) {
+            return REPLY_READER_BROKEN;
+        }
+        if (UNLIKELY(reader->bytes_left >= BLOCK_BYTES_MIN) && is_bulk &&
+            reader->bytes_left > (size_t)(end - at)) {
+            if ((reader->large = block_try_new((size_t)reader->number)) == NULL) {
+                return REPLY_READER_BROKEN;
+            }
+            /* reply_bulk_block() writes the line again. */
+            collect(reader, begin, at);
+            reader->collected->buffer.length -= reader->line_length;
+            begin = at;
+        }
+    }
+    *bytes = span_of(at, (size_t)(end - at));
+    if (LIKELY(reader->values_left == 0 && reader->collected == NULL)) {
+        const size_t length = (size_t)(at - begin);
+        *whole = (struct reply){.buffer = {.bytes = (char *)(uintptr_t)begin, .length = length}};
+        return REPLY_READER_WHOLE;
+    }
+    collect(reader, begin, at);
+    *whole = *reader->collected;
+    return reader->values_left == 0 ? REPLY_READER_WHOLE : REPLY_READER_INCOMPLETE;
+}

@@ -1,0 +1,150 @@
+#include "node/forwarding/destination.h"
+
+#include "node/worker/databases.h"
+
+#define SPANS_SHARDS                                                                               \
+    "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
+    "send "                                                                                        \
+    "it to the cluster port of each primary"
+
+/* A destination that is being found. */
+struct search {
+    const struct connection *connection;
+    const struct cluster *cluster;
+    struct destination found;
+};
+
+/* Notes that the request needs the owner of a slot. */
+static void add_slot(void *context, uint16_t slot) {
+    struct search *search = context;
+    struct destination *found = &search->found;
+    const struct cluster *cluster = search->cluster;
+    const uint16_t shard = cluster->map->slots[slot].owner;
+    if (found->kind == DESTINATION_FRONT) {
+        *found = (struct destination){
+            .kind = DESTINATION_SHARD, .slot = slot, .shard = shard, .is_at_rest = true};
+    } else if (found->kind == DESTINATION_SHARD && found->shard != shard) {
+        found->kind = DESTINATION_SHARDS;
+        found->error = CLUSTER_CROSSES_SHARDS;
+    }
+    /* The first write to a whole database may be refused while a move is to take the anchor. */
+    found->is_at_rest &= slot_set_has(&cluster->plain, slot) &&
+                         (slot != SLOT_ANCHOR || slot_set_has(&cluster->staying, slot));
+}
+
+/* Notes that the request needs all keys of spread databases. */
+static void add_all_slots(struct search *search) {
+    const struct map *map = search->cluster->map;
+    const uint16_t shard = map->slots[SLOT_ANCHOR].owner;
+    add_slot(search, SLOT_ANCHOR);
+    if (shard != MAP_NOBODY && map->shards[shard].slots != map->slots_owned) {
+        search->found.kind = DESTINATION_SHARDS;
+        search->found.error = SPANS_SHARDS;
+    }
+}
+
+/* Whether the command reads or changes data. */
+static bool is_about_data(const struct command *row) {
+    const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
+    return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
+           (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
+}
+
+/* Whether the command is about all keys of the selected database, as DBSIZE is. */
+static bool is_about_database(const struct command *row) {
+    return (row->keys[0].flags == 0 || (row->keys[0].flags & KEY_NOT_KEY) != 0) &&
+           row->databases.first == 0 && (row->session == NULL || (row->flags & COMMAND_WRITE) == 0);
+}
+
+/* Notes what one command about data needs if it runs in this database. A command whose keys cannot
+ * be found needs nothing. */
+static void add_command(struct search *search, uint32_t database,
+                        const struct queued_command *command) {
+    const struct command *row = command->command->command;
+    if (!is_about_database(row)) {
+        cluster_each_owning_slot(search->connection, database, command, add_slot, search);
+    } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
+               cluster_keeps_whole(search->cluster, database)) {
+        add_slot(search, SLOT_ANCHOR);
+    } else {
+        add_all_slots(search);
+    }
+}
+
+/* Notes the shard on which the client watches keys, if there is one. */
+static void add_watched(struct search *search) {
+    const struct transaction *transaction = search->connection->transaction;
+    if (transaction == NULL || transaction->has_lost_watch) {
+        return;
+    }
+    if (transaction->watching_tunnel != 0) {
+        add_slot(search, transaction->watching_slot);
+    } else if (transaction->watched_count > 0) {
+        const struct watched_key *first = &transaction->watched[0];
+        add_slot(search, cluster_owning_slot(search->cluster, first->database, first->slot));
+    }
+}
+
+/* Notes what EXEC needs. Returns whether that is any shard at all. A transaction that does not run
+ * needs none. */
+static bool add_transaction(struct search *search) {
+    const struct connection *connection = search->connection;
+    const struct transaction *transaction = connection->transaction;
+    if (!connection_in_multi(connection) || transaction->is_aborted ||
+        transaction->has_lost_watch || transaction->answers != NULL) {
+        return false;
+    }
+    bool needs_shard = false;
+    uint32_t database = connection->database;
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        const struct queued_command *queued = &transaction->commands[i];
+        if (is_about_data(queued->command->command)) {
+            needs_shard = true;
+            add_command(search, database, queued);
+        }
+        database = databases_behind(connection, queued, database);
+    }
+    add_watched(search);
+    return needs_shard;
+}
+
+struct destination destination_of(const struct worker *worker, const struct connection *connection,
+                                  const struct request *request) {
+    struct search search = {.connection = connection, .cluster = worker->node->cluster};
+    const struct command *row = request->command->command;
+    const uint32_t database =
+        connection_in_multi(connection) ? databases_of_queue(connection) : connection->database;
+    if (LIKELY(request_has_one_key(request) && row->databases.first == 0)) {
+        add_slot(&search, cluster_owning_slot(search.cluster, database, request->first_slot));
+        return search.found;
+    }
+    const struct queued_command command = destination_command(connection, request);
+    bool needs_shard = is_about_data(row);
+    if ((row->rules & RULE_RUNS_QUEUE) != 0) {
+        needs_shard = add_transaction(&search);
+    } else if (destination_is_watch(request->command)) {
+        needs_shard = false;
+        if (!connection_in_multi(connection)) { /* Else the front refuses it. */
+            add_command(&search, database, &command);
+            add_watched(&search);
+        }
+    } else if (needs_shard) {
+        add_command(&search, database, &command);
+    }
+    if (needs_shard && search.found.kind == DESTINATION_FRONT) {
+        add_slot(&search, SLOT_ANCHOR);
+    }
+    return search.found;
+}
+
+enum queued_place destination_of_queued(const struct command_entry *entry) {
+    const struct command *row = entry->command;
+    if (row->databases.is_selected || (row->flags & COMMAND_NO_AUTH) != 0) {
+        return QUEUED_AT_BOTH;
+    }
+    const bool subscribes =
+        (row->flags & COMMAND_PUBSUB) != 0 && (row->rules & RULE_WHILE_SUBSCRIBED) != 0;
+    const bool is_of_client = entry->parent != NULL && (row->flags & COMMAND_NO_SCRIPT) != 0 &&
+                              (row->categories & CATEGORY_CONNECTION) != 0;
+    return subscribes || is_of_client ? QUEUED_AT_FRONT : QUEUED_AT_OWNER;
+}

@@ -1,0 +1,62 @@
+/* Destination: where a request of a client that sees one server belongs, by the node's map. The
+ * front asks before it sends a request, and the owner asks again before it runs the request.
+ *
+ *   request                                      destination
+ *   about the connection or the node             the front
+ *   with keys                                    the shard of its keys
+ *   about data, without keys, such as EVAL       the shard of SLOT_ANCHOR
+ *   about a whole database, such as DBSIZE       the same
+ *   about a spread database                      the only shard, if there is just one
+ *   EXEC                                         the shard of its queue and of its watched keys
+ *
+ * Thread: the worker that has the connection. Nothing is changed.
+ */
+#ifndef TARN_FORWARDING_DESTINATION_H
+#define TARN_FORWARDING_DESTINATION_H
+
+#include "node/worker/cluster.h"
+
+enum destination_kind {
+    DESTINATION_FRONT,
+    DESTINATION_SHARD,
+    DESTINATION_SHARDS, /* several, so the request is refused */
+};
+
+struct destination {
+    enum destination_kind kind;
+    uint16_t slot;     /* of SHARD: the first slot that leads there */
+    uint16_t shard;    /* of SHARD: that slot's owner, or MAP_NOBODY */
+    bool is_at_rest;   /* of SHARD: this node is the primary, and no mark or move is in the way */
+    const char *error; /* of SHARDS */
+};
+
+/* The request's command is known, and its arguments fit. A request that MULTI is going to queue
+ * gets the destination that it would have alone. */
+struct destination destination_of(const struct worker *worker, const struct connection *connection,
+                                  const struct request *request);
+
+/* Where a command of a forwarded transaction runs. */
+enum queued_place {
+    QUEUED_AT_OWNER,
+    QUEUED_AT_FRONT, /* it changes or shows the client's own connection */
+    QUEUED_AT_BOTH,  /* likewise, and the later commands depend on that: SELECT, HELLO, AUTH */
+};
+enum queued_place destination_of_queued(const struct command_entry *entry);
+
+static inline bool destination_is_watch(const struct command_entry *entry) {
+    return (entry->command->flags & COMMAND_BY_KEYS) != 0 &&
+           (entry->command->rules & RULE_NEVER_QUEUED) != 0;
+}
+
+/* The request as a command with its arguments. They stay the request's. */
+static inline struct queued_command destination_command(const struct connection *connection,
+                                                        const struct request *request) {
+    return (struct queued_command){
+        .command = request->command,
+        .args = request_args(connection, request),
+        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
+        .args_count = request->args_count,
+    };
+}
+
+#endif

@@ -1,0 +1,424 @@
+#include "node/forwarding/forward_link.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/forwarding/inlet.h"
+#include "node/forwarding/outlet.h"
+
+#include <stdio.h>
+
+#define DAMAGED_FRAME "the node has sent a damaged frame"
+#define OLD_VERSION_ERROR "ERR Unrecognized REPLCONF option"
+
+/* ---- lifecycle ---- */
+
+/* Adds a link that is down. */
+static struct forward_link *link_new(struct forwarding *forwarding, bool is_dialled) {
+    struct forward_link *link = memory_alloc_zeroed(sizeof(*link));
+    link->forwarding = forwarding;
+    link->is_dialled = is_dialled;
+    link->heard_ms = forwarding->worker->steady_ms;
+    mux_init(&link->mux, is_dialled ? &inlet_functions : &outlet_functions, &link->unsent);
+    if (is_dialled) {
+        struct worker *worker = forwarding->worker;
+        node_dial_init(&link->dial, &(struct node_dial_owner){.loop = worker->loop,
+                                                              .tls = &worker->node->tls,
+                                                              .identity = &link->identity,
+                                                              .stream = &link->stream});
+    }
+    list_push_back(&forwarding->links, &link->link);
+    return link;
+}
+
+/* Ends the link's tunnels, and closes its socket. */
+static void shut(struct forward_link *link) {
+    link->state = LINK_DOWN;
+    mux_free(&link->mux);
+    link->mux.out = &link->unsent;
+    buffer_free(&link->unsent);
+    node_greeting_free(&link->greeting);
+    if (link->is_dialled) {
+        node_dial_hang_up(&link->dial);
+    } else {
+        stream_end(&link->stream);
+    }
+}
+
+/* Shuts the link, and forgets it. */
+static void link_free(struct forward_link *link) {
+    shut(link);
+    if (link->is_dialled) {
+        node_dial_destroy(&link->dial);
+    }
+    list_remove(&link->link);
+    memory_free(link->user);
+    memory_free(link);
+}
+
+void forward_link_name(const struct forward_link *link, struct buffer *text) {
+    const struct map *map = link->forwarding->map;
+    const uint16_t node = map_find(map, link->node);
+    char id[MAP_ID_TEXT_BYTES];
+    if (node == MAP_NOBODY) {
+        buffer_append_string(text, map_id_format(id, link->node));
+    } else {
+        const struct map_facts *facts = &map->nodes[node].facts;
+        buffer_format(text, "%s:%u", map_facts_host(facts), map_facts_port(facts, false));
+    }
+}
+
+/* Ends a link for a reason. An accepted link is freed. A dialled one rests before its next dial,
+ * and the log gets each new reason. */
+static void fail(struct forward_link *link, const char *reason, struct span detail) {
+    if (!link->is_dialled) {
+        log_verbose("A link for forwarded requests ends: %s", reason);
+        link_free(link);
+        return;
+    }
+    char trouble[FORWARD_LINK_TROUBLE_BYTES];
+    snprintf(trouble, sizeof(trouble), "%s%.*s", reason, (int)detail.length,
+             detail.length == 0 ? "" : detail.bytes);
+    if (link->forwarding->worker->index == 0 && strcmp(trouble, link->trouble) != 0) {
+        struct buffer name = BUFFER_EMPTY;
+        forward_link_name(link, &name);
+        log_notice("Cannot forward requests to %.*s: %s", (int)name.length, name.bytes, trouble);
+        buffer_free(&name);
+    }
+    memcpy(link->trouble, trouble, sizeof(trouble));
+    link->figures.failures++;
+    link->rests_until_ms = clock_monotonic_us() / US_PER_MS +
+                           (link->is_denied ? FORWARD_LINK_DENIED_MS : FORWARD_LINK_REST_MS);
+    shut(link);
+}
+
+/* As fail(), without a detail. */
+static void end(struct forward_link *link, const char *reason) {
+    fail(link, reason, span_of("", 0));
+}
+
+void forward_links_free(struct forwarding *forwarding) {
+    while (!list_is_empty(&forwarding->links)) {
+        link_free(LIST_ENTRY(forwarding->links.next, struct forward_link, link));
+    }
+    memory_free(forwarding->by_node);
+    forwarding->by_node = NULL;
+    map_return(forwarding->map);
+    forwarding->map = NULL;
+}
+
+/* ---- dialling ---- */
+
+/* Borrows the current options for a step of the dial. Returns whether links are to use TLS. */
+static bool read_identity(struct forward_link *link) {
+    const struct node *node = link->forwarding->worker->node;
+    return node->read_identity(node, &link->identity);
+}
+
+/* Begins the greeting if the dial has opened the stream, or ends the link for the failure. */
+static void follow_dial(struct forward_link *link, const char *failure) {
+    if (failure != NULL) {
+        end(link, failure);
+    } else if (stream_is_open(&link->stream)) {
+        read_identity(link);
+        link->state = LINK_GREETING;
+        node_greeting_begin(
+            &link->greeting, &link->dial,
+            (const char *[]){"REPLCONF", FORWARD_LINK_WORD, FORWARD_LINK_VERSION, NULL});
+    }
+}
+
+/* Connects to the node's port for clients. */
+static void dial(struct forward_link *link, const struct map_facts *facts) {
+    const struct worker *worker = link->forwarding->worker;
+    const bool wants_tls = read_identity(link);
+    const bool uses_tls =
+        link->identity.has_tls && facts->tls_port != 0 && (wants_tls || facts->port == 0);
+    struct node_dial_plan plan = {
+        .host = map_facts_host(facts),
+        .port = uses_tls ? facts->tls_port : facts->port,
+        .uses_tls = uses_tls,
+        .timeout_ms = worker->node->options->cluster_forward_timeout,
+        .may_open_early = true,
+    };
+    memcpy(plan.peer.bytes, link->node, MAP_ID_BYTES);
+    link->state = LINK_CONNECTING;
+    link->heard_ms = worker->steady_ms;
+    link->was_up = false;
+    link->is_denied = false;
+    follow_dial(link, node_dial_begin(&link->dial, &plan));
+}
+
+/* The peer has accepted the link. The frames that have waited follow the greeting. */
+static void come_up(struct forward_link *link) {
+    link->state = LINK_UP;
+    link->was_up = true;
+    link->trouble[0] = '\0';
+    buffer_append_span(&link->stream.out, buffer_span(&link->unsent));
+    buffer_free(&link->unsent);
+    link->mux.out = &link->stream.out;
+    if (!mux_receive(&link->mux, node_greeting_rest(&link->greeting))) {
+        end(link, DAMAGED_FRAME);
+    }
+    node_greeting_free(&link->greeting);
+}
+
+/* Takes bytes of the greeting. */
+static void take_greeting(struct forward_link *link, struct span bytes) {
+    read_identity(link);
+    const enum node_greeting_status status = node_greeting_take(&link->greeting, bytes);
+    const struct span text = link->greeting.text;
+    const bool is_old = status == NODE_GREETING_REFUSED &&
+                        span_starts_with(text, span_of_string(OLD_VERSION_ERROR));
+    link->is_denied = is_old || status == NODE_GREETING_DENIED;
+    if (status == NODE_GREETING_DONE) {
+        come_up(link);
+    } else if (is_old) {
+        end(link, "the node runs an earlier version of Tarn, which takes no forwarded requests. "
+                  "Upgrade the node");
+    } else if (status == NODE_GREETING_DENIED) {
+        fail(link,
+             "the node refuses the link. Set cluster-secret on all nodes, or masteruser and "
+             "masterauth of a user with all rights: ",
+             text);
+    } else if (status == NODE_GREETING_REFUSED) {
+        fail(link, "the node refuses the link: ", text);
+    } else if (status != NODE_GREETING_GOES_ON) {
+        end(link, "the address does not lead to the node that the map names");
+    }
+}
+
+/* Makes both ends of the link to this node itself. */
+static void join_twins(struct forward_link *link) {
+    link->twin = link_new(link->forwarding, false);
+    link->twin->twin = link;
+    link->twin->state = LINK_UP;
+    link->state = LINK_UP;
+    link->was_up = true;
+}
+
+struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t node) {
+    struct forward_link *link = forwarding->by_node[node];
+    if (LIKELY(link != NULL && link->state != LINK_DOWN)) {
+        return link;
+    }
+    const struct map_node *peer = &forwarding->map->nodes[node];
+    if (link == NULL) {
+        link = link_new(forwarding, true);
+        memcpy(link->node, peer->id, MAP_ID_BYTES);
+        forwarding->by_node[node] = link;
+    }
+    if (node == forwarding->worker->node->cluster->myself) {
+        join_twins(link);
+    } else if (peer->has_failed) {
+        link->is_denied = false;
+        snprintf(link->trouble, sizeof(link->trouble), "the node has failed");
+    } else if (clock_monotonic_us() / US_PER_MS >= link->rests_until_ms) {
+        dial(link, &peer->facts);
+    }
+    return link;
+}
+
+/* ---- accepting ---- */
+
+struct offer {
+    struct detachment detachment;
+    struct worker *worker;
+    char *user;
+};
+
+/* Makes a link of the socket, once the answer to REPLCONF has left. */
+static void take_socket(struct detachment *detachment, struct transport *transport) {
+    struct offer *offer = LIST_ENTRY(detachment, struct offer, detachment);
+    if (transport == NULL) {
+        memory_free(offer->user);
+    } else {
+        struct forward_link *link = link_new(forwarding_of(offer->worker), false);
+        link->user = offer->user;
+        link->state = LINK_UP;
+        link->mux.out = &link->stream.out;
+        stream_begin(&link->stream,
+                     &(struct stream_plan){.loop = offer->worker->loop, .transport = transport});
+    }
+    memory_free(offer);
+}
+
+void forward_link_offer(struct session *session, bool has_secret) {
+    struct connection *connection = session->connection;
+    const bool has_proved = connection->user == &user_superuser;
+    if (session_node(session)->cluster == NULL || connection->face != FACE_OWN) {
+        reply_error(session->reply, "ERR This instance has cluster support disabled");
+    } else if (has_secret && !has_proved) {
+        reply_error(session->reply,
+                    "NOPERM only a node that knows cluster-secret may forward requests");
+    } else if (!connection->user->is_unrestricted) {
+        reply_error(session->reply, "NOPERM only a user with all rights may forward requests");
+    } else if (!span_is(session->args[2], FORWARD_LINK_VERSION)) {
+        reply_error(session->reply, "ERR this node forwards in version " FORWARD_LINK_VERSION);
+    } else if (!connection_is_at_last_request(connection)) {
+        reply_error(session->reply, "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request");
+    } else {
+        struct offer *offer = memory_alloc(sizeof(*offer));
+        *offer = (struct offer){
+            .detachment.take = take_socket,
+            .worker = connection->home,
+            .user = has_proved ? NULL : memory_copy_string(connection->user->name),
+        };
+        reply_ok(session->reply);
+        connection_detach(connection, &offer->detachment);
+    }
+}
+
+/* ---- the map ---- */
+
+bool forward_links_follow_map(struct forwarding *forwarding) {
+    const struct cluster *cluster = forwarding->worker->node->cluster;
+    struct map *map = cluster->map;
+    if (LIKELY(forwarding->map == map)) {
+        return false;
+    }
+    map_return(forwarding->map);
+    forwarding->map = map_borrow(map);
+    memory_free(forwarding->by_node);
+    forwarding->by_node = memory_alloc_zeroed(map->nodes_count * sizeof(struct forward_link *));
+    for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
+        struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
+        const uint16_t node = link->is_dialled ? map_find(map, link->node) : MAP_NOBODY;
+        if (link->is_dialled && link->twin != NULL) {
+            /* CLUSTER RESET HARD gives this node another id. */
+            memcpy(link->node, map->nodes[cluster->myself].id, MAP_ID_BYTES);
+            forwarding->by_node[cluster->myself] = link;
+        } else if (node != MAP_NOBODY) {
+            forwarding->by_node[node] = link;
+            if (map->nodes[node].has_failed && link->state != LINK_DOWN) {
+                end(link, "the node has failed");
+            }
+        }
+        at = at->next;
+        if (link->is_dialled && link->twin == NULL && node == MAP_NOBODY) {
+            link_free(link);
+        }
+    }
+    return true;
+}
+
+/* ---- bytes ---- */
+
+/* Hands what the twin has written to the link's tunnels. */
+static void read_twin(struct forward_link *link) {
+    struct buffer *frames = &link->twin->unsent;
+    const bool is_right = mux_receive(&link->mux, buffer_span(frames));
+    ASSERT(is_right);
+    buffer_clear(frames);
+}
+
+/* Reads the link's socket once. The link may be freed. */
+static void read_socket(struct forward_link *link) {
+    struct worker *worker = link->forwarding->worker;
+    char *input = link->forwarding->input;
+    const struct network_result result = stream_read(&link->stream, input, FORWARD_LINK_READ_BYTES);
+    if (result.status == NETWORK_WOULD_BLOCK) {
+        return;
+    }
+    if (result.status != NETWORK_MOVED) {
+        end(link, result.status == NETWORK_CLOSED ? "the node has closed the link"
+                                                  : strerror(result.error));
+        return;
+    }
+    link->heard_ms = worker->steady_ms;
+    link->figures.received_bytes += result.bytes;
+    if (link->state == LINK_GREETING) {
+        take_greeting(link, span_of(input, result.bytes));
+    } else if (!mux_receive(&link->mux, span_of(input, result.bytes))) {
+        end(link, DAMAGED_FRAME);
+    }
+}
+
+void forward_links_read(struct forwarding *forwarding) {
+    for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
+        struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
+        at = at->next;
+        if (link->twin != NULL) {
+            read_twin(link);
+        } else if (link->state == LINK_CONNECTING) {
+            follow_dial(link, node_dial_poll(&link->dial));
+        } else if (link->state != LINK_DOWN && link->stream.has_failed) {
+            end(link, "the system cannot watch the socket");
+        } else if (link->state != LINK_DOWN && link->stream.is_readable) {
+            read_socket(link);
+        }
+    }
+}
+
+/* Sends what the socket takes, and gives waiting tunnels their turn. The link may be freed. */
+static void write_socket(struct forward_link *link) {
+    struct stream *stream = &link->stream;
+    const uint64_t sent_before = stream->sent_bytes;
+    if (!stream_flush(stream)) {
+        end(link, strerror(stream->error));
+        return;
+    }
+    link->figures.sent_bytes += stream->sent_bytes - sent_before;
+    /* A queue that never runs empty would keep all that it has sent. */
+    if (stream->sent >= MUX_QUEUE_BYTES) {
+        buffer_consume(&stream->out, stream->sent);
+        stream->sent = 0;
+    }
+    if (link->state == LINK_UP) {
+        mux_refill(&link->mux, stream_waiting_bytes(stream));
+    }
+    if (!stream->is_full && stream_waiting_bytes(stream) > 0) {
+        loop_wake(link->forwarding->worker->loop);
+    }
+}
+
+void forward_links_write(struct forwarding *forwarding) {
+    for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
+        struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
+        at = at->next;
+        if (link->twin != NULL) {
+            mux_refill(&link->mux, link->unsent.length);
+            if (link->unsent.length > 0) {
+                loop_wake(forwarding->worker->loop);
+            }
+        } else if (link->state == LINK_GREETING || link->state == LINK_UP) {
+            write_socket(link);
+        }
+    }
+}
+
+/* ---- housekeeping ---- */
+
+/* Whether the user of an accepted link may still act for all others. */
+static bool has_rights(const struct forward_link *link) {
+    if (link->user == NULL) {
+        return true;
+    }
+    const struct users *users = &node_state(link->forwarding->worker->node)->users;
+    const struct user *user = users_find(users, span_of_string(link->user));
+    return user != NULL && user->is_unrestricted;
+}
+
+void forward_links_cron(struct forwarding *forwarding) {
+    const struct worker *worker = forwarding->worker;
+    const int64_t timeout_ms = worker->node->options->cluster_forward_timeout;
+    for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
+        struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
+        const int64_t silent_ms = worker->steady_ms - link->heard_ms;
+        at = at->next;
+        if (link->twin != NULL || link->state == LINK_DOWN) {
+            continue;
+        }
+        /* The time counts from the question, since this worker itself may have stood still. */
+        const bool awaits_pong = link->state != LINK_UP || link->pinged_ms > link->heard_ms;
+        const int64_t asked_ms = link->state == LINK_UP ? link->pinged_ms : link->heard_ms;
+        if (!has_rights(link)) {
+            end(link, "its user has lost rights");
+        } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
+            end(link, "the node does not answer");
+        } else if (!awaits_pong && silent_ms >= FORWARD_LINK_PING_MS) {
+            link->pinged_ms = worker->steady_ms;
+            mux_ping(&link->mux);
+        }
+    }
+}

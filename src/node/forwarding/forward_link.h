@@ -1,0 +1,100 @@
+/* Forward link: a connection between two nodes that carries tunnels (core/forwarding/mux.h). Each
+ * worker of a front dials one link to each node that it needs. The worker that accepts the
+ * connection at the owner keeps the link, and is the home of its tunnels.
+ *
+ *   down -> connecting -> greeting -> up -> down
+ *
+ *  1. Tunnels may be used at once. Their frames wait until the link is up. If it never is, no
+ *     request has run.
+ *  2. A link ends when its socket fails, when the map calls its node failed, or when the peer is
+ *     asked for a sign of life and is silent for cluster-forward-timeout. Each end asks after a
+ *     second of silence.
+ *  3. A worker reaches its own node by a pair of links without a socket. So every request that
+ *     cannot simply run here takes the same way, whoever owns its keys.
+ *  4. A tunnel acts as any user. So the owner accepts a link only from a peer that has proved
+ *     cluster-secret, or, without a secret, from a user with all rights, for as long as it has
+ *     them.
+ *
+ * Thread: the worker's.
+ */
+#ifndef TARN_FORWARDING_FORWARD_LINK_H
+#define TARN_FORWARDING_FORWARD_LINK_H
+
+#include "core/forwarding/mux.h"
+#include "node/dial/node_greeting.h"
+#include "node/forwarding/forwarding.h"
+
+#define FORWARD_LINK_WORD "tarn-forward" /* of REPLCONF; the version follows */
+#define FORWARD_LINK_VERSION "1"
+#define FORWARD_LINK_READ_BYTES ((size_t)256 * 1024) /* in one tick */
+#define FORWARD_LINK_REST_MS 20                      /* between two dials */
+#define FORWARD_LINK_DENIED_MS 250 /* between two dials if the node has refused the link */
+#define FORWARD_LINK_PING_MS 1000
+#define FORWARD_LINK_TROUBLE_BYTES 256
+
+enum forward_link_state { LINK_DOWN, LINK_CONNECTING, LINK_GREETING, LINK_UP };
+
+/* What a worker has sent to one node. */
+struct forward_link_figures {
+    uint64_t requests; /* that were answered */
+    uint64_t flights;  /* that have landed ... */
+    uint64_t timed;    /* ... so many of which were timed, and ... */
+    uint64_t timed_us; /* ... took this long together. Blocking commands are left out */
+    uint64_t sent_bytes;
+    uint64_t received_bytes;
+    uint64_t failures; /* dials that failed, and links that ended */
+};
+
+struct forward_link {
+    struct list link;
+    struct forwarding *forwarding;
+    enum forward_link_state state;
+    bool is_dialled; /* this end is the front */
+    struct mux mux;
+    struct stream stream;
+    struct buffer unsent;      /* frames, while the link is not up or has no socket */
+    struct forward_link *twin; /* the other end of a link to this node itself, or NULL */
+    int64_t heard_ms;          /* steady_ms of the peer's last bytes, or of the dial */
+    int64_t pinged_ms;         /* likewise, of this end's last question */
+
+    /* Of an accepted link. */
+    char *user; /* whose rights it has; NULL: the peer has proved the secret */
+
+    /* Of a dialled link. */
+    unsigned char node[MAP_ID_BYTES];
+    struct node_dial dial;
+    struct node_greeting greeting;
+    struct replica_identity identity; /* borrowed from the options for each step of the dial */
+    int64_t rests_until_ms;           /* monotonic: no dial before then */
+    struct outage outage;
+    bool was_up;    /* since the last dial */
+    bool is_denied; /* the last dial was refused, and waiting does not help */
+    char trouble[FORWARD_LINK_TROUBLE_BYTES]; /* why the link is down, or "" */
+    struct forward_link_figures figures;
+};
+
+static inline struct forward_link *forward_link_of(const struct tunnel *tunnel) {
+    return LIST_ENTRY(tunnel->mux, struct forward_link, mux);
+}
+
+/* The link to this node of the worker's map. It is dialled if it is down and may be. No tunnel can
+ * be opened while it stays down. */
+struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t node);
+/* Appends the address of the link's node, as errors name it. */
+void forward_link_name(const struct forward_link *link, struct buffer *text);
+
+/* Runs REPLCONF tarn-forward VERSION. From the answer on, the connection is a link. */
+void forward_link_offer(struct session *session, bool has_secret);
+
+/* ---- all links of a worker ---- */
+
+/* Ends the links to nodes that have failed or left. True: the map is another one than at the last
+ * call. */
+bool forward_links_follow_map(struct forwarding *forwarding);
+void forward_links_read(struct forwarding *forwarding);
+void forward_links_write(struct forwarding *forwarding);
+/* Asks for signs of life, and ends links that are silent or have lost their rights. */
+void forward_links_cron(struct forwarding *forwarding);
+void forward_links_free(struct forwarding *forwarding);
+
+#endif

@@ -1,0 +1,161 @@
+#include "node/forwarding/forwarded_exec.h"
+
+#include "base/memory.h"
+#include "node/forwarding/destination.h"
+#include "node/forwarding/forwarder.h"
+#include "node/worker/session/transactions.h"
+
+#define ABORTED "-EXECABORT Transaction discarded because of previous errors"
+
+/* ---- sending ---- */
+
+bool forwarded_exec_has_lost_watch(const struct inlet *inlet) {
+    struct transaction *transaction = inlet->connection->transaction;
+    transaction->has_lost_watch |= transaction->watched_count > 0 ||
+                                   (transaction->watching_tunnel != 0 && !inlet_watches(inlet));
+    return transaction->has_lost_watch;
+}
+
+void forwarded_exec_add(struct inlet *inlet, const struct queued_command *exec) {
+    struct connection *connection = inlet->connection;
+    const struct transaction *transaction = connection->transaction;
+    buffer_free(&connection->forwarder->attempt.cause);
+    inlet_add_word(inlet, TUNNEL_MULTI, 0);
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        if (destination_of_queued(transaction->commands[i].command) != QUEUED_AT_FRONT) {
+            inlet_add_prelude(inlet, &transaction->commands[i]);
+        }
+    }
+    const unsigned flags = transaction_flags(connection->home, connection);
+    inlet_add_request(inlet, exec,
+                      (flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE | COMMAND_ADMIN)) != 0);
+}
+
+/* Adds the text of the command's script, if the command is EVALSHA and the front has the text. */
+static void add_script(struct inlet *inlet, const struct queued_command *command) {
+    const struct node *node = inlet->connection->home->node;
+    struct buffer text = BUFFER_EMPTY;
+    if (node->script_texts->find(node, command, &text)) {
+        reply_bulk(inlet_add_word(inlet, TUNNEL_SCRIPT, 1), buffer_span(&text));
+    }
+    buffer_free(&text);
+}
+
+void forwarded_exec_add_scripts(struct inlet *inlet, const struct queued_command *command) {
+    const struct transaction *transaction = inlet->connection->transaction;
+    add_script(inlet, command);
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        add_script(inlet, &transaction->commands[i]);
+    }
+}
+
+/* ---- replies ---- */
+
+void forwarded_exec_take_queued(struct connection *connection, const struct reply *reply) {
+    struct buffer *cause = &connection->forwarder->attempt.cause;
+    if (reply->buffer.bytes[0] == '-' && cause->length == 0 && reply->buffer.length > 3) {
+        buffer_append(cause, reply->buffer.bytes + 1, reply->buffer.length - 3);
+        connection->is_diverted = true;
+    }
+}
+
+void forwarded_exec_refused(struct connection *connection, enum flight_refusal refusal) {
+    struct transaction *transaction = connection->transaction;
+    /* An owner that redirects EXEC forgets the watched keys. */
+    transaction->has_lost_watch |=
+        transaction->watching_tunnel != 0 && refusal != FLIGHT_LACKS_SCRIPT;
+}
+
+/* Notes in which tunnel the client watches keys. */
+static void note_watch(const struct inlet *inlet, const struct request *request) {
+    struct connection *connection = inlet->connection;
+    const struct cluster *cluster = connection->home->node->cluster;
+    struct transaction *transaction = transaction_of(connection);
+    if (!forwarded_exec_has_lost_watch(inlet) && transaction->watching_tunnel == 0) {
+        transaction->watching_tunnel = inlet->number;
+        transaction->watching_slot = cluster_owning_slot(
+            cluster, connection->database, slot_of_key(request_args(connection, request)[1]));
+    }
+}
+
+static bool runs_at_owner(const struct command_entry *entry) {
+    return destination_of_queued(entry) == QUEUED_AT_OWNER;
+}
+
+/* Keeps the owner's replies for the run of EXEC at the front. The commands that only the owner has
+ * run lose their arguments and become ECHO, which needs no store. */
+static void keep_answers(struct connection *connection, const struct reply *reply) {
+    struct transaction *transaction = connection->transaction;
+    const struct command_entry *echo =
+        command_table_named(connection->home->node->commands, span_of_string("echo"));
+    const char *header_end = memchr(reply->buffer.bytes, '\n', reply->buffer.length);
+    transaction->answers = memory_alloc(sizeof(*transaction->answers));
+    reply_init(transaction->answers, connection->reply.protocol);
+    reply_append_part(transaction->answers, reply,
+                      (struct reply_mark){.at = (size_t)(header_end - reply->buffer.bytes) + 1},
+                      reply_mark_here(reply));
+    for (uint32_t i = 0; i < transaction->commands_count; i++) {
+        if (runs_at_owner(transaction->commands[i].command)) {
+            queued_command_free(&transaction->commands[i]);
+            transaction->commands[i] = (struct queued_command){.command = echo};
+        }
+    }
+}
+
+/* Takes the reply of EXEC. Answers as forwarded_exec_take_reply(). */
+static bool take_exec(struct inlet *inlet, const struct reply *reply) {
+    struct connection *connection = inlet->connection;
+    const struct node *node = connection->home->node;
+    const struct transaction *transaction = connection->transaction;
+    const struct span text = buffer_span(&reply->buffer);
+    const struct span cause = buffer_span(&connection->forwarder->attempt.cause);
+    const bool has_run = text.bytes[0] == '*' && text.bytes[1] != '-';
+    inlet->has_watches = false;
+    for (uint32_t i = 0; has_run && i < transaction->commands_count; i++) {
+        node->script_texts->note_run(node, &transaction->commands[i]);
+    }
+    if (has_run && transaction->commands_count > 0 && !transaction_all(connection, runs_at_owner)) {
+        keep_answers(connection, reply);
+        return false;
+    }
+    /* The client has heard QUEUED for a command that the owner has refused. */
+    if (cause.length > 0 && span_starts_with(text, span_of_string(ABORTED))) {
+        reply_error_format(&connection->reply, "EXECABORT Transaction discarded because of: %.*s",
+                           (int)cause.length, cause.bytes);
+    } else {
+        reply_append(&connection->reply, reply);
+    }
+    transaction_drop(connection->home, connection);
+    return true;
+}
+
+bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *request,
+                               const struct reply *reply) {
+    struct connection *connection = inlet->connection;
+    const struct node *node = connection->home->node;
+    const struct queued_command command = destination_command(connection, request);
+    const struct span text = buffer_span(&reply->buffer);
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        return take_exec(inlet, reply);
+    }
+    if (destination_is_watch(request->command) && text.bytes[0] != '-') {
+        note_watch(inlet, request);
+    } else if (text.bytes[0] != '-') {
+        node->script_texts->note_run(node, &command);
+    }
+    reply_append(&connection->reply, reply);
+    return true;
+}
+
+bool forwarded_exec_answer(const struct reply *answers, struct reply_mark *next,
+                           const struct queued_command *queued, struct reply *reply) {
+    const enum queued_place place = destination_of_queued(queued->command);
+    const struct reply_mark begin = *next;
+    if (place != QUEUED_AT_FRONT) {
+        *next = reply_skip(answers, begin);
+    }
+    if (place == QUEUED_AT_OWNER) {
+        reply_append_part(reply, answers, begin, *next);
+    }
+    return place == QUEUED_AT_OWNER;
+}

@@ -1,0 +1,39 @@
+/* Forwarded EXEC: transactions and scripts of a client whose keys are on another node.
+ *
+ *  1. The front queues the commands of MULTI itself, since only EXEC shows which shard they need.
+ *     Then MULTI, the queue and EXEC leave as one flight.
+ *  2. WATCH runs at the owner, in the client's tunnel. If EXEC cannot take that same tunnel, it
+ *     answers nil, as if a key had changed.
+ *  3. Queued commands about the client's own connection, such as CLIENT SETNAME, run at the front
+ *     once the owner has answered. Their replies take their places among the owner's.
+ *  4. The front keeps the text of each script that it has forwarded, and sends it to an owner that
+ *     lacks it. So EVALSHA works on every shard, and after a failover.
+ *
+ * Thread: the connection's home.
+ */
+#ifndef TARN_FORWARDING_FORWARDED_EXEC_H
+#define TARN_FORWARDING_FORWARDED_EXEC_H
+
+#include "node/forwarding/inlet.h"
+
+/* Whether keys are watched elsewhere than in this inlet. Then the transaction is marked as lost. */
+bool forwarded_exec_has_lost_watch(const struct inlet *inlet);
+/* Adds MULTI, the queue and EXEC to the flight. */
+void forwarded_exec_add(struct inlet *inlet, const struct queued_command *exec);
+/* Adds the texts of the scripts that a command, or the queue of EXEC, names by their SHA-1. */
+void forwarded_exec_add_scripts(struct inlet *inlet, const struct queued_command *command);
+
+/* Takes the owner's reply to a queued command. */
+void forwarded_exec_take_queued(struct connection *connection, const struct reply *reply);
+/* Takes the owner's reply to a session command: EXEC, WATCH, a script, or any other. True: the
+ * client's output has the reply. False: EXEC is still to run its commands at the front. */
+bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *request,
+                               const struct reply *reply);
+/* While EXEC runs at the front: passes the owner's reply to a queued command, which begins at
+ * *next. True: that reply has been appended to `reply`. False: the front is to run the command. */
+bool forwarded_exec_answer(const struct reply *answers, struct reply_mark *next,
+                           const struct queued_command *queued, struct reply *reply);
+/* The owner has not run EXEC. */
+void forwarded_exec_refused(struct connection *connection, enum flight_refusal refusal);
+
+#endif

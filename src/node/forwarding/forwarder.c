@@ -1,0 +1,451 @@
+#include "node/forwarding/forwarder.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/forwarding/destination.h"
+#include "node/forwarding/forwarded_exec.h"
+#include "node/forwarding/inlet.h"
+#include "node/worker/connection/client_info.h"
+#include "node/worker/dispatch.h"
+#include "node/worker/gate.h"
+#include "node/worker/mail.h"
+#include "node/worker/session/transactions.h"
+
+_Static_assert(REQUESTS_MAX <= FLIGHT_REQUESTS_MAX, "a list of requests fits into one flight");
+
+static struct request *next_request(const struct connection *connection) {
+    return &connection->requests->items[connection->requests->next];
+}
+
+static bool is_exec(const struct request *request) {
+    return (request->command->command->rules & RULE_RUNS_QUEUE) != 0;
+}
+
+/* ---- lifecycle ---- */
+
+/* Makes the forwarder of a client that has none. */
+static void forwarder_make(struct connection *connection) {
+    if (UNLIKELY(connection->forwarder == NULL)) {
+        connection->forwarder = memory_alloc_zeroed(sizeof(struct forwarder));
+        list_init(&connection->forwarder->inlets);
+    }
+}
+
+/* Notes where the client's request has blocked, or NULL, and counts the blocked clients. */
+static void set_blocked(struct connection *connection, struct inlet *inlet) {
+    struct forwarder *forwarder = connection->forwarder;
+    struct node_counters *counters = &connection->home->node->counters;
+    if ((inlet != NULL) != (forwarder->blocked_at != NULL)) {
+        const uint32_t change = inlet != NULL ? 1 : UINT32_MAX;
+        atomic_fetch_add(&counters->blocked_clients, change);
+        atomic_fetch_add(&counters->blocked_with_timeout,
+                         forwarder->attempt.wait_due_ms != 0 ? change : 0);
+    }
+    forwarder->blocked_at = inlet;
+}
+
+/* The next request is over, so what is known of its tries is forgotten. */
+static void end_attempt(struct connection *connection) {
+    struct attempt *attempt = &connection->forwarder->attempt;
+    set_blocked(connection, NULL);
+    buffer_free(&attempt->note);
+    buffer_free(&attempt->cause);
+    *attempt = (struct attempt){.has_waited = false};
+    connection->is_diverted = false;
+}
+
+void forwarder_free(struct connection *connection) {
+    struct forwarder *forwarder = connection->forwarder;
+    if (forwarder == NULL) {
+        return;
+    }
+    end_attempt(connection);
+    while (!list_is_empty(&forwarder->inlets)) {
+        inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
+    }
+    memory_free(forwarder);
+    connection->forwarder = NULL;
+}
+
+void forwarder_sweep(struct connection *connection) {
+    struct forwarder *forwarder = connection->forwarder;
+    for (struct list *link = forwarder->inlets.next; link != &forwarder->inlets;) {
+        struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
+        link = link->next;
+        if (inlet_is_idle(inlet)) {
+            inlet_free(inlet);
+        }
+    }
+    if (forwarder->blocked_at != NULL) {
+        connection_shrink_input(connection);
+    } else if (list_is_empty(&forwarder->inlets) && connection->requests == NULL &&
+               connection->transaction == NULL) {
+        forwarder_free(connection);
+    }
+}
+
+/* ---- here, or elsewhere ---- */
+
+/* Whether a request with this destination can run here without a tunnel. */
+static bool runs_here(const struct worker *worker, const struct connection *connection,
+                      const struct request *request, const struct destination *destination) {
+    const struct command *row = request->command->command;
+    const bool may_block = (row->flags & COMMAND_BLOCKING) != 0 && !connection_in_multi(connection);
+    const bool needs_watches = (row->rules & RULE_NEVER_QUEUED) != 0 &&
+                               connection->transaction != NULL &&
+                               connection->transaction->watching_tunnel != 0;
+    return destination->kind == DESTINATION_SHARD && destination->is_at_rest && !may_block &&
+           !needs_watches && forwarding_is_fit(worker);
+}
+
+bool forwarder_allows(const struct worker *worker, const struct connection *connection,
+                      const struct request *request) {
+    if (request->is_for_node) {
+        return true;
+    }
+    const struct destination destination = destination_of(worker, connection, request);
+    return runs_here(worker, connection, request, &destination);
+}
+
+/* Answers the next request with an error. */
+static void reject(struct worker *worker, struct connection *connection, const char *error) {
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    connection->last_command = next_request(connection)->command;
+    admission_reject(worker, connection, connection->last_command, error);
+    dispatch_end_reply(worker, connection, mark);
+}
+
+/* A request that the front runs or queues itself. Tunnels get the client's settings anew after any
+ * command that may change them. */
+static enum forwarding_outcome keep(struct connection *connection, struct request *request) {
+    request->is_for_node = true;
+    if (is_exec(request) || destination_of_queued(request->command) != QUEUED_AT_OWNER) {
+        connection->settings_number++;
+    }
+    return FORWARDING_RUNS_HERE;
+}
+
+enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
+                                       struct request *request) {
+    if (!admission_lets_leave(worker, connection, request)) {
+        request->is_for_node = false;
+        return FORWARDING_RUNS_HERE; /* Admission refuses the request, or suspends it. */
+    }
+    const struct destination destination = destination_of(worker, connection, request);
+    const bool is_here = runs_here(worker, connection, request, &destination);
+    const bool is_local =
+        is_here || destination.kind == DESTINATION_FRONT || request_is_queued(connection, request);
+    request->is_for_node = false;
+    if (connection->home != worker && (!is_local || connection->is_diverted)) {
+        mail_send(worker, connection, connection->home->index);
+        return FORWARDING_TAKEN;
+    }
+    if (UNLIKELY(connection->is_diverted) && (is_local || destination.kind == DESTINATION_SHARDS)) {
+        end_attempt(connection);
+    }
+    if (is_local) {
+        return is_here ? FORWARDING_RUNS_HERE : keep(connection, request);
+    }
+    struct forwarding *forwarding = forwarding_of(worker);
+    if (destination.kind == DESTINATION_SHARDS) {
+        forwarding->figures.crossings++;
+        reject(worker, connection, destination.error);
+        return FORWARDING_DONE;
+    }
+    forwarder_make(connection);
+    list_push_back(&forwarding->departing, &connection->run_link);
+    return FORWARDING_TAKEN;
+}
+
+void forwarder_go_on(struct connection *connection) {
+    list_remove(&connection->run_link);
+    list_push_back(&connection->home->runnable, &connection->run_link);
+}
+
+/* ---- when nobody runs a request ---- */
+
+/* Answers the next request with the error for a node that has not served it. `link` is NULL if its
+ * slot has no owner. */
+static void give_up(struct connection *connection, const struct forward_link *link) {
+    struct worker *worker = connection->home;
+    struct buffer error = BUFFER_EMPTY;
+    if (link == NULL) {
+        buffer_append_string(&error, "CLUSTERDOWN Hash slot not served");
+    } else {
+        buffer_append_string(&error, link->is_denied ? "ERR" : "CLUSTERDOWN");
+        buffer_append_string(&error, " The request has not run, because ");
+        forward_link_name(link, &error);
+        buffer_format(&error, " does not serve its keys: %s",
+                      link->state == LINK_DOWN && link->trouble[0] != '\0'
+                          ? link->trouble
+                          : "the node has no lease, is loading, or is moving the keys");
+    }
+    buffer_append_byte(&error, '\0');
+    reject(worker, connection, error.bytes);
+    buffer_free(&error);
+    worker->forwarding->figures.timeouts++;
+    end_attempt(connection);
+    connection->requests->next++;
+    forwarder_go_on(connection);
+}
+
+/* The next request has not run at the node of `link`. Routes it anew after a pause, unless it has
+ * waited for too long. The client gets its earlier replies meanwhile. */
+static void try_again(struct connection *connection, struct forward_link *link) {
+    struct worker *worker = connection->home;
+    const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
+        .of_request = &connection->forwarder->attempt.outage,
+        .of_node = link == NULL ? &worker->forwarding->of_nobody : &link->outage,
+        .now_ms = clock_monotonic_us() / US_PER_MS,
+        .timeout_ms = worker->node->options->cluster_forward_timeout,
+    });
+    set_blocked(connection, NULL);
+    if (pause_ms == FLIGHT_GIVE_UP || (link != NULL && link->is_denied)) {
+        give_up(connection, link);
+        return;
+    }
+    worker->forwarding->figures.retries++;
+    connection->is_diverted = true;
+    forwarding_pause(connection, pause_ms);
+    connection_mark_output(connection);
+}
+
+/* ---- replies ---- */
+
+/* Gives the client the owner's reply to its next request. */
+static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
+    struct connection *connection = inlet->connection;
+    struct worker *worker = connection->home;
+    const struct request *request = next_request(connection);
+    if (UNLIKELY(is_prelude)) {
+        forwarded_exec_take_queued(connection, reply);
+        return;
+    }
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    bool is_answered = true;
+    if (LIKELY(request->command->command->session == NULL)) {
+        reply_append(&connection->reply, reply);
+    } else {
+        is_answered = forwarded_exec_take_reply(inlet, request, reply);
+    }
+    inlet->to->outage.since_ms = 0;
+    if (UNLIKELY(connection->is_diverted)) {
+        end_attempt(connection);
+    }
+    if (LIKELY(is_answered)) {
+        connection_count_command(connection, request->command);
+        dispatch_end_reply(worker, connection, mark);
+        connection->requests->next++;
+    }
+    if (UNLIKELY(connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES)) {
+        connection_mark_output(connection);
+    }
+}
+
+/* The request has blocked at the owner. The client counts as blocked, and may leave. */
+static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
+    struct connection *connection = inlet->connection;
+    struct attempt *attempt = &connection->forwarder->attempt;
+    end_attempt(connection);
+    attempt->has_waited = true;
+    attempt->wait_due_ms = timeout_ms == 0 ? 0 : clock_monotonic_us() / US_PER_MS + timeout_ms;
+    buffer_append_span(&attempt->note, note);
+    inlet->to->outage.since_ms = 0;
+    connection->is_diverted = true;
+    set_blocked(connection, inlet);
+    list_remove(&connection->run_link);
+    list_push_back(&connection->home->blocked, &connection->run_link);
+    connection_mark_output(connection);
+    connection_resume_reading(connection);
+}
+
+/* Lets the client go on, or routes a refused request anew. The owner's first hint, to ask the
+ * importer or to send a script, is followed at once. */
+static void landed(struct inlet *inlet, enum flight_refusal refusal) {
+    struct connection *connection = inlet->connection;
+    struct attempt *attempt = &connection->forwarder->attempt;
+    if (LIKELY(refusal == FLIGHT_NOT_REFUSED)) {
+        forwarder_go_on(connection);
+        return;
+    }
+    const bool is_hint =
+        (refusal == FLIGHT_ASK || refusal == FLIGHT_LACKS_SCRIPT) && attempt->refusal != refusal;
+    attempt->refusal = refusal;
+    if (is_exec(next_request(connection))) {
+        forwarded_exec_refused(connection, refusal);
+    }
+    if (is_hint) {
+        set_blocked(connection, NULL);
+        connection->is_diverted = true;
+        forwarder_go_on(connection);
+    } else {
+        try_again(connection, inlet->to);
+    }
+}
+
+/* Sends lost reads again. After any other loss the client gets its earlier replies, and is
+ * closed. */
+static void lost(struct inlet *inlet, enum inlet_loss loss) {
+    struct connection *connection = inlet->connection;
+    connection->forwarder->attempt.refusal = FLIGHT_NOT_REFUSED;
+    if (loss == INLET_MAY_RETRY) {
+        try_again(connection, inlet->to);
+        return;
+    }
+    if (loss == INLET_IS_UNKNOWN) {
+        connection->home->forwarding->figures.closed_clients++;
+        client_info_log(LOG_VERBOSE, "The outcome of a forwarded write is unknown: client ",
+                        connection, " is disconnected.");
+    }
+    end_attempt(connection);
+    connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    forwarder_go_on(connection);
+}
+
+static const struct inlet_listener listener = {
+    .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
+
+void forwarder_unblock(struct connection *connection, bool is_error) {
+    mux_signal(&connection->forwarder->blocked_at->tunnel,
+               is_error ? MUX_UNBLOCK_ERROR : MUX_UNBLOCK);
+    loop_wake(connection->home->loop);
+}
+
+/* ---- flights ---- */
+
+/* Whether the client's replies so far have passed this node's gates. Only then may a later request
+ * have an effect elsewhere. If not, the connection is put where it waits for them. */
+static bool has_passed_gates(struct worker *worker, struct connection *connection) {
+    const unsigned unsettled = CONNECTION_FOLLOWS | CONNECTION_HAS_WRITTEN | CONNECTION_WROTE |
+                               CONNECTION_QUORUM | CONNECTION_SERVED;
+    if (LIKELY((connection->flags & unsettled) == 0 && connection->gate == 0)) {
+        return true;
+    }
+    /* While a script runs long, the tick's own changes may not be appended yet. */
+    const bool is_open =
+        (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && oplog_batch_bytes(&worker->batch) != 0;
+    if (is_open || connection->is_gated || !cluster_may_leave(worker, connection)) {
+        connection_mark_output(connection); /* Without the lease, writing closes the client. */
+        list_push_back(&worker->held, &connection->run_link);
+        return false;
+    }
+    const bool was_marked = list_is_linked(&connection->write_link);
+    list_remove(&connection->write_link);
+    gate_holds(worker, connection);
+    if (was_marked || !quorum_gate_is_empty(connection)) {
+        connection_mark_output(connection);
+    }
+    if (connection->is_gated || !quorum_gate_is_empty(connection)) {
+        list_push_back(connection->is_gated ? &worker->held : &worker->forwarding->gated,
+                       &connection->run_link);
+        return false;
+    }
+    return true;
+}
+
+/* Whether a request may have changed anything if its reply is lost. */
+static bool may_write(const struct worker *worker, const struct queued_command *command) {
+    return (queued_command_flags(worker, command) & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+}
+
+/* Whether a request needs a flight of its own. */
+static bool flies_alone(const struct request *request) {
+    return (request->command->command->flags & COMMAND_BLOCKING) != 0 || is_exec(request);
+}
+
+/* Adds the requests behind the next one, for as long as they have the same destination. */
+static void add_followers(struct inlet *inlet, uint16_t shard) {
+    struct connection *connection = inlet->connection;
+    const struct worker *worker = connection->home;
+    struct request_list *list = connection->requests;
+    for (uint32_t i = list->next + 1; i < list->count; i++) {
+        struct request *request = &list->items[i];
+        if (!request->is_known || !admission_lets_leave(worker, connection, request) ||
+            flies_alone(request)) {
+            return;
+        }
+        const struct destination destination = destination_of(worker, connection, request);
+        if (destination.kind != DESTINATION_SHARD || destination.shard != shard ||
+            runs_here(worker, connection, request, &destination)) {
+            return;
+        }
+        const struct queued_command command = destination_command(connection, request);
+        inlet->has_watches |= destination_is_watch(request->command);
+        inlet_add_request(inlet, &command, may_write(worker, &command));
+    }
+}
+
+/* Tells the owner for how much longer a blocked request waits, and for what. */
+static void add_resumption(struct inlet *inlet, const struct attempt *attempt) {
+    const int64_t left_ms = attempt->wait_due_ms - clock_monotonic_us() / US_PER_MS;
+    struct reply *word = inlet_add_word(inlet, TUNNEL_RESUME, 2);
+    reply_bulk_integer(word, attempt->wait_due_ms == 0 ? 0 : left_ms < 1 ? 1 : left_ms);
+    reply_bulk(word, buffer_span(&attempt->note));
+}
+
+/* Sends the next request, and those behind it that can go with it. */
+static void send_flight(struct inlet *inlet, const struct destination *destination, unsigned mode) {
+    struct connection *connection = inlet->connection;
+    const struct worker *worker = connection->home;
+    const struct attempt *attempt = &connection->forwarder->attempt;
+    const struct request *request = next_request(connection);
+    const struct queued_command command = destination_command(connection, request);
+    const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
+    const bool needs_scripts = attempt->refusal == FLIGHT_LACKS_SCRIPT;
+    inlet_begin(inlet, &listener, needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
+    if (UNLIKELY(needs_scripts)) {
+        forwarded_exec_add_scripts(inlet, &command);
+    }
+    if (UNLIKELY(is_caching)) {
+        inlet_add_word(inlet, TUNNEL_CACHING, 0);
+    }
+    if (UNLIKELY(attempt->has_waited)) {
+        add_resumption(inlet, attempt);
+    }
+    inlet->has_watches |= destination_is_watch(request->command);
+    if (UNLIKELY(is_exec(request))) {
+        forwarded_exec_add(inlet, &command);
+    } else {
+        inlet_add_request(inlet, &command, may_write(worker, &command));
+    }
+    if (inlet->mode == 0 && !is_caching && !flies_alone(request)) {
+        add_followers(inlet, destination->shard);
+    }
+    inlet_send(inlet);
+    connection->last_command = request->command;
+    list_push_back(&worker->forwarding->waiting, &connection->run_link);
+}
+
+void forwarder_depart(struct connection *connection) {
+    struct worker *worker = connection->home;
+    if (connection->closes || !has_passed_gates(worker, connection)) {
+        return;
+    }
+    const struct attempt *attempt = &connection->forwarder->attempt;
+    const struct map *map = worker->forwarding->map;
+    const struct request *request = next_request(connection);
+    const struct destination destination = destination_of(worker, connection, request);
+    if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {
+        forwarder_go_on(connection); /* A stop of this tick has changed the map. */
+        return;
+    }
+    if (UNLIKELY(attempt->has_waited)) {
+        connection_close_if_left(connection); /* An element that it took would be lost. */
+    }
+    if (UNLIKELY(destination.shard == MAP_NOBODY)) {
+        try_again(connection, NULL);
+        return;
+    }
+    const uint16_t importer = map->slots[destination.slot].migrating_to;
+    const bool asks = attempt->refusal == FLIGHT_ASK && importer != MAP_NOBODY;
+    struct forward_link *link = forward_link_to(
+        worker->forwarding, asks ? importer : map->shards[destination.shard].primary);
+    struct inlet *inlet = connection->closes ? NULL : inlet_to(connection, link);
+    if (UNLIKELY(inlet == NULL)) {
+        try_again(connection, link);
+    } else if (UNLIKELY(is_exec(request)) && forwarded_exec_has_lost_watch(inlet)) {
+        forwarder_go_on(connection);
+    } else {
+        send_flight(inlet, &destination, asks ? TUNNEL_ASKING : 0);
+    }
+}

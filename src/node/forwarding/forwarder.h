@@ -1,0 +1,68 @@
+/* Forwarder: takes the requests of a client at the standalone port to the nodes that run them.
+ *
+ *   next request -> here: dispatch runs it
+ *                -> departing -> [earlier replies have passed the gates] -> a flight -> waiting
+ *   waiting -> replies -> next request
+ *           -> refused, or a read is lost -> paused -> next request, routed anew
+ *           -> a write is lost -> the client gets its earlier replies, and is closed
+ *
+ * Invariants
+ *  1. A request stays in the connection's list until it is answered. So the connection reads
+ *     nothing meanwhile, and a request that has not run can be sent again.
+ *  2. Requests in a row for one node leave as one flight. The next request begins when all earlier
+ *     ones are answered. So a pipeline keeps its order, also through a change of the map.
+ *  3. A request runs here directly only if nothing can redirect it, now or while it waits. Any
+ *     other request for this node's shard takes a tunnel to this node.
+ *
+ * Thread: the connection's home. forwarder_take() and forwarder_allows() run on the worker that has
+ * the connection.
+ */
+#ifndef TARN_FORWARDING_FORWARDER_H
+#define TARN_FORWARDING_FORWARDER_H
+
+#include "node/forwarding/forwarding.h"
+
+struct inlet;
+
+/* What is known of the client's next request from its earlier tries. */
+struct attempt {
+    struct outage outage;
+    enum flight_refusal refusal; /* of the last try */
+    bool has_waited;             /* it has blocked at an owner ... */
+    int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
+    struct buffer note;          /* ... and with this call_waiting.note */
+    struct buffer cause;         /* the first error of a command that a forwarded EXEC has queued */
+};
+
+/* A client has one from its first forwarded request on, until it has been idle for a while. */
+struct forwarder {
+    struct list inlets;
+    uint32_t inlets_opened;
+    struct inlet *blocked_at; /* the next request waits there, as BLPOP does; or NULL */
+    int64_t due_ms;           /* monotonic: the end of a pause */
+    struct attempt attempt;
+};
+
+/* As forwarding_take() and forwarding_allows(). */
+enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
+                                       struct request *request);
+bool forwarder_allows(const struct worker *worker, const struct connection *connection,
+                      const struct request *request);
+/* Sends the connection's next requests, or lets the connection wait for its gates. */
+void forwarder_depart(struct connection *connection);
+/* The connection waits no longer: the worker looks at its next request. */
+void forwarder_go_on(struct connection *connection);
+
+/* Whether the client's request has blocked at another node. */
+static inline bool forwarder_is_blocked(const struct connection *connection) {
+    return connection->forwarder != NULL && connection->forwarder->blocked_at != NULL;
+}
+/* CLIENT UNBLOCK of such a client. Also under a stop of all workers. */
+void forwarder_unblock(struct connection *connection, bool is_error);
+
+/* Closes idle tunnels, and gives back memory. About once a second. */
+void forwarder_sweep(struct connection *connection);
+/* The connection is freed: its tunnels end at once. */
+void forwarder_free(struct connection *connection);
+
+#endif

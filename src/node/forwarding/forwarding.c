@@ -1,0 +1,170 @@
+#include "node/forwarding/forwarding.h"
+
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/forwarding/forward_link.h"
+#include "node/forwarding/forwarder.h"
+#include "node/forwarding/outlet.h"
+#include "node/worker/connection/quorum_gate.h"
+
+/* ---- lifecycle ---- */
+
+struct forwarding *forwarding_of(struct worker *worker) {
+    if (LIKELY(worker->forwarding != NULL)) {
+        return worker->forwarding;
+    }
+    struct forwarding *forwarding = memory_alloc_zeroed(sizeof(*forwarding));
+    forwarding->worker = worker;
+    list_init(&forwarding->links);
+    list_init(&forwarding->departing);
+    list_init(&forwarding->gated);
+    list_init(&forwarding->waiting);
+    list_init(&forwarding->paused);
+    list_init(&forwarding->outlets);
+    reply_init(&forwarding->requests, 2);
+    forwarding->input = memory_alloc(FORWARD_LINK_READ_BYTES);
+    worker->forwarding = forwarding;
+    return forwarding;
+}
+
+void forwarding_end(struct worker *worker) {
+    if (worker->forwarding != NULL) {
+        worker->forwarding->is_over = true;
+        forward_links_free(worker->forwarding);
+    }
+}
+
+void forwarding_free(struct worker *worker) {
+    struct forwarding *forwarding = worker->forwarding;
+    if (forwarding == NULL) {
+        return;
+    }
+    forward_links_free(forwarding);
+    loop_timer_stop(worker->loop, &forwarding->pause_timer);
+    reply_free(&forwarding->requests);
+    memory_free(forwarding->input);
+    memory_free(forwarding);
+    worker->forwarding = NULL;
+}
+
+/* ---- requests ---- */
+
+bool forwarding_is_fit(const struct worker *worker) {
+    const struct node *node = worker->node;
+    const struct cluster *cluster = node->cluster;
+    /* Without a leader nobody ends the hold of a move. */
+    const bool is_stuck = cluster->state.lacks_leader && cluster->holds.strongest == SLOT_HOLD_ALL;
+    return cluster->is_primary && !worker->lacks_lease && !node_is_led(node) && !is_stuck &&
+           !node_has_flag(node, NODE_IS_LOADING);
+}
+
+enum forwarding_outcome forwarding_take(struct worker *worker, struct connection *connection,
+                                        struct request *request) {
+    if (connection->gather.store_count != 0) {
+        return FORWARDING_RUNS_HERE; /* The request has begun. */
+    }
+    return connection->face == FACE_TUNNEL ? outlet_take(worker, connection, request)
+                                           : forwarder_take(worker, connection, request);
+}
+
+bool forwarding_allows(const struct worker *worker, const struct connection *connection,
+                       const struct request *request) {
+    return connection->face == FACE_TUNNEL ? outlet_allows(worker, connection, request)
+                                           : forwarder_allows(worker, connection, request);
+}
+
+/* ---- pauses ---- */
+
+/* Called by the loop while connections pause. */
+static void pauses_are_due(void *context) {
+    struct forwarding *forwarding = context;
+    forwarding->pauses_are_due = true;
+}
+
+void forwarding_pause(struct connection *connection, int64_t pause_ms) {
+    struct forwarding *forwarding = forwarding_of(connection->home);
+    connection->forwarder->due_ms = clock_monotonic_us() / US_PER_MS + pause_ms;
+    list_remove(&connection->run_link);
+    list_push_back(&forwarding->paused, &connection->run_link);
+    if (!loop_timer_is_running(&forwarding->pause_timer)) {
+        loop_timer_start(connection->home->loop, &forwarding->pause_timer, FLIGHT_PAUSE_MS_MIN, 0,
+                         pauses_are_due, forwarding);
+    }
+}
+
+/* Lets the connections go on whose pause is over. A new map ends all pauses. */
+static void end_pauses(struct forwarding *forwarding, bool has_new_map) {
+    const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    int64_t wait_ms = FLIGHT_PAUSE_MS_MAX;
+    forwarding->pauses_are_due = false;
+    for (struct list *link = forwarding->paused.next; link != &forwarding->paused;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        const int64_t left_ms = connection->forwarder->due_ms - now_ms;
+        link = link->next;
+        if (has_new_map || left_ms <= 0) {
+            forwarder_go_on(connection);
+        } else if (left_ms < wait_ms) {
+            wait_ms = left_ms;
+        }
+    }
+    if (!list_is_empty(&forwarding->paused)) {
+        loop_timer_start(forwarding->worker->loop, &forwarding->pause_timer,
+                         (uint64_t)(wait_ms < FLIGHT_PAUSE_MS_MIN ? FLIGHT_PAUSE_MS_MIN : wait_ms),
+                         0, pauses_are_due, forwarding);
+    }
+}
+
+/* ---- the tick ---- */
+
+void forwarding_receive(struct worker *worker) {
+    struct forwarding *forwarding = worker->forwarding;
+    const bool has_new_map = forward_links_follow_map(forwarding);
+    forward_links_read(forwarding);
+    outlets_tell(forwarding);
+    if (UNLIKELY(has_new_map || forwarding->pauses_are_due)) {
+        end_pauses(forwarding, has_new_map);
+    }
+}
+
+void forwarding_depart(struct worker *worker) {
+    struct forwarding *forwarding = worker->forwarding;
+    if (list_is_empty(&forwarding->departing)) {
+        return;
+    }
+    forward_links_follow_map(forwarding); /* A stop of this tick may have brought one. */
+    for (struct list *link; (link = list_pop_front(&forwarding->departing)) != NULL;) {
+        forwarder_depart(LIST_ENTRY(link, struct connection, run_link));
+    }
+    forward_links_write(forwarding);
+}
+
+void forwarding_flush(struct worker *worker) {
+    struct forwarding *forwarding = worker->forwarding;
+    for (struct list *link = forwarding->gated.next; link != &forwarding->gated;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        link = link->next;
+        if (quorum_gate_is_empty(connection)) {
+            forwarder_go_on(connection);
+        }
+    }
+    forward_links_write(forwarding);
+    if (!list_is_empty(&forwarding->outlets)) {
+        loop_wake(worker->loop);
+    }
+}
+
+void forwarding_cron(struct worker *worker) {
+    forward_links_cron(worker->forwarding);
+    /* An owner may hold a request for long. The client gets the replies before it. */
+    LIST_FOR_EACH(link, &worker->forwarding->waiting) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        connection->last_active_ms = worker->steady_ms;
+        if (connection_output_bytes(connection) != 0) {
+            connection_mark_output(connection);
+        }
+    }
+    LIST_FOR_EACH(link, &worker->forwarding->paused) {
+        LIST_ENTRY(link, struct connection, run_link)->last_active_ms = worker->steady_ms;
+    }
+    forwarding_flush(worker);
+}

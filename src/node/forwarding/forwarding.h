@@ -1,0 +1,95 @@
+/* Forwarding: a worker's part in the cluster that looks like one server. README.md has the design.
+ *
+ *   client -> front: forwarder -> inlet -> link -> outlet -> connection at the owner
+ *
+ * This header has what the worker calls: a hook before each request, and three stages of the tick.
+ * A node in no cluster, and a worker that has never forwarded, pay one comparison for each.
+ *
+ * Thread: the worker's, or a thread for which the worker stands still.
+ */
+#ifndef TARN_FORWARDING_FORWARDING_H
+#define TARN_FORWARDING_FORWARDING_H
+
+#include "core/forwarding/flight.h"
+#include "node/worker/admission.h"
+
+struct forward_link;
+
+/* What a worker has forwarded since it started. */
+struct forwarding_figures {
+    uint64_t retries;        /* flights that were refused or lost, and routed anew */
+    uint64_t timeouts;       /* requests that were answered with an error, since nobody ran them */
+    uint64_t closed_clients; /* for a write with an unknown outcome */
+    uint64_t crossings;      /* requests that were refused for keys of several shards */
+};
+
+/* A worker's state. It is made when the worker first needs it. */
+struct forwarding {
+    struct worker *worker;
+    struct list links;             /* dialled and accepted ones */
+    struct map *map;               /* borrowed: the map that `by_node` belongs to */
+    struct forward_link **by_node; /* the dialled link to each node of the map, or NULL */
+    struct outage of_nobody;       /* for slots that have no owner */
+
+    /* Connections at the standalone port whose next request does not run here, by run_link. */
+    struct list departing; /* to be sent when the tick has been appended */
+    struct list gated;     /* to be sent when their earlier replies have passed the quorum gate */
+    struct list waiting;   /* for replies */
+    struct list paused;    /* for another try */
+    struct loop_timer pause_timer;
+    bool pauses_are_due;
+
+    struct list outlets;   /* that have input for their connection: outlet.h */
+    struct reply requests; /* room in which a flight is put together */
+    char *input;           /* room into which links are read */
+    bool is_over;          /* the worker is being freed */
+    struct forwarding_figures figures;
+};
+
+struct forwarding *forwarding_of(struct worker *worker);
+/* Ends all links, before the worker's connections are closed. */
+void forwarding_end(struct worker *worker);
+void forwarding_free(struct worker *worker);
+
+/* ---- before each request of a connection that sees one server ---- */
+
+/* The common case at little cost: a data command with one key, which this node serves now. */
+static inline bool forwarding_is_needless(const struct worker *worker,
+                                          const struct connection *connection,
+                                          const struct request *request) {
+    return request->command != NULL && request->command->is_plain &&
+           cluster_serves(worker->node->cluster, connection, request) &&
+           connection->transaction == NULL && !connection->is_diverted &&
+           !admission_may_refuse(worker) && !cluster_holds_slots(worker->node->cluster);
+}
+
+enum forwarding_outcome {
+    FORWARDING_RUNS_HERE, /* dispatch takes the request */
+    FORWARDING_DONE,      /* the request needs no more */
+    FORWARDING_TAKEN,     /* the connection goes on elsewhere, or later */
+};
+
+/* Decides on the connection's next request, on the worker that has the connection. */
+enum forwarding_outcome forwarding_take(struct worker *worker, struct connection *connection,
+                                        struct request *request);
+/* For a request that was to run here and has waited for a stop since: whether it still may. */
+bool forwarding_allows(const struct worker *worker, const struct connection *connection,
+                       const struct request *request);
+/* Whether this node may serve the keys of its shard now, as one server would. */
+bool forwarding_is_fit(const struct worker *worker);
+
+/* ---- the tick, for a worker that has the state ---- */
+
+/* Follows the map, and reads the links. Before connections are read. */
+void forwarding_receive(struct worker *worker);
+/* Sends the requests of this tick. After the tick's append and the check of the lease. */
+void forwarding_depart(struct worker *worker);
+/* Writes the links. After connections are written. */
+void forwarding_flush(struct worker *worker);
+/* Each housekeeping period. */
+void forwarding_cron(struct worker *worker);
+
+/* Lets the connection try again after a pause. At home. */
+void forwarding_pause(struct connection *connection, int64_t pause_ms);
+
+#endif

@@ -1,0 +1,255 @@
+#include "node/forwarding/inlet.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/forwarding/forwarder.h"
+#include "node/worker/connection/quorum_gate.h"
+
+/* Room for putting flights together that a worker keeps. */
+#define REQUESTS_KEPT_BYTES ((size_t)256 * 1024)
+
+/* ---- lifecycle ---- */
+
+struct inlet *inlet_to(struct connection *connection, struct forward_link *link) {
+    struct forwarder *forwarder = connection->forwarder;
+    LIST_FOR_EACH(at, &forwarder->inlets) {
+        struct inlet *inlet = LIST_ENTRY(at, struct inlet, link);
+        if (inlet->to == link) {
+            return inlet;
+        }
+    }
+    if (link->state == LINK_DOWN) {
+        return NULL;
+    }
+    struct inlet *inlet = memory_alloc_zeroed(sizeof(*inlet));
+    if (!mux_open(&link->mux, &inlet->tunnel)) {
+        memory_free(inlet);
+        return NULL;
+    }
+    inlet->connection = connection;
+    inlet->to = link;
+    inlet->number = forwarder->inlets_opened++ % UINT32_MAX + 1;
+    list_push_back(&forwarder->inlets, &inlet->link);
+    return inlet;
+}
+
+void inlet_free(struct inlet *inlet) {
+    if (inlet->tunnel.mux != NULL) {
+        mux_close(&inlet->tunnel, MUX_CLOSE);
+        loop_wake(inlet->connection->home->loop); /* The tick may have written its links already. */
+    }
+    list_remove(&inlet->link);
+    outbox_free(&inlet->outbox);
+    reply_reader_free(&inlet->reader);
+    memory_free(inlet);
+}
+
+bool inlet_watches(const struct inlet *inlet) {
+    const struct transaction *transaction = inlet->connection->transaction;
+    return transaction != NULL && transaction->watching_tunnel == inlet->number;
+}
+
+bool inlet_is_idle(const struct inlet *inlet) {
+    return flight_has_landed(&inlet->flight) && !inlet_watches(inlet) &&
+           inlet->connection->home->steady_ms - inlet->used_ms >= INLET_IDLE_MS;
+}
+
+/* ---- sending ---- */
+
+/* Where the flight is put together. */
+static struct reply *requests_of(const struct inlet *inlet) {
+    return &inlet->to->forwarding->requests;
+}
+
+struct reply *inlet_add_word(struct inlet *inlet, const char *word, uint32_t count) {
+    struct reply *requests = requests_of(inlet);
+    reply_array(requests, 2 + count);
+    reply_bulk_string(requests, "");
+    reply_bulk_string(requests, word);
+    return requests;
+}
+
+/* Tells the owner who the client is, and what it has chosen: enum client_word. */
+static void add_settings(struct inlet *inlet) {
+    const struct connection *connection = inlet->connection;
+    const struct quorum_choice quorum = quorum_gate_choice(connection);
+    struct reply *word = inlet_add_word(inlet, TUNNEL_CLIENT, CLIENT_WORDS);
+    reply_bulk_string(word, connection->user->name);
+    reply_bulk_string(word, connection->peer[0] == '\0' ? "?" : connection->peer);
+    reply_bulk_string(word, connection->name == NULL ? "" : connection->name);
+    reply_bulk_integer(word, connection->database);
+    reply_bulk_integer(word, connection->reply.protocol);
+    reply_bulk_integer(word, (connection->flags & CONNECTION_NO_TOUCH) != 0);
+    reply_bulk_integer(word, (connection->flags & CONNECTION_LOCAL) != 0);
+    reply_bulk_integer(word, quorum.members);
+    reply_bulk_integer(word, quorum.readers);
+    reply_bulk_integer(word, quorum.timeout_ms);
+    inlet->settings_number = connection->settings_number;
+    inlet->has_settings = true;
+}
+
+void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, unsigned mode) {
+    const struct connection *connection = inlet->connection;
+    ASSERT(flight_has_landed(&inlet->flight));
+    ASSERT(reply_bytes(requests_of(inlet)) == 0);
+    inlet->flight = (struct flight){.requests = 0};
+    inlet->listener = listener;
+    if (UNLIKELY(!inlet->has_settings || inlet->settings_number != connection->settings_number)) {
+        add_settings(inlet);
+    }
+    if (UNLIKELY(inlet->needs_go || inlet->mode != mode)) {
+        reply_bulk_integer(inlet_add_word(inlet, TUNNEL_GO, 1), mode);
+        inlet->needs_go = false;
+        inlet->mode = mode;
+    }
+    if (UNLIKELY(inlet->has_watches) && !inlet_watches(inlet)) {
+        inlet_add_word(inlet, TUNNEL_UNWATCH, 0);
+        inlet->has_watches = false;
+    }
+}
+
+/* Appends a command in the form of a request. Large arguments are not copied. */
+static void add_command(struct inlet *inlet, const struct queued_command *command) {
+    struct reply *requests = requests_of(inlet);
+    reply_array(requests, command->args_count);
+    for (uint32_t i = 0; i < command->args_count; i++) {
+        if (UNLIKELY(command->blocks != NULL) && command->blocks[i] != NULL) {
+            reply_bulk_block(requests, command->blocks[i], 0, command->args[i].length);
+        } else {
+            reply_bulk(requests, command->args[i]);
+        }
+    }
+}
+
+void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command) {
+    flight_add_prelude(&inlet->flight);
+    add_command(inlet, command);
+}
+
+void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write) {
+    flight_add(&inlet->flight, may_write);
+    add_command(inlet, command);
+}
+
+void inlet_send(struct inlet *inlet) {
+    struct reply *requests = requests_of(inlet);
+    const bool is_timed = inlet->to->figures.flights++ % INLET_TIMED_FLIGHTS == 0;
+    inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
+    outbox_send(&inlet->outbox, &inlet->tunnel, requests);
+    reply_clear(requests);
+    if (UNLIKELY(requests->buffer.capacity > REQUESTS_KEPT_BYTES)) {
+        reply_free(requests);
+    }
+}
+
+static void has_room(struct tunnel *tunnel) {
+    struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
+    outbox_go_on(&inlet->outbox, tunnel);
+}
+
+/* ---- receiving ---- */
+
+/* Takes the owner's word that the next request has blocked. `words` is what follows its name. */
+static bool take_wait(struct inlet *inlet, struct span words) {
+    const char *end = words.bytes + words.length;
+    const char *number_end = memchr(words.bytes, '\r', words.length);
+    const char *header_end =
+        number_end == NULL ? NULL : memchr(number_end + 1, '\r', (size_t)(end - number_end) - 1);
+    int64_t timeout_ms = 0;
+    if (header_end == NULL || end - header_end < 4 || inlet->flight.requests == 0 ||
+        !number_parse(span_of(words.bytes + 1, (size_t)(number_end - words.bytes) - 1),
+                      &timeout_ms)) {
+        return false;
+    }
+    inlet->sent_us = 0;
+    if (inlet->listener->waits != NULL) {
+        inlet->listener->waits(inlet, timeout_ms,
+                               span_of(header_end + 2, (size_t)(end - header_end) - 4));
+    }
+    return true;
+}
+
+/* Takes a push of the owner. False: it makes no sense. */
+static bool take_push(struct inlet *inlet, const struct reply *push) {
+    const struct span text = buffer_span(&push->buffer);
+    const struct span waits = span_of_string(TUNNEL_WAITS);
+    if (span_starts_with(text, waits)) {
+        return take_wait(inlet, span_of(text.bytes + waits.length, text.length - waits.length));
+    }
+    return true;
+}
+
+/* Ends a flight whose last reply has come. */
+static void land(struct inlet *inlet) {
+    struct forward_link_figures *figures = &inlet->to->figures;
+    inlet->used_ms = inlet->connection->home->steady_ms;
+    inlet->needs_go = inlet->flight.refusal != FLIGHT_NOT_REFUSED;
+    if (UNLIKELY(inlet->sent_us != 0)) {
+        figures->timed++;
+        figures->timed_us += (uint64_t)(clock_monotonic_us() - inlet->sent_us);
+    }
+    inlet->listener->landed(inlet, inlet->flight.refusal);
+}
+
+/* Takes a whole reply or push. False: the owner has sent what nobody has asked for. */
+static bool take_whole(struct inlet *inlet, const struct reply *reply) {
+    const char *text = reply->buffer.bytes;
+    if (UNLIKELY(text[0] == '>')) {
+        return take_push(inlet, reply);
+    }
+    if (UNLIKELY(flight_has_landed(&inlet->flight))) {
+        return false;
+    }
+    const enum flight_refusal refusal =
+        text[0] == FLIGHT_REFUSAL_TYPE ? (enum flight_refusal)text[1] : FLIGHT_NOT_REFUSED;
+    const enum flight_reply kind = flight_take(&inlet->flight, refusal);
+    if (LIKELY(kind == FLIGHT_ANSWERS)) {
+        inlet->to->figures.requests++;
+    }
+    if (LIKELY(kind != FLIGHT_IS_REFUSED)) {
+        inlet->listener->reply(inlet, reply, kind == FLIGHT_ANSWERS_PRELUDE);
+    }
+    if (flight_has_landed(&inlet->flight)) {
+        land(inlet);
+    }
+    return true;
+}
+
+/* Tells the listener of a flight that is lost, and frees the inlet. */
+static void ended(struct tunnel *tunnel, enum mux_frame frame) {
+    struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
+    if (!flight_has_landed(&inlet->flight) && !inlet->to->forwarding->is_over) {
+        const bool is_harmless = flight_lose(&inlet->flight) || !inlet->to->was_up;
+        inlet->listener->lost(inlet, frame == MUX_CLOSE ? INLET_IS_CLOSED
+                                     : is_harmless      ? INLET_MAY_RETRY
+                                                        : INLET_IS_UNKNOWN);
+    }
+    inlet_free(inlet);
+}
+
+/* Takes the owner's bytes, reply by reply. A reply that is being collected counts for the client's
+ * output limit. */
+static void take(struct tunnel *tunnel, struct span bytes) {
+    struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
+    struct connection *connection = inlet->connection;
+    while (bytes.length > 0 && !connection->closes) {
+        struct reply reply;
+        const enum reply_reader_status status = reply_reader_take(&inlet->reader, &bytes, &reply);
+        if (status == REPLY_READER_BROKEN ||
+            (status == REPLY_READER_WHOLE && !take_whole(inlet, &reply))) {
+            log_warning("Closing client id=%llu addr=%s: a forwarded reply is damaged, or there is "
+                        "no memory for it",
+                        (unsigned long long)connection->id, connection->peer);
+            connection_close(connection);
+        }
+    }
+    reply_reader_trim(&inlet->reader);
+    if (UNLIKELY(inlet->reader.collected != NULL) && !connection->is_away &&
+        connection->reply.bytes_max != 0 &&
+        reply_reader_bytes(&inlet->reader) > connection->reply.bytes_max) {
+        connection_close_over_output(connection);
+    }
+}
+
+const struct mux_functions inlet_functions = {.take = take, .ended = ended, .has_room = has_room};

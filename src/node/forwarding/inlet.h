@@ -1,0 +1,91 @@
+/* Inlet: the front's end of a tunnel. A client has one for each node that it has used lately.
+ *
+ *     inlet = inlet_to(connection, link)
+ *     inlet_begin(inlet, &listener, mode)      a flight, with the client's current settings
+ *     inlet_add_*()                            its words and requests
+ *     inlet_send(inlet)
+ *     listener.reply() ... listener.landed()   or listener.lost()
+ *
+ * An inlet without a flight is closed after INLET_IDLE_MS, unless the owner keeps something for the
+ * client. So an idle client costs the other nodes nothing.
+ *
+ * Thread: the connection's home. Flights are only under way while the connection is at home.
+ */
+#ifndef TARN_FORWARDING_INLET_H
+#define TARN_FORWARDING_INLET_H
+
+#include "core/forwarding/outbox.h"
+#include "core/forwarding/reply_reader.h"
+#include "node/forwarding/forward_link.h"
+#include "node/forwarding/tunnel_words.h"
+
+#define INLET_IDLE_MS 1000
+/* One flight in so many is timed. */
+#define INLET_TIMED_FLIGHTS 16
+
+struct inlet;
+
+/* Why a flight has not landed. */
+enum inlet_loss {
+    INLET_MAY_RETRY,  /* its unanswered requests have not run, or only read */
+    INLET_IS_UNKNOWN, /* a write may have run */
+    INLET_IS_CLOSED,  /* the owner has closed the tunnel, as it would close a client */
+};
+
+/* Who sent a flight. The functions run while a link is read or ended, so they send nothing. */
+struct inlet_listener {
+    /* The reply to the next request, or to the next prelude. It is a loan. */
+    void (*reply)(struct inlet *inlet, const struct reply *reply, bool is_prelude);
+    /* The next request has blocked: tunnel_words.h. May be NULL. */
+    void (*waits)(struct inlet *inlet, int64_t timeout_ms, struct span note);
+    /* The flight is over. With a refusal, the requests that got no reply have not run. */
+    void (*landed)(struct inlet *inlet, enum flight_refusal refusal);
+    /* The tunnel has ended under the flight. The inlet is freed afterwards. */
+    void (*lost)(struct inlet *inlet, enum inlet_loss loss);
+};
+
+struct inlet {
+    struct tunnel tunnel;
+    struct list link; /* in the forwarder */
+    struct connection *connection;
+    struct forward_link *to;
+    uint32_t number; /* among all inlets that the client has had; never 0 */
+    struct flight flight;
+    const struct inlet_listener *listener;
+    struct outbox outbox;
+    struct reply_reader reader;
+    int64_t used_ms; /* steady_ms of the last landing */
+    int64_t sent_us; /* of a flight that is timed, else 0 */
+
+    /* What the owner has been told. */
+    uint32_t settings_number; /* the connection's */
+    unsigned mode;            /* enum tunnel_mode */
+    bool has_settings;
+    bool needs_go;    /* the owner refuses requests */
+    bool has_watches; /* the owner may watch keys */
+};
+
+extern const struct mux_functions inlet_functions;
+
+/* The client's inlet in this link, which is opened if there is none. NULL: the link is down, or
+ * full. */
+struct inlet *inlet_to(struct connection *connection, struct forward_link *link);
+/* Closes the tunnel, and frees the inlet. No listener is called. */
+void inlet_free(struct inlet *inlet);
+/* Whether the owner keeps watched keys that the client still needs. */
+bool inlet_watches(const struct inlet *inlet);
+/* Whether the inlet may be closed for want of use. */
+bool inlet_is_idle(const struct inlet *inlet);
+
+/* Begins a flight. The inlet has none. Only one flight of a worker is put together at a time. */
+void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, unsigned mode);
+/* Adds a word (tunnel_words.h), and returns where the caller writes its `count` arguments as bulk
+ * strings. */
+struct reply *inlet_add_word(struct inlet *inlet, const char *word, uint32_t count);
+/* Adds a request whose reply the listener gets as a prelude. */
+void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command);
+void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write);
+/* The flight leaves with the tick's write to the link. */
+void inlet_send(struct inlet *inlet);
+
+#endif

@@ -1,0 +1,63 @@
+/* Outlet: the owner's end of a tunnel. It is the transport of an ordinary connection with
+ * FACE_TUNNEL, so users, transactions, blocking, gates and output limits work as for any client.
+ *
+ *  1. The connection never forwards. A request that it cannot run gets a refusal, and so do all
+ *     later ones until the front says "go on" (core/forwarding/flight.h). An open MULTI is
+ *     discarded with the first refusal.
+ *  2. The connection acts as the user that the front names. If this node lacks that user, each
+ *     request gets an error that names this node.
+ *  3. The connection is no client of this node: maxclients, `timeout` and the counts of clients
+ *     leave it out.
+ *
+ * Thread: the connection's home, but for the functions that take a request. These run on the worker
+ * that has the connection, and use only the fields that travel.
+ */
+#ifndef TARN_FORWARDING_OUTLET_H
+#define TARN_FORWARDING_OUTLET_H
+
+#include "core/forwarding/mux.h"
+#include "node/forwarding/forwarding.h"
+
+struct call_waiting;
+
+struct outlet {
+    /* What stays at home. */
+    struct tunnel tunnel;
+    struct connection *connection;
+    struct buffer input; /* that the connection has not read ... */
+    size_t input_at;     /* ... from here on */
+    struct list link;    /* in forwarding.outlets, while there is such input and a watch for it */
+    unsigned events;     /* that the connection watches for */
+    enum mux_frame end;  /* that tells the front when the connection closes */
+
+    /* What travels with the connection. */
+    unsigned mode; /* enum tunnel_mode */
+    bool is_refusing;
+    char *missing_user; /* that the front has named, or NULL */
+    bool resumes;       /* the next request has waited before: tunnel_words.h */
+    int64_t resumed_timeout_ms;
+    struct buffer resumed_note;
+};
+
+extern const struct mux_functions outlet_functions;
+
+/* Tells the connections of all outlets with input that they can read. */
+void outlets_tell(struct forwarding *forwarding);
+
+/* As forwarding_take() and forwarding_allows(). */
+enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
+                                    struct request *request);
+bool outlet_allows(const struct worker *worker, const struct connection *connection,
+                   const struct request *request);
+/* Admission or the end of a wait has written a reply at the mark. If that is a redirect, or says
+ * that the node cannot serve now, a refusal takes its place. */
+void outlet_turn_away(struct connection *connection, struct reply_mark mark);
+
+/* Before and behind the first run of a blocking command: gives the run the note and the timeout of
+ * an earlier wait at another node. */
+void outlet_resume_note(struct connection *connection, struct call_waiting *waiting);
+void outlet_resume_timeout(struct connection *connection, struct call_waiting *waiting);
+/* Tells the front that the connection's request has blocked. At home. */
+void outlet_tell_wait(struct connection *connection);
+
+#endif

@@ -1,0 +1,317 @@
+/* What an outlet does with requests: the front's words, and refusals. */
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "base/memory.h"
+#include "node/forwarding/destination.h"
+#include "node/forwarding/outlet.h"
+#include "node/forwarding/tunnel_words.h"
+#include "node/worker/access/login.h"
+#include "node/worker/connection/quorum_gate.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/dispatch.h"
+#include "node/worker/mail.h"
+#include "node/worker/session/client_commands.h"
+#include "node/worker/session/transactions.h"
+#include "node/worker/waiter.h"
+
+#define EXEC_REFUSED "EXECABORT Transaction discarded because of: "
+
+/* Requests take the short way only while nothing of the outlet's state concerns them. */
+static void follow_state(struct connection *connection) {
+    const struct outlet *outlet = connection->outlet;
+    connection->is_diverted =
+        outlet->is_refusing || outlet->missing_user != NULL || (outlet->mode & TUNNEL_ASKING) != 0;
+}
+
+/* ---- the front's words ---- */
+
+/* A word with its arguments. */
+struct word {
+    struct worker *worker;
+    struct connection *connection;
+    const struct span *args;
+    uint32_t args_count;
+};
+
+/* Logs the connection in as the user that the front has named, if this node has that user now. */
+static void find_user(struct connection *connection) {
+    struct outlet *outlet = connection->outlet;
+    const struct user *user = strcmp(outlet->missing_user, user_superuser.name) == 0
+                                  ? &user_superuser
+                                  : users_find(&node_state(connection->home->node)->users,
+                                               span_of_string(outlet->missing_user));
+    if (user != NULL) {
+        login_as(connection, user);
+        memory_free(outlet->missing_user);
+        outlet->missing_user = NULL;
+    }
+}
+
+/* Sets or clears a flag of the connection. */
+static void set_flag(struct connection *connection, unsigned flag, bool is_set) {
+    connection->flags = is_set ? connection->flags | flag : connection->flags & ~flag;
+}
+
+/* Takes the client's settings. False: they make no sense. */
+static bool take_client(const struct word *word) {
+    struct connection *connection = word->connection;
+    int64_t numbers[CLIENT_WORDS] = {0};
+    for (uint32_t i = CLIENT_WORD_DATABASE; i < CLIENT_WORDS; i++) {
+        if (!number_parse(word->args[i], &numbers[i]) || numbers[i] > INT32_MAX ||
+            numbers[i] < (i == CLIENT_WORD_TIMEOUT ? -1 : 0)) {
+            return false;
+        }
+    }
+    if (numbers[CLIENT_WORD_DATABASE] >= word->worker->node->keyspace->database_count ||
+        numbers[CLIENT_WORD_MEMBERS] > QUORUM_GATE_MEMBERS_MAX ||
+        numbers[CLIENT_WORD_READERS] > QUORUM_GATE_MEMBERS_MAX ||
+        word->args[CLIENT_WORD_USER].length == 0 || word->args[CLIENT_WORD_PEER].length == 0) {
+        return false;
+    }
+    client_text_set(&connection->outlet->missing_user, word->args[CLIENT_WORD_USER]);
+    find_user(connection);
+    client_text_set(&connection->peer, word->args[CLIENT_WORD_PEER]);
+    client_text_set(&connection->name, word->args[CLIENT_WORD_NAME]);
+    connection->database = (uint32_t)numbers[CLIENT_WORD_DATABASE];
+    connection_set_protocol(connection, numbers[CLIENT_WORD_PROTOCOL] == 3 ? 3 : 2);
+    set_flag(connection, CONNECTION_NO_TOUCH, numbers[CLIENT_WORD_NO_TOUCH] != 0);
+    set_flag(connection, CONNECTION_LOCAL, numbers[CLIENT_WORD_IS_LOCAL] != 0);
+    const struct quorum_choice choice = {.members = (uint32_t)numbers[CLIENT_WORD_MEMBERS],
+                                         .readers = (uint32_t)numbers[CLIENT_WORD_READERS],
+                                         .timeout_ms = numbers[CLIENT_WORD_TIMEOUT]};
+    if (choice.members != 0 || connection->quorum != NULL) {
+        quorum_gate_choose(connection, &choice);
+    }
+    return true;
+}
+
+/* Ends a refusal, and sets the mode. */
+static bool take_go(const struct word *word) {
+    struct outlet *outlet = word->connection->outlet;
+    uint64_t mode = 0;
+    const bool is_right = number_parse_unsigned(word->args[0], &mode);
+    outlet->mode = (unsigned)mode;
+    outlet->is_refusing = false;
+    outlet->resumes = false;
+    return is_right;
+}
+
+/* Opens MULTI, unless the requests that follow are going to be refused. */
+static bool take_multi(const struct word *word) {
+    if (!word->connection->outlet->is_refusing) {
+        transaction_of(word->connection)->is_open = true;
+    }
+    return true;
+}
+
+/* Forgets the watched keys. */
+static bool take_unwatch(const struct word *word) {
+    if (word->connection->transaction != NULL) {
+        transaction_drop(word->worker, word->connection);
+    }
+    return true;
+}
+
+static bool take_caching(const struct word *word) {
+    word->connection->flags |= CONNECTION_CACHING;
+    return true;
+}
+
+/* Keeps what the next request knew when it waited at another node. */
+static bool take_resume(const struct word *word) {
+    struct outlet *outlet = word->connection->outlet;
+    outlet->resumes = true;
+    buffer_clear(&outlet->resumed_note);
+    buffer_append_span(&outlet->resumed_note, word->args[1]);
+    return number_parse(word->args[0], &outlet->resumed_timeout_ms) &&
+           outlet->resumed_timeout_ms >= 0;
+}
+
+static bool take_script(const struct word *word) {
+    word->worker->node->script_texts->keep(word->worker->node, word->args[0]);
+    return true;
+}
+
+static const struct {
+    const char *name;
+    uint32_t args_count;
+    bool (*take)(const struct word *word);
+} words[] = {
+    {TUNNEL_CLIENT, CLIENT_WORDS, take_client},
+    {TUNNEL_GO, 1, take_go},
+    {TUNNEL_MULTI, 0, take_multi},
+    {TUNNEL_UNWATCH, 0, take_unwatch},
+    {TUNNEL_CACHING, 0, take_caching},
+    {TUNNEL_RESUME, 2, take_resume},
+    {TUNNEL_SCRIPT, 1, take_script},
+};
+
+/* Acts on a word of the front, at home. A word that makes no sense closes the tunnel. */
+static void take_word(struct worker *worker, struct connection *connection,
+                      const struct request *request) {
+    const struct span *args = request_args(connection, request);
+    const struct word word = {worker, connection, args + 2, request->args_count - 2};
+    bool is_right = false;
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+        if (word.args_count == words[i].args_count && span_is(args[1], words[i].name)) {
+            is_right = words[i].take(&word);
+        }
+    }
+    if (!is_right) {
+        log_warning("Closing a tunnel whose front has sent a word that this node does not know");
+        connection_close(connection);
+    }
+    follow_state(connection);
+}
+
+/* ---- refusals ---- */
+
+/* Writes a refusal, and refuses from here on. */
+static void refuse(struct connection *connection, enum flight_refusal refusal) {
+    const char line[] = {FLIGHT_REFUSAL_TYPE, (char)refusal, '\r', '\n'};
+    buffer_append(&connection->reply.buffer, line, sizeof(line));
+    if (connection_in_multi(connection)) {
+        transaction_close(connection->transaction);
+    }
+    connection->outlet->is_refusing = true;
+    follow_state(connection);
+}
+
+void outlet_turn_away(struct connection *connection, struct reply_mark mark) {
+    static const char *const codes[] = {"MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING "};
+    const struct buffer *buffer = &connection->reply.buffer;
+    if (mark.at == buffer->length || buffer->bytes[mark.at] != '-' ||
+        (connection->outlet->mode & TUNNEL_ANY_NODE) != 0) {
+        return;
+    }
+    struct span text = span_of(buffer->bytes + mark.at + 1, buffer->length - mark.at - 1);
+    const struct span wrapping = span_of_string(EXEC_REFUSED);
+    if (span_starts_with(text, wrapping)) {
+        text = span_of(text.bytes + wrapping.length, text.length - wrapping.length);
+    }
+    for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
+        if (span_starts_with(text, span_of_string(codes[i]))) {
+            reply_rewind(&connection->reply, mark);
+            refuse(connection, codes[i][0] == 'A' ? FLIGHT_ASK : FLIGHT_NOT_HERE);
+            return;
+        }
+    }
+}
+
+/* ---- requests ---- */
+
+bool outlet_allows(const struct worker *worker, const struct connection *connection,
+                   const struct request *request) {
+    const unsigned mode = connection->outlet->mode;
+    if (request->is_for_node) {
+        return true;
+    }
+    if (!forwarding_is_fit(worker)) {
+        return false;
+    }
+    /* Admission redirects a request with keys. A queued command is judged with its EXEC. */
+    if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request_has_one_key(request) ||
+        request_is_queued(connection, request)) {
+        return true;
+    }
+    const struct cluster *cluster = worker->node->cluster;
+    const struct destination destination = destination_of(worker, connection, request);
+    return destination.kind == DESTINATION_FRONT ||
+           (destination.kind == DESTINATION_SHARD &&
+            destination.shard == cluster->map->nodes[cluster->myself].shard);
+}
+
+/* Returns why the request does not run here, if it does not. Admission answers a request that no
+ * node would run. */
+static enum flight_refusal refusal_of(const struct worker *worker,
+                                      const struct connection *connection,
+                                      struct request *request) {
+    const struct outlet *outlet = connection->outlet;
+    const struct node *node = worker->node;
+    if (outlet->is_refusing) {
+        return FLIGHT_FOLLOWS;
+    }
+    request->is_for_node = request->command == NULL ||
+                           !command_arity_fits(request->command->command, request->args_count) ||
+                           (outlet->mode & TUNNEL_ANY_NODE) != 0;
+    if (!outlet_allows(worker, connection, request)) {
+        return FLIGHT_NOT_HERE;
+    }
+    if (request->is_for_node || (outlet->mode & TUNNEL_NO_SCRIPT) != 0 ||
+        (request->command->command->rules & RULE_RUNS_SCRIPT) == 0) {
+        return FLIGHT_NOT_REFUSED;
+    }
+    const struct queued_command command = destination_command(connection, request);
+    return node->script_texts->is_missing(node, &command) ? FLIGHT_LACKS_SCRIPT
+                                                          : FLIGHT_NOT_REFUSED;
+}
+
+/* Answers a request of a user that this node does not have. */
+static void reject_stranger(struct worker *worker, struct connection *connection,
+                            const struct request *request) {
+    const struct cluster *cluster = worker->node->cluster;
+    const struct map_facts *facts = &cluster->map->nodes[cluster->myself].facts;
+    struct buffer error = BUFFER_EMPTY;
+    buffer_format(&error, "NOPERM The node %s:%u, which this request needs, has no user '%s'%c",
+                  map_facts_host(facts), map_facts_port(facts, false),
+                  connection->outlet->missing_user, '\0');
+    admission_reject(worker, connection, request->command, error.bytes);
+    buffer_free(&error);
+}
+
+enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
+                                    struct request *request) {
+    struct outlet *outlet = connection->outlet;
+    if (request->args_count >= 2 && request_args(connection, request)[0].length == 0) {
+        if (connection->home != worker) {
+            mail_send(worker, connection, connection->home->index);
+            return FORWARDING_TAKEN;
+        }
+        take_word(worker, connection, request);
+        return FORWARDING_DONE;
+    }
+    if (UNLIKELY(outlet->missing_user != NULL)) {
+        find_user(connection);
+        follow_state(connection);
+    }
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    const enum flight_refusal refusal = refusal_of(worker, connection, request);
+    if (refusal != FLIGHT_NOT_REFUSED) {
+        refuse(connection, refusal);
+    } else if (UNLIKELY(outlet->missing_user != NULL)) {
+        reject_stranger(worker, connection, request);
+    } else {
+        connection->flags |= (outlet->mode & TUNNEL_ASKING) != 0 ? CONNECTION_ASKING : 0;
+        return FORWARDING_RUNS_HERE;
+    }
+    dispatch_end_reply(worker, connection, mark);
+    return FORWARDING_DONE;
+}
+
+/* ---- blocking commands ---- */
+
+void outlet_resume_note(struct connection *connection, struct call_waiting *waiting) {
+    struct outlet *outlet = connection->outlet;
+    if (outlet->resumes) {
+        waiting->note = outlet->resumed_note;
+        outlet->resumed_note = BUFFER_EMPTY;
+    }
+}
+
+void outlet_resume_timeout(struct connection *connection, struct call_waiting *waiting) {
+    struct outlet *outlet = connection->outlet;
+    if (outlet->resumes) {
+        waiting->wanted.timeout_ms = outlet->resumed_timeout_ms;
+        outlet->resumes = false;
+    }
+}
+
+void outlet_tell_wait(struct connection *connection) {
+    const struct blocked *blocked = connection->blocked;
+    const int64_t left_ms = (blocked->due_us - clock_monotonic_us()) / US_PER_MS;
+    struct reply *reply = connection_push_reply(connection);
+    buffer_append_string(&reply->buffer, TUNNEL_WAITS);
+    reply_integer(reply, blocked->due_us == DEADLINE_NEVER ? 0 : left_ms < 1 ? 1 : left_ms);
+    reply_bulk(reply, waiter_note(blocked));
+    connection_pushed(connection);
+}

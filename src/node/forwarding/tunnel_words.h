@@ -1,0 +1,61 @@
+/* Tunnel words: what the two ends of a tunnel say beside the client's requests and their replies.
+ * The words stand in the tunnel's stream, so they keep their order with the requests.
+ *
+ * The front's words are requests whose command is the empty string, which names no command. They
+ * have no reply.
+ *
+ *   WORD      ARGUMENTS          MEANING
+ *   client    enum client_word   the client's user, database, protocol and the like
+ *   go        enum tunnel_mode   ends a refusal, and sets the mode of the next requests
+ *   multi                        MULTI, which nothing can refuse
+ *   unwatch                      UNWATCH
+ *   caching                      CLIENT CACHING holds for the next request
+ *   resume    milliseconds note  the next request has waited before: the rest of its timeout, 0 for
+ *                                none, and its call_waiting.note
+ *   script    text               a script that the owner has said it lacks
+ *
+ * The owner's words are refusals (core/forwarding/flight.h), and pushes in the form of RESP3,
+ * whatever the client's protocol is:
+ *
+ *   waits       milliseconds note   the request has blocked; as for `resume`
+ *   invalidate  keys                as for a client that tracks
+ */
+#ifndef TARN_FORWARDING_TUNNEL_WORDS_H
+#define TARN_FORWARDING_TUNNEL_WORDS_H
+
+#define TUNNEL_CLIENT "client"
+#define TUNNEL_GO "go"
+#define TUNNEL_MULTI "multi"
+#define TUNNEL_UNWATCH "unwatch"
+#define TUNNEL_CACHING "caching"
+#define TUNNEL_RESUME "resume"
+#define TUNNEL_SCRIPT "script"
+
+/* How pushes begin. */
+#define TUNNEL_WAITS ">3\r\n+waits\r\n"
+#define TUNNEL_INVALIDATE ">2\r\n$10\r\ninvalidate\r\n"
+
+/* The arguments of `client`, in their order. Texts come first, numbers behind them. */
+enum client_word {
+    CLIENT_WORD_USER,
+    CLIENT_WORD_PEER,
+    CLIENT_WORD_NAME,
+    CLIENT_WORD_DATABASE,
+    CLIENT_WORD_PROTOCOL,
+    CLIENT_WORD_NO_TOUCH,
+    CLIENT_WORD_IS_LOCAL,
+    CLIENT_WORD_MEMBERS, /* this and the next two: struct quorum_choice */
+    CLIENT_WORD_READERS,
+    CLIENT_WORD_TIMEOUT,
+    CLIENT_WORDS,
+};
+
+/* Bits. Without any, the owner runs a request only if its own map leads the request to it. */
+enum tunnel_mode {
+    TUNNEL_ASKING = 1 << 0,      /* the slot's owner has sent the front to this importer */
+    TUNNEL_NO_SCRIPT = 1 << 1,   /* the front lacks a script, too: EVALSHA answers NOSCRIPT */
+    TUNNEL_ANY_PRIMARY = 1 << 2, /* requests are about this shard, whatever slots it has */
+    TUNNEL_ANY_NODE = 1 << 3,    /* requests are about this node, whatever its role is */
+};
+
+#endif
