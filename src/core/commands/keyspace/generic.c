@@ -216,7 +216,7 @@ static bool parse_database(struct call *call, uint32_t i, uint32_t *database) {
         return false;
     }
     if (keyspace_keeps_whole(keyspace, (uint32_t)number) && !call->sees_all_databases) {
-        reply_error(call->reply, KEYSPACE_WHOLE_REFUSAL);
+        reply_error(call->reply, "ERR DB index is out of range" KEYSPACE_WHOLE_HINT);
         return false;
     }
     *database = (uint32_t)number;
@@ -328,8 +328,13 @@ static bool move_key(struct call *call, uint32_t database) {
     return true;
 }
 
+/* With a single spread database, the cluster's own port refuses MOVE as Redis does. */
 static void move(struct call *call) {
     uint32_t database;
+    if (call->environment->keyspace->spread_databases == 1 && !call->sees_all_databases) {
+        reply_error(call->reply, "ERR MOVE is not allowed in cluster mode" KEYSPACE_WHOLE_HINT);
+        return;
+    }
     if (!parse_database(call, 2, &database)) {
         return;
     }

@@ -42,6 +42,8 @@ static void quit_command(struct session *session) {
     session->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
 }
 
+/* At a cluster's own port the errors begin as those of Redis, or with several spread databases as
+ * those of Valkey. */
 static void select_command(struct session *session) {
     int64_t database = 0;
     if (!session_integer(session, 1, &database, NULL)) {
@@ -53,13 +55,18 @@ static void select_command(struct session *session) {
         return;
     }
     const struct keyspace *keyspace = session_node(session)->keyspace;
+    const bool sees_all = connection_sees_all_databases(session->connection);
+    if (keyspace->spread_databases == 1 && !sees_all && database != 0) {
+        reply_error(session->reply,
+                    "ERR SELECT is not allowed in cluster mode" KEYSPACE_WHOLE_HINT);
+        return;
+    }
     if (database < 0 || database >= keyspace->database_count) {
         reply_error(session->reply, "ERR DB index is out of range");
         return;
     }
-    if (keyspace_keeps_whole(keyspace, (uint32_t)database) &&
-        !connection_sees_all_databases(session->connection)) {
-        reply_error(session->reply, KEYSPACE_WHOLE_REFUSAL);
+    if (keyspace_keeps_whole(keyspace, (uint32_t)database) && !sees_all) {
+        reply_error(session->reply, "ERR DB index is out of range" KEYSPACE_WHOLE_HINT);
         return;
     }
     session->connection->database = (uint32_t)database;
