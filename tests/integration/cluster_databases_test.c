@@ -115,6 +115,10 @@ static void check_whole_database(const struct server nodes[2]) {
     EXPECT(client, "+OK", "SWAPDB 2 3");
     EXPECT(client, ":0", "DBSIZE");
     EXPECT(client, "+OK", "SWAPDB 2 3");
+    redisReply *reply = redisCommand(client, "EVAL %s 0", "#!lua flags=no-cluster\nreturn 7");
+    ck_assert_int_eq(reply->integer, 7);
+    freeReplyObject(reply);
+    expect_in(&nodes[1], 2, "3", "EVAL #!lua\nreturn(redis.call('get',KEYS[1])) 1 {b}");
     expect_in(&nodes[0], 2, "-MOVED " ANCHOR, "GET {b}");
     expect_in(&nodes[0], 2, "-MOVED " ANCHOR, "EVAL return(1) 0");
     redisFree(waiter);

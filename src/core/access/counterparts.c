@@ -19,6 +19,7 @@ static const struct mighty_command {
     {"cluster|override", "cluster|failover cluster|reset", true, 0},
     {"cluster|rebalance", SLOT_MOVERS, true, 0},
     {"cluster|migrateslots", SLOT_MOVERS, true, 0},
+    {"cluster|set-databases", SLOT_MOVERS, true, 0},
     {"cluster|cancelslotmigrations", SLOT_MOVERS, true, 0},
 };
 

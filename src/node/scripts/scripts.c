@@ -75,7 +75,8 @@ unsigned scripts_source_flags(const struct command *command, struct span source)
 
 const char *scripts_refusal(const struct script_run *run, bool by_ro) {
     const struct node *node = run->worker->node;
-    if ((run->flags & SCRIPT_NO_CLUSTER) != 0 && node->cluster != NULL) {
+    if ((run->flags & SCRIPT_NO_CLUSTER) != 0 && node->cluster != NULL &&
+        !connection_sees_one_server(run->connection)) {
         return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
     }
     if ((run->flags & SCRIPT_ALLOW_STALE) == 0 && UNLIKELY(admission_is_cut_off(node))) {
@@ -150,8 +151,11 @@ void scripts_run(struct session *session, struct machine *machine, struct script
                  bool by_ro) {
     run->worker = session->worker;
     run->connection = session->connection;
-    bool has_slot = session_node(session)->cluster != NULL && run->keys_count > 0;
-    run->slot = has_slot ? slot_of_key(run->keys[0]) : -1;
+    const struct cluster *cluster = session_node(session)->cluster;
+    run->slot =
+        cluster != NULL && run->keys_count > 0
+            ? cluster_owning_slot(cluster, session->connection->database, slot_of_key(run->keys[0]))
+            : -1;
     run->is_read_only = by_ro || (run->flags & SCRIPT_NO_WRITES) != 0;
     if (UNLIKELY(is_moved(session, run))) {
         return;
