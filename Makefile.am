@@ -26,6 +26,7 @@ include src/base/interpreter/sources.am
 include src/base/io/sources.am
 include src/core/store/sources.am
 include src/core/oplog/sources.am
+include src/core/transactions/sources.am
 include src/core/commands/sources.am
 include src/core/access/sources.am
 include src/core/snapshot/sources.am

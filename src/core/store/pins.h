@@ -1,0 +1,41 @@
+/* Pins: which slots of a node belong to a transaction over shards. Other requests for a pinned slot
+ * wait, and its keys neither expire nor are evicted. Keys of whole databases count as keys of
+ * SLOT_ANCHOR.
+ *
+ * A slot is pinned while it has a holder, or a record that pins (records.h). A holder is a number
+ * that stands for one tunnel's transaction. It lives in memory only.
+ *
+ * Invariants
+ *  1. A slot gets a holder or such a record only while its store is locked. SLOT_ANCHOR gets a
+ *     holder only while all stores are. So a thread that has locked a key's store and finds its slot
+ *     free may use the key.
+ *  2. `count` is above 0 while any slot is pinned.
+ *
+ * Thread: any. A zeroed struct has no pins.
+ */
+#ifndef TARN_STORE_PINS_H
+#define TARN_STORE_PINS_H
+
+#include "core/store/slot.h"
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+struct pins {
+    atomic_uint count;   /* transactions that hold slots, and records that pin */
+    atomic_uint records; /* of all kinds, in all stores */
+    atomic_uint_least64_t holders[SLOTS]; /* 0: none */
+    atomic_uint recorded[SLOTS];          /* records that pin the slot */
+};
+
+/* Whether any slot may be pinned. NULL, for a node in no cluster, is allowed. */
+static inline bool pins_any(const struct pins *pins) {
+    return pins != NULL && UNLIKELY(atomic_load(&pins->count) != 0);
+}
+
+static inline bool pins_has(const struct pins *pins, uint16_t slot) {
+    return pins_any(pins) &&
+           (atomic_load(&pins->holders[slot]) != 0 || atomic_load(&pins->recorded[slot]) != 0);
+}
+
+#endif

@@ -1,0 +1,47 @@
+/* Records: what a shard has promised or decided in transactions over shards. A record is no key. It
+ * has a slot, a name and a value, changes only by the effects record_put and record_delete, and
+ * stands in the image of its slot. So it survives restarts and failovers.
+ *
+ * The first byte of a name is an enum record_kind, and the rest is the id of the transaction.
+ * core/transactions/ has the forms of ids and values. The store does not read them.
+ *
+ * A record belongs to its shard, whoever owns its slot. Flushes, eviction, moves, undo, digests and
+ * RDB files leave records out.
+ *
+ * Thread: the one that has the store.
+ */
+#ifndef TARN_STORE_RECORDS_H
+#define TARN_STORE_RECORDS_H
+
+#include "base/list.h"
+#include "base/span.h"
+
+#include <stdint.h>
+
+#define RECORD_NAME_BYTES_MAX 64
+
+struct store;
+
+/* Permanent. */
+enum record_kind {
+    RECORD_PART = 'p',     /* pins its slot. The value has the commands that the shard will run */
+    RECORD_PIN = 's',      /* pins a further slot of that part. It has no value */
+    RECORD_DECISION = 'd', /* the transaction has committed. The value names its other shards */
+};
+
+struct record {
+    struct list link; /* in records.all */
+    struct span name;
+    struct span value;
+    uint16_t slot;
+    int64_t since_ms; /* store.now_ms when this node got the record */
+};
+
+/* NULL: the slot has no record of this name. */
+const struct record *records_find(const struct store *store, uint16_t slot, struct span name);
+/* The store's records, by `link`, the oldest first. */
+const struct list *records_all(const struct store *store);
+/* For effects: copies the value, in the place of one with the same slot and name. NULL deletes. */
+void records_change(struct store *store, uint16_t slot, struct span name, const struct span *value);
+
+#endif
