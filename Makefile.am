@@ -159,7 +159,7 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/local_server.py utils/tarn_cluster/main.py utils/tarn_cluster/members.py \
 	utils/tarn_cluster/move.py utils/tarn_cluster/move_from_redis.py utils/tarn_cluster/node.py \
 	utils/tarn_cluster/plan.py utils/tarn_cluster/rdb.py utils/tarn_cluster/restore.py \
-	utils/tarn_cluster/revocation.py \
+	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \
 	utils/tarn_cluster/backup_moment.py utils/tarn_cluster/key_file.py utils/tarn_cluster/times.py \

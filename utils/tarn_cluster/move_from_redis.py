@@ -9,6 +9,7 @@ from typing import Optional, Sequence
 from . import tls
 from .command_line import Parser, add_plan_options, agreed, checked, find_access, load_tls, run
 from .link import Address, Link, NodeError
+from .sentinel_move import Sentinel, SentinelMove
 from .server_move import END_SIGNALS, Server, ServerMove, program_of
 
 
@@ -16,16 +17,19 @@ def new_parser() -> Parser:
     """The command line of move-from-redis."""
     parser = Parser(prog="move-from-redis", description="Puts Tarn in the place of a running redis-server: copies its "
                     "data, has writes wait for a moment, and changes the roles. No write is lost.",
-                    epilog="Passwords are read from REDISCLI_AUTH for the redis-server and TARN_AUTH for Tarn, or "
-                    "asked for.")
-    parser.add_argument("host", metavar="HOST", help="of the redis-server")
-    parser.add_argument("port", type=checked(_port), metavar="PORT", help="of the redis-server")
+                    epilog="Passwords are read from REDISCLI_AUTH for the redis-server, TARN_AUTH for Tarn and "
+                    "SENTINEL_AUTH for a Sentinel, or asked for.")
+    parser.add_argument("host", metavar="HOST", help="of the redis-server, or of a Sentinel")
+    parser.add_argument("port", type=checked(_port), metavar="PORT", help="of the redis-server, or of a Sentinel")
     parser.add_argument("--tarn", type=checked(Address.parse_loosely), metavar="HOST:PORT", default="127.0.0.1:6379",
                         help="Tarn, whose own data is replaced; otherwise 127.0.0.1:6379")
-    parser.add_argument("--back", action="store_true", help="the redis-server takes the place of Tarn")
+    way = parser.add_mutually_exclusive_group()
+    way.add_argument("--back", action="store_true", help="the redis-server takes the place of Tarn")
+    way.add_argument("--sentinel", metavar="NAME",
+                     help="HOST PORT is a Sentinel: Tarn becomes the primary of its group NAME, and clients follow")
     parser.add_argument("--end", action="store_true",
                         help="shuts the old server down; otherwise it becomes a replica of the new one")
-    for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn")):
+    for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"an ACL user of {name}")
     add_plan_options(parser)
     tls.add_options(parser)
@@ -46,19 +50,39 @@ def _check_programs(redis: Server, tarn: Server) -> None:
     """Exchanged addresses would replace the data by that of the new, empty server."""
     for server, is_tarn in ((redis, False), (tarn, True)):
         info = server.info()
+        if "sentinel" in (info.get("redis_mode"), info.get("server_mode")) and not is_tarn:
+            raise NodeError(f"{server.address} is a Sentinel: add --sentinel NAME")
         if ("tarn_version" in info) != is_tarn:
             raise NodeError(f"{server.address} is {program_of(info)}: HOST PORT must be the redis-server, and --tarn "
                             "HOST:PORT must be Tarn")
 
 
-def move(args: argparse.Namespace) -> int:
-    """Shows the plan, and carries it out."""
+def _say(text: str) -> None:
+    """Tells of a step at once."""
+    print(text, flush=True)
+
+
+def _new_move(args: argparse.Namespace) -> ServerMove:
+    """Connects to the servers. With --sentinel, the Sentinel tells which redis-server is meant."""
     encryption = load_tls(args) if tls.is_wanted(args) else None
-    redis = _server(Address(args.host, args.port), args.user, None if args.plain == "redis" else encryption,
-                    "REDISCLI_AUTH")
+    redis_encryption = None if args.plain == "redis" else encryption
+    address = Address(args.host, args.port)
+    sentinel = None
+    if args.sentinel is not None:
+        sentinel = Sentinel(_server(address, args.sentinel_user, redis_encryption, "SENTINEL_AUTH").link, args.sentinel)
+        sentinel.check()
+        address = sentinel.named()
+    redis = _server(address, args.user, redis_encryption, "REDISCLI_AUTH")
     tarn = _server(args.tarn, args.tarn_user, None if args.plain == "tarn" else encryption, "TARN_AUTH")
     _check_programs(redis, tarn)
-    work = ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, lambda text: print(text, flush=True))
+    if sentinel is not None:
+        return SentinelMove(sentinel, redis, tarn, args.end, _say)
+    return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say)
+
+
+def move(args: argparse.Namespace) -> int:
+    """Shows the plan, and carries it out."""
+    work = _new_move(args)
     work.check()
     print(work.plan_text())
     if agreed(args):

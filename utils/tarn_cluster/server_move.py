@@ -31,6 +31,10 @@ class HalfDone(NodeError):
     """The source is no primary any more, and the target is none yet, or does not tell."""
 
 
+class NotPromoted(NodeError):
+    """The target is certain to be a replica still, so the source may take writes again."""
+
+
 @dataclass
 class Server:
     """One of the two."""
@@ -123,14 +127,18 @@ class ServerMove:
         if source["role"] != "master":
             raise NodeError(f"{self.source.address} is a replica of {source['master_host']}:"
                             f"{source['master_port']}: move that one")
-        if b"name=sentinel-" in self.source.link.ask("CLIENT", "LIST"):
-            raise NodeError(f"Sentinel watches {self.source.address}, and would undo the move: first send "
-                            "SENTINEL REMOVE NAME to each Sentinel")
+        self._check_watchers()
         if _is_local(self.source.address) and not _is_local(self.target.address):
             raise NodeError(f"{self.target.address} cannot reach the other server as {self.source.address}: name it by "
                             "its address in the network")
         if "tarn_version" in source and "tarn_version" not in target and _major(target) < 7:
             raise NodeError(f"{self.target.address} is too old: data of Tarn needs redis-server 7.0 or later")
+
+    def _check_watchers(self) -> None:
+        """Refuses a source that a Sentinel watches."""
+        if b"name=sentinel-" in self.source.link.ask("CLIENT", "LIST"):
+            raise NodeError(f"Sentinel watches {self.source.address}, and would undo the move: give the address of a "
+                            "Sentinel with --sentinel NAME, or first send SENTINEL REMOVE NAME to each Sentinel")
 
     def plan_text(self) -> str:
         """What it will do."""
@@ -143,15 +151,19 @@ class ServerMove:
                 f"  Then {self.source.address} {self._end_of(source)}.")
         if keys_of(target):
             text += f"\n{count_text(keys_of(target), 'key')} of {self.target.address} will be DELETED."
-        if self.ends_source and replicas_of(source):
-            text += (f"\nReplicas of {self.source.address} will be without a primary: "
-                     + ", ".join(f"{row['ip']}:{row['port']}" for row in replicas_of(source)))
-        return text
+        return text + self._orphans_text(source)
+
+    def _orphans_text(self, source: Dict[str, str]) -> str:
+        """The plan's line about replicas that lose their primary, if there are any."""
+        if not self.ends_source or not replicas_of(source):
+            return ""
+        return (f"\nReplicas of {self.source.address} will be without a primary: "
+                + ", ".join(f"{row['ip']}:{row['port']}" for row in replicas_of(source)))
 
     def _end_of(self, source: Dict[str, str]) -> str:
         if self.ends_source:
             return "is shut down"
-        return ("becomes a replica of the new server" if _can_follow(source) else
+        return ("becomes a replica of the new server" if can_follow(source) else
                 "takes no writes, and keeps the data of that moment")
 
     # ---- the move ----
@@ -164,9 +176,21 @@ class ServerMove:
         except HalfDone:
             raise
         except BaseException:
-            self.target.lead()
+            self._give_up()
             raise
         self._retire(place)
+
+    def _give_up(self) -> None:
+        """Ends the target's copying, after a failure that has changed nothing at the source."""
+        self.target.lead()
+
+    def _promote(self) -> None:
+        """Makes the target the primary. The source takes no writes at that time."""
+        self.target.lead()
+
+    def _advice(self, place: Address) -> str:
+        """The last sentence of a move that has succeeded."""
+        return f"Clients must use {place} now."
 
     def _copy(self) -> None:
         self.target.let_in(self.source)
@@ -226,7 +250,10 @@ class ServerMove:
             self.source.lead()
             raise NodeError(f"{self.source.address} answered too late: nothing has changed")
         try:
-            self.target.lead()
+            self._promote()
+        except NotPromoted as error:
+            self.source.lead()
+            raise NodeError(f"{error}: nothing has changed") from None
         except NodeError as error:
             raise HalfDone(f"{error}\n{self.source.address} takes no writes any more. If ROLE at {self.target.address} "
                            "does not say master, end that server, then send REPLICAOF NO ONE to "
@@ -243,7 +270,7 @@ class ServerMove:
             source = self.source.info()
             if self.ends_source:
                 self._shut_down()
-            elif _can_follow(source):
+            elif can_follow(source):
                 self.source.let_in(self.target)
                 self.source.follow(*place)
             if not self.ends_source and not self.source.keep_role():
@@ -252,7 +279,7 @@ class ServerMove:
             end = self._end_of(source)
         except NodeError as error:
             end = f"takes no writes, and does not follow the new server ({error})"
-        self.say(f"{self.source.address} {end}. Clients must use {place} now.")
+        self.say(f"{self.source.address} {end}. {self._advice(place)}")
 
     def _shut_down(self) -> None:
         try:
@@ -289,7 +316,7 @@ def _is_local(address: Address) -> bool:
     return address.host in (LOCAL_HOST, "::1", "localhost")
 
 
-def _can_follow(source: Dict[str, str]) -> bool:
+def can_follow(source: Dict[str, str]) -> bool:
     """Whether it could read data of Tarn."""
     return "tarn_version" in source or _major(source) >= 7
 

@@ -64,6 +64,7 @@ enum command_rule {
     RULE_DELETES = 1 << 10,         /* frees room, adds no data: let through where disks are full */
     RULE_TAKES_COUNT = 1 << 11,     /* a count may follow the key, which makes a long run of it */
     RULE_RUNS_SCRIPT = 1 << 12,     /* EVAL, FCALL: commands run inside, on data */
+    RULE_SENTINEL_ONLY = 1 << 18,   /* SENTINEL: its entries are off but at the Sentinel port */
     RULE_RESTORES = 1 << 19,        /* RESTORE: a large payload takes several runs: restoring.h */
     RULE_READS_IN_STEPS = 1 << 20,  /* MGET: needs one store at a time; call_reach() */
 };

@@ -119,11 +119,14 @@ static void add_row(struct command_table *table, const struct command *command,
         .first_key = first_key_of(command),
         .has_one_key = has_one_key(command),
         .is_plain = is_plain(command),
+        .is_off = parent != NULL ? parent->is_off : (command->rules & RULE_SENTINEL_ONLY) != 0,
     };
     table->count++;
     if (parent == NULL) {
         snprintf(entry->full_name, sizeof(entry->full_name), "%s", command->name);
-        add_name(table, entry);
+        if (!entry->is_off) {
+            add_name(table, entry);
+        }
     } else {
         snprintf(entry->full_name, sizeof(entry->full_name), "%s|%s", parent->command->name,
                  command->name);

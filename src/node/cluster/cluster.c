@@ -14,6 +14,7 @@
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
+#include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/moves/moves.h"
@@ -82,6 +83,8 @@ struct map_ports cluster_announced_ports(const struct options *options) {
         .sentinel = open_port_of(cluster->announce_sentinel_port, cluster->sentinel_port),
         .sentinel_tls =
             open_port_of(cluster->announce_sentinel_tls_port, options->tls.sentinel_port),
+        .replica = open_port_of(cluster->announce_replica_port, cluster->replica_port),
+        .replica_tls = open_port_of(cluster->announce_replica_tls_port, options->tls.replica_port),
     };
 }
 
@@ -181,6 +184,7 @@ static void state_settle(struct cluster_seat *seat) {
     read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE);
     cluster_redirect_blocked(face, &seat->server->node);
     show_to_moves(seat);
+    sentinel_publish_events(seat);
     atomic_fetch_add(&seat->shown_version, 1);
 }
 
@@ -603,6 +607,7 @@ static struct cluster_seat *seat_new(struct server *server) {
     seat->publications = cluster_publications_new(&server->node);
     seat->publication.visit = (struct visit){.run = publication_run, .context = seat};
     seat->face.read_leases = read_leases_new(&server->node, &seat->face.clock);
+    seat->face.sentinel_password = &server->options->cluster.sentinel_requirepass;
     seat->role = cluster_role_new(seat);
     return seat;
 }
@@ -765,6 +770,7 @@ void cluster_close(struct server *server) {
     read_leases_free(seat->face.read_leases);
     cluster_questions_free(seat);
     cluster_answers_free(seat);
+    map_return(seat->sentinel_told.map);
     map_return(seat->face.map);
     loop_free(seat->loop);
     disk_close(&seat->disk);

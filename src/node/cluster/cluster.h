@@ -57,6 +57,7 @@ enum cluster_wish_kind {
     CLUSTER_WISH_NOTHING, /* a change of the map, if its entry is not empty */
     CLUSTER_WISH_MEET,
     CLUSTER_WISH_FAILOVER,
+    CLUSTER_WISH_STEP_DOWN, /* SENTINEL FAILOVER */
     CLUSTER_WISH_RESET,
     CLUSTER_WISH_OVERRIDE,
 };
@@ -124,6 +125,15 @@ struct cluster_grace {
     struct visit visit;
 };
 
+/* The state that the subscribers of the Sentinel ports were told of last: sentinel.h. Under a
+ * stop. */
+struct sentinel_told {
+    struct map *map; /* borrowed; NULL: none yet */
+    uint16_t myself;
+    struct map_ports own_ports;
+    bool is_cut_off;
+};
+
 struct cluster_seat {
     struct inbox inbox; /* takes messages until cluster_end() */
     struct server *server;
@@ -154,6 +164,7 @@ struct cluster_seat {
     bool drops_copy;        /* it goes once the node is alone: RESET */
     struct cluster_claims claims;
     struct cluster_grace grace;
+    struct sentinel_told sentinel_told;
     unsigned char forgotten[CLUSTER_FORGOTTEN_KEPT][MAP_ID_BYTES]; /* changed under a stop */
     uint64_t forgotten_count; /* so far: the last ones are kept */
 

@@ -12,9 +12,10 @@
 
 #define IS_DISABLED "ERR This instance has cluster support disabled"
 
-/* NULL: the reply says why. */
+/* Returns the node's seat. NULL: the client is not to see a cluster, and the reply says so. */
 static struct cluster_seat *seat_of(struct session *session) {
-    struct cluster_seat *seat = session_server(session)->seat;
+    struct cluster_seat *seat =
+        connection_sees_one_server(session->connection) ? NULL : session_server(session)->seat;
     if (seat == NULL) {
         reply_error(session->reply, IS_DISABLED);
     }
@@ -316,6 +317,7 @@ static void set_flag(struct session *session, unsigned flag, bool is_on) {
     if (needs_cluster && seat_of(session) == NULL) {
         return;
     }
+    is_on &= !connection_sees_one_server(connection); /* Its reads stay those of a primary. */
     connection->flags = is_on ? connection->flags | flag : connection->flags & ~flag;
     reply_ok(session->reply);
 }

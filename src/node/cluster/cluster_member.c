@@ -519,6 +519,11 @@ void cluster_member_meet(struct cluster_member *part, const struct cluster_wish 
     settle(part);
 }
 
+void cluster_member_step_down(struct cluster_member *part, uint64_t ticket) {
+    member_step_down(part->member, ticket, SLOT_ANCHOR, now_ms(part));
+    settle(part);
+}
+
 void cluster_member_fail_over(struct cluster_member *part, enum member_failover how,
                               uint64_t ticket) {
     member_fail_over(part->member, ticket, how, now_ms(part));

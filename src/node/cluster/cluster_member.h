@@ -35,6 +35,8 @@ void cluster_member_meet(struct cluster_member *part, const struct cluster_wish 
                          uint64_t ticket);
 void cluster_member_fail_over(struct cluster_member *part, enum member_failover how,
                               uint64_t ticket);
+/* Asks the primary that owns SLOT_ANCHOR to hand over to a replica. */
+void cluster_member_step_down(struct cluster_member *part, uint64_t ticket);
 /* Before the node ends: its shard and its leadership go to others, at the latest after so long. */
 void cluster_member_leave(struct cluster_member *part, uint64_t timeout_ms, uint64_t ticket);
 void cluster_member_stay(struct cluster_member *part); /* The node does not end after all. */

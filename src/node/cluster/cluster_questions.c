@@ -59,6 +59,9 @@ static void planned(void *owner, void *argument) {
     case CLUSTER_WISH_FAILOVER:
         cluster_member_fail_over(seat->member, question->wish.failover, ticket);
         return;
+    case CLUSTER_WISH_STEP_DOWN:
+        cluster_member_step_down(seat->member, ticket);
+        return;
     case CLUSTER_WISH_RESET:
         cluster_member_reset(seat->member, question->wish.is_hard, ticket);
         return;
@@ -281,7 +284,8 @@ struct blocked *cluster_plan_queue(struct worker *worker, struct connection *con
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
         cluster_planner planner = cluster_planner_of(queued);
-        if (planner != NULL) {
+        /* At a standalone port, EXEC refuses each CLUSTER command when its turn comes. */
+        if (planner != NULL && !connection_sees_one_server(connection)) {
             question_add(question, planner, queued->args, queued->args_count);
         }
     }

@@ -2,15 +2,44 @@
 
 struct client_port client_port_at(const struct options *options, size_t index) {
     const struct client_port ports[CLIENT_PORTS_COUNT] = {
-        {"port", options->server.port, FACE_OWN, false},
-        {"tls-port", options->tls.port, FACE_OWN, true},
-        {"cluster-standalone-port", options->cluster.standalone_port, FACE_STANDALONE, false},
-        {"cluster-standalone-tls-port", options->tls.standalone_port, FACE_STANDALONE, true},
-        {"sentinel-port", options->cluster.sentinel_port, FACE_SENTINEL, false},
-        {"sentinel-tls-port", options->tls.sentinel_port, FACE_SENTINEL, true},
+        {"port", options->server.port, {FACE_OWN, false}, false},
+        {"tls-port", options->tls.port, {FACE_OWN, false}, true},
+        {"cluster-standalone-port",
+         options->cluster.standalone_port,
+         {FACE_STANDALONE, false},
+         false},
+        {"cluster-standalone-tls-port",
+         options->tls.standalone_port,
+         {FACE_STANDALONE, false},
+         true},
+        {"sentinel-port", options->cluster.sentinel_port, {FACE_SENTINEL, false}, false},
+        {"sentinel-tls-port", options->tls.sentinel_port, {FACE_SENTINEL, false}, true},
+        {"sentinel-replica-port", options->cluster.replica_port, {FACE_STANDALONE, true}, false},
+        {"sentinel-replica-tls-port", options->tls.replica_port, {FACE_STANDALONE, true}, true},
     };
     ASSERT(index < CLIENT_PORTS_COUNT);
     return ports[index];
+}
+
+struct client_port client_port_beside(const struct options *options, struct client_port port,
+                                      bool is_tls) {
+    for (size_t i = 0;; i++) {
+        const struct client_port row = client_port_at(options, i);
+        if (row.gives.face == port.gives.face &&
+            row.gives.poses_as_replica == port.gives.poses_as_replica && row.is_tls == is_tls) {
+            return row;
+        }
+    }
+}
+
+struct client_port client_port_of(const struct options *options,
+                                  const struct connection *connection) {
+    const struct client_port wanted = {
+        .gives = {
+            .face = connection->face == FACE_TUNNEL ? FACE_STANDALONE : connection->face,
+            .poses_as_replica = connection->poses_as_replica,
+        }};
+    return client_port_beside(options, wanted, transport_is_tls(&connection->transport));
 }
 
 /* Returns the name of another option that has the same number as the row at `index`, or NULL. Of
@@ -55,7 +84,7 @@ bool client_ports_check(const struct options *options, int64_t bus_port, struct 
     const size_t length_before = error->length;
     for (size_t i = 0; i < CLIENT_PORTS_COUNT; i++) {
         const struct client_port port = client_port_at(options, i);
-        if (port.face != FACE_OWN && port.number != 0) {
+        if (port.gives.face != FACE_OWN && port.number != 0) {
             check_one(options, i, bus_port, error);
         }
     }

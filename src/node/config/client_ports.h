@@ -6,19 +6,27 @@
 #define TARN_CONFIG_CLIENT_PORTS_H
 
 #include "node/config/options.h"
-#include "node/worker/connection/connection.h"
+#include "node/worker/connection/listeners.h"
 
-#define CLIENT_PORTS_COUNT 6
+#define CLIENT_PORTS_COUNT 8
 
 struct client_port {
     const char *option;
     int64_t number; /* 0: the port is not open */
-    enum client_face face;
+    struct listener_face gives;
     bool is_tls;
 };
 
 /* Returns the row with this index, which is below CLIENT_PORTS_COUNT. */
 struct client_port client_port_at(const struct options *options, size_t index);
+
+/* Returns the row of the port that a client of a standalone, replica or Sentinel port has come
+ * through. For a tunnel that is this node's standalone port, whose number may be 0. */
+struct client_port client_port_of(const struct options *options,
+                                  const struct connection *connection);
+/* Returns the row that gives the same face as `port` does, with or without TLS. */
+struct client_port client_port_beside(const struct options *options, struct client_port port,
+                                      bool is_tls);
 
 /* Checks the standalone and Sentinel ports against the other options. Appends one line to `error`
  * for each mistake, and returns false if there is any. */

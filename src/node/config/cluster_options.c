@@ -163,6 +163,15 @@ static const struct option rows[] = {
     {ROW("sentinel-name", sentinel_name, 0, "mymaster",
          "Name under which clients ask the Sentinel port for the primary. Set it on all nodes."),
      .type = OPTION_STRING, .settle = settle_sentinel_name},
+    {ROW("sentinel-requirepass", sentinel_requirepass, OPTION_SENSITIVE, "",
+         "Password for the Sentinel port. It gives no access to data, and a login as a user does "
+         "as "
+         "well. Without it anybody may ask that port for the addresses of the nodes."),
+     .type = OPTION_STRING},
+    PORT(
+        "sentinel-replica-port", replica_port, OPTION_IMMUTABLE,
+        "Port for clients that ask a Sentinel for a replica and insist on one; 0 is none. It works "
+        "as cluster-standalone-port does, but the node calls itself a replica there."),
     {ROW("cluster-secret", secret, OPTION_SENSITIVE, "",
          "What the nodes of a cluster prove to each other that they know. Links that are there "
          "stay "
@@ -186,13 +195,17 @@ static const struct option rows[] = {
     PORT(
         "cluster-announce-standalone-port", announce_standalone_port, 0,
         "Port that Sentinel ports name in place of this node's cluster-standalone-port, behind NAT "
-        "or in a container. 0 is the port itself, as for the next three."),
+        "or in a container. 0 is the port itself, as for the next five."),
     PORT("cluster-announce-standalone-tls-port", announce_standalone_tls_port, 0,
          "Port that is named in place of this node's cluster-standalone-tls-port."),
     PORT("cluster-announce-sentinel-port", announce_sentinel_port, 0,
          "Port that is named in place of this node's sentinel-port."),
     PORT("cluster-announce-sentinel-tls-port", announce_sentinel_tls_port, 0,
          "Port that is named in place of this node's sentinel-tls-port."),
+    PORT("cluster-announce-sentinel-replica-port", announce_replica_port, 0,
+         "Port that is named in place of this node's sentinel-replica-port."),
+    PORT("cluster-announce-sentinel-replica-tls-port", announce_replica_tls_port, 0,
+         "Port that is named in place of this node's sentinel-replica-tls-port."),
     STRING(
         "cluster-announce-hostname", announce_hostname, settle_host_name,
         "Host name that a node gives of itself. Other nodes look for it there if it is silent at "

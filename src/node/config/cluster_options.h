@@ -24,10 +24,13 @@ struct cluster_options {
     int64_t announce_bus_port;
     int64_t standalone_port; /* 0: none. The ports with TLS are in struct tls_options */
     int64_t sentinel_port;
-    int64_t announce_standalone_port; /* 0: the port itself, likewise the next three */
+    int64_t replica_port;
+    int64_t announce_standalone_port; /* 0: the port itself, likewise the next five */
     int64_t announce_standalone_tls_port;
     int64_t announce_sentinel_port;
     int64_t announce_sentinel_tls_port;
+    int64_t announce_replica_port;
+    int64_t announce_replica_tls_port;
     char *sentinel_name;
     char *sentinel_requirepass; /* "": questions at the Sentinel port need no login */
     char *announce_hostname;

@@ -40,6 +40,7 @@ struct server {
     struct options *options;
     struct config *config;
     const struct process_title *title;
+    void (*reply_face_role)(struct session *session); /* face_answers_role(), of a later layer */
     char run_id[SERVER_ID_LENGTH + 1];
     char replication_id[SERVER_ID_LENGTH + 1];
     char executable[4096];

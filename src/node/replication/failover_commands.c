@@ -103,9 +103,16 @@ static void begin(struct server *server, const struct failover_words *words) {
     failover_begin(server, &plan);
 }
 
+/* FAILOVER, of a primary without a cluster. */
 static void failover_command(struct session *session) {
     struct server *server = session_server(session);
     struct failover_words words = {0};
+    if (connection_sees_one_server(session->connection)) {
+        reply_error(session->reply,
+                    "ERR FAILOVER not allowed at this port: it belongs to a cluster. Use SENTINEL "
+                    "FAILOVER, or CLUSTER FAILOVER at the main port of a replica.");
+        return;
+    }
     if (session_node(session)->cluster != NULL) {
         reply_error(session->reply, "ERR FAILOVER not allowed in cluster mode.");
         return;

@@ -79,4 +79,8 @@ extern const struct command failover_commands[]; /* FAILOVER */
 void replicator_init_dial(struct replicator *replicator, struct node_dial *dial,
                           struct stream *stream);
 
+/* Checks that a copy of this node has all keys that the session's client sees. That is not so at
+ * the standalone port of a cluster with several shards. False: the reply has the error. */
+bool psync_check_all_keys(struct session *session);
+
 #endif

@@ -1,5 +1,6 @@
 #include "core/commands/families.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/sentinel.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/replication/replicator.h"
 #include "node/scripts/scripts.h"
@@ -23,7 +24,7 @@ const struct command *const server_command_families[] = {
     replconf_commands,     psync_commands,      wait_commands,        cluster_commands,
     function_commands,     failover_commands,   migrate_commands,     eval_commands,
     script_commands,       fcall_commands,      acl_commands,         hot_key_commands,
-    undo_commands,
+    undo_commands,         sentinel_commands,
 };
 
 const size_t server_command_families_count =

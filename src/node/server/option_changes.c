@@ -275,6 +275,8 @@ void option_changes_register(struct server *server) {
         {"cluster-announce-standalone-tls-port", change_cluster},
         {"cluster-announce-sentinel-port", change_cluster},
         {"cluster-announce-sentinel-tls-port", change_cluster},
+        {"cluster-announce-sentinel-replica-port", change_cluster},
+        {"cluster-announce-sentinel-replica-tls-port", change_cluster},
         {"cluster-announce-hostname", change_cluster},
         {"cluster-announce-human-nodename", change_cluster},
         {"availability-zone", change_cluster},

@@ -9,6 +9,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
 #include "node/config/process.h"
 #include "node/moves/migrate/migrate.h"
@@ -158,6 +159,7 @@ struct server *server_new(struct config *config, struct options *options,
     server->options = options;
     server->config = config;
     server->title = title;
+    server->reply_face_role = face_answers_role;
     server->started_ms = clock_wall_ms();
     server->started_us = clock_monotonic_us();
     server_draw_id(server->run_id);
@@ -279,17 +281,17 @@ static bool listen_at(struct server *server, struct client_port port) {
     buffer_free(&bind);
     if (count < 0) {
         log_warning("Failed listening on port %lld (%s)", (long long)port.number,
-                    port.face != FACE_OWN ? port.option
-                    : port.is_tls         ? "tls"
-                                          : "tcp");
+                    port.gives.face != FACE_OWN ? port.option
+                    : port.is_tls               ? "tls"
+                                                : "tcp");
         return false;
     }
     for (int i = 0; options->socket_mark_id != 0 && i < count; i++) {
         mark_socket(fds[i], (uint32_t)options->socket_mark_id);
     }
     if (!port.is_tls) {
-        listeners_add_plain(server->node.workers[0], port.face, fds, (size_t)count);
-    } else if (!listeners_add_tls(server->node.workers[0], port.face, fds, (size_t)count)) {
+        listeners_add_plain(server->node.workers[0], port.gives, fds, (size_t)count);
+    } else if (!listeners_add_tls(server->node.workers[0], port.gives, fds, (size_t)count)) {
         log_warning("Cannot start a thread for TLS handshakes: %s", strerror(errno));
         return false;
     }

@@ -6,6 +6,7 @@
 #include "base/units.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/access/sentinel_face.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/gate.h"
@@ -198,6 +199,16 @@ static bool authorise_listener(struct worker *worker, struct connection *connect
     return refusal == LISTENER_MAY_RUN;
 }
 
+/* Whether a client of the Sentinel port may run the request. False: the reply says why not. */
+static bool authorise_at_sentinel(struct worker *worker, struct connection *connection,
+                                  const struct request *request) {
+    const char *refusal = sentinel_face_refusal(connection, request);
+    if (refusal != NULL) {
+        admission_reject(worker, connection, request->command, refusal);
+    }
+    return refusal == NULL && authorise_listener(worker, connection, request->command);
+}
+
 /* Everything that is known without looking at data. False: the reply says why not. */
 static bool authorise(struct worker *worker, struct connection *connection,
                       const struct request *request) {
@@ -216,6 +227,9 @@ static bool authorise(struct worker *worker, struct connection *connection,
     if (UNLIKELY((entry->command->flags & COMMAND_PROTECTED) != 0) &&
         !authorise_protected(worker, connection, entry)) {
         return false;
+    }
+    if (UNLIKELY(connection->face == FACE_SENTINEL)) {
+        return authorise_at_sentinel(worker, connection, request);
     }
     if (LIKELY(admission_has_plain_client(connection))) {
         return true;
@@ -725,6 +739,12 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     }
     if (UNLIKELY(!authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;
+    }
+    /* A Sentinel answers whatever the state of the data is. Only a busy script keeps it from
+     * that. */
+    if (UNLIKELY(connection->face == FACE_SENTINEL) &&
+        node_state(worker->node)->busy_error == NULL) {
+        return ADMISSION_GRANTED;
     }
     if (UNLIKELY(worker->node->cluster != NULL) && !request->is_for_node) {
         const enum admission admission = for_cluster(worker, connection, request);

@@ -44,6 +44,7 @@ struct cluster {
     atomic_uint_least64_t lease_number;
     atomic_uint_least64_t refuses_from_ms;
     struct slot_notices notices;
+    char *const *sentinel_password; /* the option sentinel-requirepass */
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
     uint32_t noted_databases;             /* likewise, of spread_databases */

@@ -2,6 +2,7 @@
 
 #include "base/units.h"
 #include "core/store/fields.h"
+#include "node/worker/access/sentinel_face.h"
 #include "node/worker/worker.h"
 
 static inline void know_key(const struct worker *worker, const struct span *args, uint32_t index,
@@ -26,8 +27,11 @@ static void know_script(const struct worker *worker, const struct span *args,
 __attribute__((always_inline)) static inline void
 know(const struct worker *worker, const struct connection *connection, struct request *request) {
     const struct span *args = connection->requests->spans + request->args_at;
-    const struct command_entry *found = command_table_resolve(
-        worker->node->commands, args, request->args_count, &request->container);
+    const struct command_table *table = worker->node->commands;
+    const struct command_entry *found =
+        UNLIKELY(connection->face == FACE_SENTINEL)
+            ? sentinel_face_resolve(table, args, request->args_count, &request->container)
+            : command_table_resolve(table, args, request->args_count, &request->container);
     request->is_known = true;
     request->command = found;
     if (UNLIKELY(found == NULL)) {

@@ -40,6 +40,8 @@ static const struct option rows[] = {
     FIXED_PORT("sentinel-tls-port", sentinel_port,
                "As sentinel-port, for clients that speak TLS; 0 is none. These clients are sent to "
                "cluster-standalone-tls-port."),
+    FIXED_PORT("sentinel-replica-tls-port", replica_port,
+               "As sentinel-replica-port, for clients that speak TLS; 0 is none."),
     STRING("tls-cert-file", server.cert_file, OPTION_NAMES_FILE,
            "The server's certificate in PEM form, followed by its intermediate certificates."),
     STRING("tls-key-file", server.key_file, OPTION_NAMES_FILE, "Private key of tls-cert-file."),

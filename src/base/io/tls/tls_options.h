@@ -19,9 +19,10 @@ struct tls_identity {
 };
 
 struct tls_options {
-    int64_t port; /* 0 is none, as for the next two */
+    int64_t port; /* 0 is none, as for the next three */
     int64_t standalone_port;
     int64_t sentinel_port;
+    int64_t replica_port;
     bool replication;
     bool cluster;
     struct tls_identity server;
@@ -47,7 +48,7 @@ extern const struct option_table tls_option_table;
 /* Whether the server uses TLS at all. Otherwise the other options are not checked, as in Redis. */
 static inline bool tls_options_are_on(const struct tls_options *options) {
     return options->port != 0 || options->standalone_port != 0 || options->sentinel_port != 0 ||
-           options->replication || options->cluster;
+           options->replica_port != 0 || options->replication || options->cluster;
 }
 
 static inline bool tls_options_have_authorities(const struct tls_options *options) {

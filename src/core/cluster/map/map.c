@@ -290,6 +290,8 @@ void map_ports_write(const struct map_ports *ports, struct buffer *out) {
     put_u16(out, ports->standalone_tls);
     put_u16(out, ports->sentinel);
     put_u16(out, ports->sentinel_tls);
+    put_u16(out, ports->replica);
+    put_u16(out, ports->replica_tls);
 }
 
 static void write_slots(const struct map *map, struct buffer *out) {
@@ -383,7 +385,8 @@ bool map_facts_read(struct span *bytes, struct map_facts *facts) {
 
 bool map_ports_read(struct span *bytes, struct map_ports *ports) {
     return take_u16(bytes, &ports->standalone) && take_u16(bytes, &ports->standalone_tls) &&
-           take_u16(bytes, &ports->sentinel) && take_u16(bytes, &ports->sentinel_tls);
+           take_u16(bytes, &ports->sentinel) && take_u16(bytes, &ports->sentinel_tls) &&
+           take_u16(bytes, &ports->replica) && take_u16(bytes, &ports->replica_tls);
 }
 
 static bool read_nodes(struct map *map, struct span *bytes) {

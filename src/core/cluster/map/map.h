@@ -74,11 +74,14 @@ struct map_ports {
     uint16_t standalone_tls;
     uint16_t sentinel;
     uint16_t sentinel_tls;
+    uint16_t replica; /* sentinel-replica-port */
+    uint16_t replica_tls;
 };
 
 /* Whether the node has at least one of the further ports. */
 static inline bool map_ports_any(const struct map_ports *ports) {
-    return (ports->standalone | ports->standalone_tls | ports->sentinel | ports->sentinel_tls) != 0;
+    return (ports->standalone | ports->standalone_tls | ports->sentinel | ports->sentinel_tls |
+            ports->replica | ports->replica_tls) != 0;
 }
 
 struct map_node {
@@ -239,7 +242,7 @@ void map_facts_write(const struct map_facts *facts, struct buffer *out);
 /* Takes them from the front. False: they are none. */
 bool map_facts_read(struct span *bytes, struct map_facts *facts);
 
-/* Ports: the four numbers in the order of struct map_ports, 2 bytes each. */
+/* Ports: the six numbers in the order of struct map_ports, 2 bytes each. */
 void map_ports_write(const struct map_ports *ports, struct buffer *out);
 /* Takes the ports from the front of the bytes. Returns false if the bytes are too few. */
 bool map_ports_read(struct span *bytes, struct map_ports *ports);

@@ -15,7 +15,7 @@
  *   slots  2048  a bit each: slot_set.h
  *   move   ...   id 20, time 8, attempt 8, source's epoch 8, target's epoch 8, bytes 8, hold 8,
  *                rate 8, error (length 1 before it): struct map_move_change
- *   ports  8     map_ports_write()
+ *   ports  12    map_ports_write()
  *
  *   KIND  NAME          FIELDS
  *   1     node_add      node, peer (its new shard's id), facts

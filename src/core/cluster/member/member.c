@@ -177,6 +177,7 @@ void member_settle(struct member *member) {
         map_settle(member);
         is_moving |= member_role_settle(member);
         is_moving |= member_sync_settle(member);
+        is_moving |= member_step_down_settle(member);
         is_moving |= member_handover_settle(member);
         is_moving |= member_yield_settle(member) && member_role_settle(member);
         if (member->state.map != NULL) {
@@ -422,6 +423,10 @@ static void own_received(struct member *member, struct member_node *node,
     case MEMBER_MAKE_WAY:
     case MEMBER_MAKE_WAY_ANSWER:
         member_make_way_received(member, node, message);
+        break;
+    case MEMBER_STEP_DOWN:
+    case MEMBER_STEP_DOWN_ANSWER:
+        member_step_down_received(member, &node->id, message);
         break;
     case MEMBER_CENSUS:
         member_census_received(member, message);

@@ -295,6 +295,9 @@ enum member_failover {
 /* CLUSTER FAILOVER, on a replica. Answered once it is the primary; or why it is not. */
 void member_fail_over(struct member *member, uint64_t ticket, enum member_failover how,
                       uint64_t now_ms);
+/* SENTINEL FAILOVER, on any node: asks the primary that owns the slot to hand over to its best
+ * replica. Answered once this node's map has another primary, or with the reason why not. */
+void member_step_down(struct member *member, uint64_t ticket, uint16_t slot, uint64_t now_ms);
 /* Before this node stops: its shard goes to a replica, its leadership to another voter, and most of
  * the voters stay. A primary first waits for a replica that is on its way into the in-sync set.
  * Answered when that is done, or cannot be, at the latest after so long. */

@@ -116,9 +116,11 @@ static void put_content(struct buffer *out, const struct member_message *message
         put_adopt(out, message);
         break;
     case MEMBER_MAKE_WAY:
+    case MEMBER_STEP_DOWN:
         fields_put_u64(out, message->make_way.epoch);
         break;
     case MEMBER_MAKE_WAY_ANSWER:
+    case MEMBER_STEP_DOWN_ANSWER:
         fields_put_u64(out, message->make_way.epoch);
         fields_put_text(out, message->make_way.error);
         break;
@@ -270,10 +272,12 @@ static void take_content(struct fields *fields, unsigned version, struct member_
         take_adopt(fields, message);
         break;
     case MEMBER_MAKE_WAY:
+    case MEMBER_STEP_DOWN:
         message->make_way.epoch = fields_take_u64(fields);
         message->make_way.error[0] = '\0';
         break;
     case MEMBER_MAKE_WAY_ANSWER:
+    case MEMBER_STEP_DOWN_ANSWER:
         message->make_way.epoch = fields_take_u64(fields);
         fields_take_text(fields, message->make_way.error, sizeof(message->make_way.error));
         break;
@@ -309,7 +313,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_RELAYED);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_STEP_DOWN_ANSWER);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {

@@ -38,8 +38,12 @@
  *                        the source only reacts to a probe of the target)
  *   23    probe answer   the probe's path backwards, the probe's time 8, 0
  *   24    relayed        path, kind of a frame 1 (bus_link.h), its body (length 4 before it)
+ *   25    step down      epoch 8 of the receiver's shard: the receiver is to hand over
+ *   26    step down      shard's epoch 8, error
+ *         answer
  *
- * Kinds from 22 on go only to nodes that know FEATURES_LINKS.
+ * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
+ * those from 25 on.
  *
  * The flags of a pulse, and of a place in a census, tell whether the node's disk is full, nearly
  * full or fails, and those of a pulse which nodes are about to stop. Version 0.1.0 has no such
@@ -80,6 +84,8 @@ enum member_message_kind {
     MEMBER_PROBE = 22,
     MEMBER_PROBE_ANSWER = 23,
     MEMBER_RELAYED = 24,
+    MEMBER_STEP_DOWN = 25,
+    MEMBER_STEP_DOWN_ANSWER = 26,
 };
 
 struct member_hello {
@@ -173,7 +179,7 @@ struct member_message {
         struct member_absorbed welcome;
         char error[MEMBER_ERROR_MAX + 1]; /* MEET_REFUSED */
         struct member_adopt adopt;
-        struct member_make_way make_way;
+        struct member_make_way make_way; /* also of STEP_DOWN and its answer */
         struct member_addresses addresses;
         struct member_relay relay;
         uint64_t map_index; /* STRANGER */

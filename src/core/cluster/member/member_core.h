@@ -137,6 +137,14 @@ struct member_wish {
     bool is_done; /* what was to be done for it has been */
 };
 
+/* member_step_down.c: this node waits for a primary to hand over. */
+struct member_step_down {
+    struct member_wish wish;
+    struct raft_id primary;
+    uint64_t epoch;    /* of the primary's shard */
+    uint64_t asked_ms; /* when the primary was asked last; 0: not yet */
+};
+
 /* member_yield.c */
 struct member_yield {
     uint64_t lacks_ms; /* this primary has too few replication links since then; 0: it has enough */
@@ -255,6 +263,8 @@ struct member {
     uint64_t make_way_ms;    /* it was asked last */
     struct member_wish hand; /* this primary makes way */
     struct raft_id hand_to;
+    struct raft_id hand_asker; /* the node that runs SENTINEL FAILOVER, or none */
+    struct member_step_down step_down;
     uint64_t hand_linked_ms;   /* its replication link was last seen to work, or the wish began */
     uint64_t trouble_since_ms; /* the disk of this primary takes no writes; 0: it does */
     uint64_t relief_ms;        /* not before then does it hand over by itself again */
@@ -445,6 +455,18 @@ void member_failover_lead(struct member *member);
 void member_make_way_received(struct member *member, struct member_node *node,
                               const struct member_message *message);
 bool member_handover_settle(struct member *member);
+/* Begins a hand-over to the best replica, for the asker. Returns false if no replica is fit. */
+bool member_hand_to_best(struct member *member, const struct raft_id *asker);
+
+/* ---- member_step_down.c ---- */
+
+/* Takes a MEMBER_STEP_DOWN, or its answer. */
+void member_step_down_received(struct member *member, const struct raft_id *source,
+                               const struct member_message *message);
+/* Tells the asker, which may be this node, why this primary does not hand over. */
+void member_step_down_refuse(struct member *member, const struct raft_id *asker, const char *error);
+/* Asks the primary again, or answers the wish. Returns true if something has changed. */
+bool member_step_down_settle(struct member *member);
 
 /* ---- member_voters.c ---- */
 

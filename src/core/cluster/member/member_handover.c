@@ -35,10 +35,12 @@ static uint16_t place_of(const struct member *member, const struct raft_id *id) 
     return map_of(member) == NULL ? (uint16_t)MAP_NOBODY : map_find(map_of(member), id->bytes);
 }
 
+/* Begins a hand-over to the replica. This primary's writes wait from now on. */
 static void hand_begin(struct member *member, const struct raft_id *to) {
     member->hand = (struct member_wish){.is_active = true,
                                         .deadline_ms = member->now_ms + member_wish_ms(member)};
     member->hand_to = *to;
+    member->hand_asker = RAFT_ID_NONE;
     member->hand_linked_ms = member->now_ms;
 }
 
@@ -50,9 +52,13 @@ static void make_way_answer(struct member *member, const struct raft_id *to, uin
     member_send(member, to, &answer);
 }
 
+/* Gives the hand-over up, and tells the nodes that wait for it why. */
 static void hand_end(struct member *member, const char *error) {
     member->hand.is_active = false;
     make_way_answer(member, &member->hand_to, member->epoch, error);
+    if (!raft_id_is_none(&member->hand_asker)) {
+        member_step_down_refuse(member, &member->hand_asker, error);
+    }
 }
 
 static void hand_done(struct member *member, uint64_t ticket, const char *error) {
@@ -277,6 +283,20 @@ static const struct member_node *successor(struct member *member, bool must_be_t
         }
     }
     return best != NULL && must_be_trusted && !is_trusted(member, best) ? NULL : best;
+}
+
+bool member_hand_to_best(struct member *member, const struct raft_id *asker) {
+    const struct member_node *to = successor(member, false);
+    if (to == NULL || member_disk_of(to) != MEMBER_DISK_WRITES) {
+        return false;
+    }
+    char asker_text[MAP_ID_TEXT_BYTES];
+    char to_text[MAP_ID_TEXT_BYTES];
+    member_say(member, MEMBER_NOTICE, "SENTINEL FAILOVER at node %s: replica %s takes over.",
+               map_id_format(asker_text, asker->bytes), map_id_format(to_text, to->id.bytes));
+    hand_begin(member, &to->id);
+    member->hand_asker = *asker;
+    return true;
 }
 
 /* ---- a disk that takes no writes ----

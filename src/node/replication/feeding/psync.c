@@ -4,10 +4,26 @@
 #include "node/config/parts.h"
 #include "node/replication/feeding/redis_links.h"
 #include "node/replication/following/replica.h"
+#include "node/replication/replicator.h"
+#include "node/worker/cluster.h"
+
+bool psync_check_all_keys(struct session *session) {
+    const struct cluster *cluster = session_node(session)->cluster;
+    if (!connection_sees_one_server(session->connection) ||
+        cluster->map->shards[cluster->map->nodes[cluster->myself].shard].slots == SLOTS) {
+        return true;
+    }
+    reply_error(session->reply, "ERR This port belongs to a cluster, and this node has only a part "
+                                "of the keys. Copy each shard at the main port of its primary");
+    return false;
+}
 
 /* False: the reply says why there is no link. */
 static bool may_begin(struct session *session) {
     struct node *node = session_node(session);
+    if (!psync_check_all_keys(session)) {
+        return false;
+    }
     if (node_has_flag(node, NODE_IS_LOADING)) {
         reply_error(session->reply, "LOADING Redis is loading the dataset in memory");
         return false;

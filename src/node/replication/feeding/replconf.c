@@ -144,7 +144,7 @@ static uint32_t choose_version(struct session *session) {
 /* REPLCONF tarn-link VERSIONS NONCE [FAILOVER HISTORY]: from the answer on this is a link. */
 static void begin_link(struct session *session) {
     struct server *server = session_server(session);
-    uint32_t version = choose_version(session);
+    uint32_t version = psync_check_all_keys(session) ? choose_version(session) : 0;
     if (version == 0) {
         return;
     }

@@ -75,7 +75,13 @@ static void become_replica(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* REPLICAOF and SLAVEOF. */
 static void replicaof_command(struct session *session) {
+    if (connection_sees_one_server(session->connection)) {
+        reply_error(session->reply, "ERR REPLICAOF not allowed at this port: it belongs to a "
+                                    "cluster, which chooses its primaries by itself.");
+        return;
+    }
     if (session_node(session)->cluster != NULL) {
         reply_error(session->reply, "ERR REPLICAOF not allowed in cluster mode.");
         return;
@@ -133,9 +139,12 @@ static void reply_as_primary(struct reply *reply, struct server *server) {
     memory_free(links);
 }
 
+/* ROLE. Only a node of a cluster has other faces than its own. */
 static void role_command(struct session *session) {
     struct server *server = session_server(session);
-    if (node_is_led(session_node(session))) {
+    if (session->connection->face != FACE_OWN) {
+        server->reply_face_role(session);
+    } else if (node_is_led(session_node(session))) {
         reply_as_replica(session->reply, server->replica);
     } else {
         reply_as_primary(session->reply, server);

@@ -297,7 +297,9 @@ static void reply_category(struct session *session, struct span name) {
     size_t count = 0;
     for (size_t i = 0; i < command_table_count(table); i++) {
         const struct command_entry *entry = command_table_at(table, i);
-        if ((categories_of(entry->command) & category) != 0) {
+        const struct command *top = entry->parent != NULL ? entry->parent->command : entry->command;
+        if ((categories_of(entry->command) & category) != 0 &&
+            (top->rules & RULE_SENTINEL_ONLY) == 0) {
             reply_bulk_string(session->reply, entry->full_name);
             count++;
         }

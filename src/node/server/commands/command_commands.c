@@ -5,6 +5,7 @@
 #include "core/access/categories.h"
 #include "node/server/commands/command_info.h"
 #include "node/server/commands/server_commands.h"
+#include "node/worker/access/sentinel_face.h"
 
 #define KEYS_SHOWN_MAX 65536
 
@@ -20,24 +21,40 @@ const struct command_entry *command_named(const struct command_table *table, str
                                                         span_of(bar + 1, name.length - length - 1));
 }
 
-bool command_is_shown(const struct command_entry *slot) {
-    return slot->parent == NULL && !slot->is_off;
+/* Whether the command or subcommand can be called at the session's port. */
+static bool is_offered(const struct session *session, const struct command_entry *slot) {
+    return session->connection->face == FACE_SENTINEL ? sentinel_face_has(slot) : !slot->is_off;
 }
 
-size_t command_top_count(const struct command_table *table) {
+const struct command_entry *command_shown_named(const struct session *session, struct span name) {
+    const struct command_table *table = session_node(session)->commands;
+    if (session->connection->face != FACE_SENTINEL) {
+        return command_named(table, name);
+    }
+    const struct command_entry *slot = command_table_named(table, name);
+    return slot != NULL && sentinel_face_has(slot) ? slot : NULL;
+}
+
+bool command_is_shown(const struct session *session, const struct command_entry *slot) {
+    return slot->parent == NULL && is_offered(session, slot);
+}
+
+/* Returns how many commands are shown at the session's port. */
+static size_t command_top_count(const struct session *session) {
+    const struct command_table *table = session_node(session)->commands;
     size_t count = 0;
     for (size_t i = 0; i < command_table_count(table); i++) {
-        count += command_is_shown(command_table_at(table, i)) ? 1 : 0;
+        count += command_is_shown(session, command_table_at(table, i)) ? 1 : 0;
     }
     return count;
 }
 
 static void reply_all(struct session *session) {
     const struct command_table *table = session_node(session)->commands;
-    reply_array(session->reply, command_top_count(table));
+    reply_array(session->reply, command_top_count(session));
     for (size_t i = 0; i < command_table_count(table); i++) {
         const struct command_entry *slot = command_table_at(table, i);
-        if (command_is_shown(slot)) {
+        if (command_is_shown(session, slot)) {
             command_reply_info(session, slot);
         }
     }
@@ -54,8 +71,7 @@ static void info_command(struct session *session) {
     }
     reply_array(session->reply, session->args_count - 2);
     for (uint32_t i = 2; i < session->args_count && !reply_is_full(session->reply); i++) {
-        const struct command_entry *slot =
-            command_named(session_node(session)->commands, session->args[i]);
+        const struct command_entry *slot = command_shown_named(session, session->args[i]);
         if (slot == NULL) {
             reply_null(session->reply);
         } else {
@@ -65,7 +81,7 @@ static void info_command(struct session *session) {
 }
 
 static void count_command(struct session *session) {
-    reply_integer(session->reply, (int64_t)command_top_count(session_node(session)->commands));
+    reply_integer(session->reply, (int64_t)command_top_count(session));
 }
 
 /* ---- COMMAND LIST ---- */
@@ -114,7 +130,7 @@ static void list_command(struct session *session) {
     size_t found = 0;
     for (size_t i = 0; i < command_table_count(table); i++) {
         const struct command_entry *slot = command_table_at(table, i);
-        if (!slot->is_off && passes(slot, filter, argument)) {
+        if (is_offered(session, slot) && passes(slot, filter, argument)) {
             reply_bulk_string(session->reply, slot->full_name);
             found++;
         }

@@ -158,13 +158,13 @@ void command_docs(struct session *session) {
     size_t count = 0;
     for (size_t i = 0; session->args_count == 2 && i < command_table_count(table); i++) {
         const struct command_entry *slot = command_table_at(table, i);
-        if (command_is_shown(slot)) {
+        if (command_is_shown(session, slot)) {
             reply_docs(session, slot);
             count++;
         }
     }
     for (uint32_t i = 2; i < session->args_count && !reply_is_full(session->reply); i++) {
-        const struct command_entry *slot = command_named(table, session->args[i]);
+        const struct command_entry *slot = command_shown_named(session, session->args[i]);
         if (slot != NULL) {
             reply_docs(session, slot);
             count++;

@@ -21,9 +21,9 @@ void command_docs(struct session *session);
 
 /* The row of "get" or "config|get", or NULL. */
 const struct command_entry *command_named(const struct command_table *table, struct span name);
-/* It is no subcommand, and can be called. */
-bool command_is_shown(const struct command_entry *slot);
-/* Rows that are shown. */
-size_t command_top_count(const struct command_table *table);
+/* The same, of the commands that the session's port has. */
+const struct command_entry *command_shown_named(const struct session *session, struct span name);
+/* Whether the entry is no subcommand, and can be called at the session's port. */
+bool command_is_shown(const struct session *session, const struct command_entry *slot);
 
 #endif

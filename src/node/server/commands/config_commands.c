@@ -1,6 +1,7 @@
 /* CONFIG: the configuration at run time. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/config/client_ports.h"
 #include "node/scripts/scripts.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
@@ -15,19 +16,47 @@ static bool is_local(const struct session *session) {
 }
 
 struct listing {
-    struct reply *reply;
+    const struct session *session;
     size_t count;
 };
 
+/* Whether the option is one of the two that tell a client its own port. */
+static bool is_port_option(struct span name) {
+    return span_is(name, "port") || span_is(name, "tls-port");
+}
+
+/* Writes an option's value as a standalone server at the client's port would have it. */
+static void reply_as_one_server(const struct session *session, struct span name,
+                                struct span value) {
+    const struct options *options = session_server(session)->options;
+    if (is_port_option(name)) {
+        const struct client_port own = client_port_of(options, session->connection);
+        reply_bulk_integer(session->reply,
+                           client_port_beside(options, own, span_is(name, "tls-port")).number);
+    } else if (span_is(name, "cluster-enabled")) {
+        reply_bulk_string(session->reply, "no");
+    } else if (span_is(name, "replicaof") || span_is(name, "slaveof")) {
+        reply_bulk_string(session->reply, "");
+    } else {
+        reply_bulk(session->reply, value);
+    }
+}
+
+/* Adds an option to the reply of CONFIG GET. */
 static void option_found(void *context, struct span name, struct span value) {
     struct listing *listing = context;
-    reply_bulk(listing->reply, name);
-    reply_bulk(listing->reply, value);
+    const struct session *session = listing->session;
+    reply_bulk(session->reply, name);
+    if (connection_sees_one_server(session->connection)) {
+        reply_as_one_server(session, name, value);
+    } else {
+        reply_bulk(session->reply, value);
+    }
     listing->count++;
 }
 
 static void get_command(struct session *session) {
-    struct listing listing = {.reply = session->reply};
+    struct listing listing = {.session = session};
     struct reply_mark mark = reply_mark_here(session->reply);
     config_get(session_server(session)->config, session->args + 2, session->args_count - 2,
                option_found, &listing);
@@ -43,12 +72,31 @@ static void redact_secrets(struct session *session) {
     }
 }
 
+/* At a standalone port, CONFIG GET port shows that port, but CONFIG SET would change the cluster's.
+ * Returns true if the request is such a CONFIG SET, and the reply has the error. */
+static bool refuse_port_change(struct session *session) {
+    for (uint32_t i = 2; i < session->args_count; i += 2) {
+        if (connection_sees_one_server(session->connection) && is_port_option(session->args[i])) {
+            reply_error_format(session->reply,
+                               "ERR CONFIG SET failed (possibly related to argument '%.*s') - "
+                               "can't be set at a standalone port",
+                               (int)session->args[i].length, session->args[i].bytes);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* CONFIG SET name value [name value ...]. */
 static void set_command(struct session *session) {
     if (session->args_count % 2 != 0) {
         session_reply_syntax_error(session);
         return;
     }
     redact_secrets(session);
+    if (refuse_port_change(session)) {
+        return;
+    }
     struct buffer error = BUFFER_EMPTY;
     ASSERT(node_is_stopped(session_node(session)));
     if (config_set(session_server(session)->config, session->args + 2,

@@ -4,6 +4,7 @@
  */
 #include "node/server/info/info.h"
 
+#include "node/cluster/face_answers.h"
 #include "node/replication/replication_info.h"
 
 enum section_use {
@@ -103,7 +104,10 @@ static void append_sections(struct buffer *info, const struct session *session) 
     tally_take(&tally, server, parts);
     for (size_t i = 0; i < count; i++) {
         buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n", wanted[i]->title);
-        append_section(info, wanted[i], server, &tally);
+        if (!connection_sees_one_server(session->connection) ||
+            !info_append_as_one_server(info, wanted[i]->name, session, &tally)) {
+            append_section(info, wanted[i], server, &tally);
+        }
         if (wanted[i]->append == info_hot_keys) {
             info_append_hot_keys(info, session);
         }
@@ -111,9 +115,32 @@ static void append_sections(struct buffer *info, const struct session *session) 
     tally_free(&tally);
 }
 
+/* The same at the Sentinel port, which has two sections. */
+static void append_sentinel_sections(struct buffer *info, const struct session *session) {
+    static const struct {
+        struct section section;
+        void (*append)(const struct session *session, struct buffer *info);
+    } own[] = {
+        {{.name = "server", .title = "Server", .uses = DEFAULT}, info_append_sentinel_server},
+        {{.name = "sentinel", .title = "Sentinel", .uses = DEFAULT}, face_answers_sentinel},
+    };
+    for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
+        if (is_wanted(&own[i].section, session->args + 1, session->args_count - 1)) {
+            buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n",
+                          own[i].section.title);
+            own[i].append(session, info);
+        }
+    }
+}
+
+/* INFO [section ...]. */
 static void info_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
-    append_sections(&text, session);
+    if (session->connection->face == FACE_SENTINEL) {
+        append_sentinel_sections(&text, session);
+    } else {
+        append_sections(&text, session);
+    }
     reply_verbatim(session->reply, "txt", buffer_span(&text));
     buffer_free(&text);
 }

@@ -5,13 +5,30 @@
 #define TARN_SERVER_INFO_H
 
 #include "base/protocol/info_fields.h"
+#include "node/config/client_ports.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/tally.h"
 
 /* Appends the sections of a survey, without their titles. On any worker. */
 void info_append_surveyed(struct buffer *info, struct server *server, const struct tally *tally);
 
+/* What the section "Server" says differently from port to port. */
+struct info_identity {
+    const char *mode;
+    int64_t port;
+};
+
+/* info_faces.c */
+/* Appends the fields of the named section for a client that sees one server. Returns false, and
+ * appends nothing, if that client gets the section as every other client does. */
+bool info_append_as_one_server(struct buffer *info, const char *section,
+                               const struct session *session, const struct tally *tally);
+/* Appends the short section "Server" of the Sentinel port, whose clients may not have logged in. */
+void info_append_sentinel_server(const struct session *session, struct buffer *info);
 /* info_sections.c */
+/* Appends the section "Server" without its listeners. */
+void info_server_as(struct buffer *info, struct server *server, const struct tally *tally,
+                    const struct info_identity *identity);
 void info_server(struct buffer *info, struct server *server, const struct tally *tally);
 void info_clients(struct buffer *info, struct server *server, const struct tally *tally);
 void info_memory(struct buffer *info, struct server *server, const struct tally *tally);
@@ -35,6 +52,9 @@ void info_workers(struct buffer *info, struct server *server);
 void info_keyspace(struct buffer *info, struct server *server, const struct tally *tally);
 /* A worker's line of that section. On its thread, or under a stop. */
 void info_append_worker(struct buffer *text, const struct worker *worker);
+/* Appends the line of one TCP port, as the listener with that number. */
+void info_append_listener(struct buffer *info, const struct server *server, struct client_port port,
+                          uint32_t number);
 /* The addresses at which the server listens. */
 void info_append_listeners(struct buffer *info, const struct server *server);
 

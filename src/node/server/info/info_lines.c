@@ -10,6 +10,12 @@ static void append_addresses(struct buffer *text, const struct option_list *bind
     buffer_format(text, ",port=%lld\r\n", (long long)port);
 }
 
+void info_append_listener(struct buffer *info, const struct server *server, struct client_port port,
+                          uint32_t number) {
+    buffer_format(info, "listener%u:name=%s", number, port.is_tls ? "tls" : "tcp");
+    append_addresses(info, &server->options->server.bind, port.number);
+}
+
 void info_append_listeners(struct buffer *text, const struct server *server) {
     const struct server_options *options = &server->options->server;
     uint32_t number = 0;
@@ -21,8 +27,15 @@ void info_append_listeners(struct buffer *text, const struct server *server) {
         buffer_format(text, "listener%u:name=unix,bind=%s\r\n", number++, options->unixsocket);
     }
     if (server->options->tls.port != 0) {
-        buffer_format(text, "listener%u:name=tls", number);
+        buffer_format(text, "listener%u:name=tls", number++);
         append_addresses(text, &options->bind, server->options->tls.port);
+    }
+    for (size_t i = 0; i < CLIENT_PORTS_COUNT; i++) {
+        const struct client_port port = client_port_at(server->options, i);
+        if (port.gives.face != FACE_OWN && port.number != 0) {
+            buffer_format(text, "listener%u:name=%s", number++, port.option);
+            append_addresses(text, &options->bind, port.number);
+        }
     }
 }
 

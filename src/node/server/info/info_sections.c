@@ -31,7 +31,8 @@ static const char *supervised_name(const struct server_options *options) {
     return getenv("NOTIFY_SOCKET") != NULL ? "systemd" : "upstart";
 }
 
-void info_server(struct buffer *info, struct server *server, const struct tally *tally) {
+void info_server_as(struct buffer *info, struct server *server, const struct tally *tally,
+                    const struct info_identity *identity) {
     const int64_t uptime_s = (clock_monotonic_us() - server->started_us) / US_PER_SECOND;
     struct utsname name;
     char os[256] = "";
@@ -43,7 +44,7 @@ void info_server(struct buffer *info, struct server *server, const struct tally 
     info_text(info, "redis_git_sha1", "00000000");
     info_text(info, "redis_git_dirty", "0");
     info_text(info, "redis_build_id", "0");
-    info_text(info, "redis_mode", server->seat == NULL ? "standalone" : "cluster");
+    info_text(info, "redis_mode", identity->mode);
     info_text(info, "os", os);
     info_text(info, "arch_bits", "64");
     info_text(info, "monotonic_clock", "POSIX clock_gettime");
@@ -53,7 +54,7 @@ void info_server(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "process_id", (uint64_t)getpid());
     info_text(info, "process_supervised", supervised_name(&server->options->server));
     info_text(info, "run_id", server->run_id);
-    info_unsigned(info, "tcp_port", (uint64_t)options_main_port(server->options));
+    info_signed(info, "tcp_port", identity->port);
     info_signed(info, "server_time_usec", clock_wall_us());
     info_signed(info, "uptime_in_seconds", uptime_s);
     info_signed(info, "uptime_in_days", uptime_s / SECONDS_PER_DAY);
@@ -69,6 +70,14 @@ void info_server(struct buffer *info, struct server *server, const struct tally 
         info_signed(info, "shutdown_in_milliseconds", left_us < 0 ? 0 : left_us / US_PER_MS);
     }
     info_unsigned(info, "workers", server->node.worker_count);
+}
+
+void info_server(struct buffer *info, struct server *server, const struct tally *tally) {
+    const struct info_identity identity = {
+        .mode = server->seat == NULL ? "standalone" : "cluster",
+        .port = options_main_port(server->options),
+    };
+    info_server_as(info, server, tally, &identity);
     info_append_listeners(info, server);
 }
 

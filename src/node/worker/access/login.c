@@ -1,6 +1,7 @@
 #include "node/worker/access/login.h"
 
 #include "base/memory.h"
+#include "node/worker/access/sentinel_face.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
 
@@ -14,6 +15,7 @@ static void set_user(struct connection *connection, const struct user *user) {
 void login_reset(struct connection *connection) {
     const struct users *users = &node_state(connection->home->node)->users;
     set_user(connection, users->default_user);
+    connection->has_sentinel_password = false;
     connection->flags &= ~(unsigned)CONNECTION_AUTHENTICATED;
     connection->flags |= users_need_login(users) ? 0 : CONNECTION_AUTHENTICATED;
 }
@@ -35,7 +37,10 @@ bool login_by_name(struct connection *connection, struct span name) {
 bool login_with_password(struct session *session, struct span name, struct span password) {
     const struct user *user =
         users_authenticate(&node_state(session_node(session))->users, name, password);
-    if (user == NULL) {
+    if (sentinel_face_log_in(session->connection, name, password) && user == NULL) {
+        return true;
+    }
+    if (user == NULL || !sentinel_face_takes(session->connection, user)) {
         denial_log_add(session->worker, session->connection,
                        &(struct denial_note){
                            .reason = DENIED_LOGIN, .object = session->args[0], .user = name});
@@ -53,12 +58,14 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
     return !permit_subscription(user, name, kind == PUBSUB_PATTERN);
 }
 
+/* Closes the connection if its user is gone, or may no longer use one of its channels. */
 static void review_connection(const struct users *users, struct connection *connection,
                               bool is_running) {
     const struct user *user = connection->user;
     bool is_gone = user != &user_superuser && users_find(users, span_of_string(user->name)) != user;
     set_user(connection, is_gone ? &user_deleted : user);
-    if (!is_gone && (user->is_unrestricted || !pubsub_any(connection, is_channel_denied, user))) {
+    const bool has_all_channels = user->is_unrestricted || connection->face == FACE_SENTINEL;
+    if (!is_gone && (has_all_channels || !pubsub_any(connection, is_channel_denied, user))) {
         return;
     }
     if (is_running) {

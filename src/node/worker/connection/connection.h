@@ -246,9 +246,11 @@ struct connection {
     char *name;         /* CLIENT SETNAME, or NULL */
     char *library_name; /* CLIENT SETINFO, or NULL */
     char *library_version;
-    bool asks_for_databases; /* CLIENT CAPA databases */
-    bool follows_redirects;  /* CLIENT CAPA redirect: redirection.h */
-    bool is_in_maintenance;  /* it was told of a begin, and not yet of the end: maintenance.h */
+    bool asks_for_databases;    /* CLIENT CAPA databases */
+    bool follows_redirects;     /* CLIENT CAPA redirect: redirection.h */
+    bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
+    bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */
+    bool is_in_maintenance;     /* it was told of a begin, and not yet of the end: maintenance.h */
     enum maintenance_wish maintenance;
     int64_t created_ms; /* steady_ms of the worker, as the next one */
     int64_t last_active_ms;

@@ -2,6 +2,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/worker/access/login.h"
+#include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -340,10 +341,12 @@ void connection_limit_reply(struct connection *connection) {
     connection->reply.bytes_max = most == 0 ? 0 : (size_t)most + OUTPUT_PIECE_BYTES_MIN;
 }
 
-/* Who has yet to log in hears errors only, and may not make the server keep many of them. */
+/* Whether a client that has not logged in has too much output. Such a client gets only errors, or
+ * the answers of the Sentinel port. */
 static bool is_stranger_with_much(const struct connection *connection) {
-    return login_is_missing(connection) &&
-           connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES;
+    const size_t bytes_max = connection->face == FACE_SENTINEL ? SENTINEL_OUTPUT_BYTES_MAX
+                                                               : CONNECTION_OUTPUT_CHECK_BYTES;
+    return login_is_missing(connection) && connection_output_bytes(connection) >= bytes_max;
 }
 
 void connection_check_output_limit(struct connection *connection) {

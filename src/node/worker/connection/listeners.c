@@ -10,15 +10,23 @@ struct adoption {
     struct post post;
     struct transport transport;
     bool is_unix;
-    enum client_face face;
+    struct listener_face face;
     struct worker *target;
     const char *refusal; /* what a TLS client is told after its handshake; NULL: it is let in */
 };
 
+static const struct listener_face own_face = {.face = FACE_OWN};
+
+/* Gives a new connection the face of its port. */
+static void give_face(struct connection *connection, struct listener_face face) {
+    connection->face = face.face;
+    connection->poses_as_replica = face.poses_as_replica;
+}
+
 /* Makes the connection of a new client, on the thread of its home. */
 static void adopt(struct worker *worker, struct post *post) {
     struct adoption *adoption = (struct adoption *)post;
-    worker_adopt(worker, &adoption->transport, adoption->is_unix)->face = adoption->face;
+    give_face(worker_adopt(worker, &adoption->transport, adoption->is_unix), adoption->face);
     memory_free(adoption);
 }
 
@@ -84,7 +92,7 @@ static void welcome(const struct listener *listener, int fd) {
     struct worker *target = admit(listeners);
     /* While a script runs long, its thread is that of all workers. */
     if (target == listeners->worker || node_state(node)->busy_error != NULL) {
-        worker_adopt(target, &transport, is_unix)->face = listener->face;
+        give_face(worker_adopt(target, &transport, is_unix), listener->face);
         return;
     }
     struct adoption *adoption = memory_alloc(sizeof(*adoption));
@@ -174,7 +182,7 @@ static void acceptable(void *context, unsigned events) {
 }
 
 /* Begins to accept at the socket. */
-static void add(enum listener_kind kind, enum client_face face, struct listeners *listeners,
+static void add(enum listener_kind kind, struct listener_face face, struct listeners *listeners,
                 int fd) {
     ASSERT(listeners->count < LISTENERS_MAX);
     struct listener *listener = &listeners->items[listeners->count++];
@@ -192,14 +200,14 @@ void worker_listen(struct worker *worker, const int *fds, size_t count, int unix
         worker->listeners->worker = worker;
     }
     for (size_t i = 0; i < count; i++) {
-        add(LISTENER_TCP, FACE_OWN, worker->listeners, fds[i]);
+        add(LISTENER_TCP, own_face, worker->listeners, fds[i]);
     }
     if (unix_fd >= 0) {
-        add(LISTENER_UNIX, FACE_OWN, worker->listeners, unix_fd);
+        add(LISTENER_UNIX, own_face, worker->listeners, unix_fd);
     }
 }
 
-void listeners_add_plain(struct worker *worker, enum client_face face, const int *fds,
+void listeners_add_plain(struct worker *worker, struct listener_face face, const int *fds,
                          size_t count) {
     worker_listen(worker, NULL, 0, -1);
     for (size_t i = 0; i < count; i++) {
@@ -207,7 +215,8 @@ void listeners_add_plain(struct worker *worker, enum client_face face, const int
     }
 }
 
-bool listeners_add_tls(struct worker *worker, enum client_face face, const int *fds, size_t count) {
+bool listeners_add_tls(struct worker *worker, struct listener_face face, const int *fds,
+                       size_t count) {
     worker_listen(worker, NULL, 0, -1);
     struct listeners *listeners = worker->listeners;
     if (listeners->handshakes == NULL) {
@@ -248,7 +257,7 @@ void worker_listen_stop_tcp(struct worker *worker) {
     listeners->count = 0;
     listeners->is_paused = false;
     for (uint32_t i = 0; i < unix_count; i++) {
-        add(LISTENER_UNIX, FACE_OWN, listeners, unix_fds[i]);
+        add(LISTENER_UNIX, own_face, listeners, unix_fds[i]);
     }
 }
 

@@ -9,8 +9,8 @@
 #include "base/io/network.h"
 #include "node/worker/worker.h"
 
-/* Each address with a plain and a TLS port for each of three faces, and the unix socket. */
-#define LISTENERS_MAX (6 * NETWORK_LISTENERS_MAX + 1)
+/* Each address with a plain and a TLS port for each of four uses, and the unix socket. */
+#define LISTENERS_MAX (8 * NETWORK_LISTENERS_MAX + 1)
 #define LISTENERS_HANDSHAKE_MS 30000
 /* A TLS client that is refused hears why only while there are fewer handshakes than this, since it
  * takes a descriptor beyond those of maxclients. */
@@ -18,12 +18,18 @@
 
 enum listener_kind { LISTENER_TCP, LISTENER_TLS, LISTENER_UNIX };
 
+/* What the clients of a port get in the connection's fields of the same names. */
+struct listener_face {
+    enum client_face face;
+    bool poses_as_replica;
+};
+
 struct listener {
     struct listeners *owner;
     struct loop_watch watch;
     int fd;
     enum listener_kind kind;
-    enum client_face face; /* of the connections that are accepted here */
+    struct listener_face face;
 };
 
 struct listeners {
@@ -36,12 +42,13 @@ struct listeners {
 };
 
 /* Takes TCP sockets whose clients get this face. Otherwise as worker_listen(). */
-void listeners_add_plain(struct worker *worker, enum client_face face, const int *fds,
+void listeners_add_plain(struct worker *worker, struct listener_face face, const int *fds,
                          size_t count);
 
 /* As listeners_add_plain(), for TLS. False with errno: the sockets are closed, because no thread
  * for handshakes can be started. */
-bool listeners_add_tls(struct worker *worker, enum client_face face, const int *fds, size_t count);
+bool listeners_add_tls(struct worker *worker, struct listener_face face, const int *fds,
+                       size_t count);
 
 /* Accepts again after a pause. */
 void listeners_resume(struct listeners *listeners);

@@ -102,19 +102,24 @@ uint32_t quorum_gate_members(const struct node *node) {
                                                                     : members;
 }
 
-/* W as it is now; a replica's replies wait for nobody else's. */
+/* W as it is now; the replies of a replica, and those of a Sentinel port, wait for no other
+ * node. */
 static uint32_t members_of(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct quorum_gate *gate = connection->quorum;
-    if (!quorum_is_primary(&node->quorum)) {
+    if (!quorum_is_primary(&node->quorum) || connection->face == FACE_SENTINEL) {
         return 1;
     }
     return gate != NULL && gate->choice.members != 0 ? gate->choice.members
                                                      : quorum_gate_members(node);
 }
 
+/* Whether the connection's replies may have to wait for other nodes. */
 static bool is_wanted(const struct connection *connection) {
     const struct quorum_gate *gate = connection->quorum;
+    if (connection->face == FACE_SENTINEL) {
+        return false;
+    }
     if ((gate != NULL && gate->choice.readers > 1) ||
         read_leases_are_used(connection->home->node)) {
         return true;

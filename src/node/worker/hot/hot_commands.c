@@ -84,7 +84,7 @@ static bool parse_slot(struct session *session, struct span text, struct slot_se
 static bool parse_slots(struct session *session, struct span text, struct hot_plan *plan,
                         uint32_t *next) {
     int64_t count = 0;
-    if (session_node(session)->cluster == NULL) {
+    if (session_node(session)->cluster == NULL || connection_sees_one_server(session->connection)) {
         return refuse(session, "ERR SLOTS parameter cannot be used in non-cluster mode");
     }
     if (plan->has_slots) {

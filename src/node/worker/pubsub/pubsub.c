@@ -33,6 +33,7 @@ struct subscriptions {
     struct list lists[PUBSUB_KINDS]; /* by connection_link */
     uint32_t counts[PUBSUB_KINDS];
     size_t bytes; /* of memory, as pubsub_memory_bytes() says */
+    bool is_tls;  /* of the connection, whose transport may close before it unsubscribes */
 };
 
 struct pubsub {
@@ -46,6 +47,9 @@ struct pubsub {
     struct reply forms[2];      /* scratch: a message in RESP2 and RESP3 */
     struct buffer channel;      /* scratch: the channel of a keyspace event */
     struct field_events fields;
+    /* The topics of the Sentinel port and of the Sentinel TLS port; NULL before their first
+     * subscriber. These two have no further ones. */
+    struct pubsub *sentinels[2];
 };
 
 /* ---- tables ---- */
@@ -136,7 +140,7 @@ static struct topic *topic_new(struct pubsub *pubsub, enum pubsub_kind kind, str
     list_init(&topic->subscriptions);
     list_push_back(&pubsub->lists[kind], &topic->link);
     add(pubsub, &pubsub->topics[kind], &topic_elements, topic);
-    if (pubsub->topics_count++ == 0) {
+    if (pubsub->topics_count++ == 0 && pubsub == pubsub->worker->pubsub) {
         atomic_fetch_or(subscriber_workers(pubsub), UINT64_C(1) << pubsub->worker->index);
     }
     return topic;
@@ -148,7 +152,7 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic) {
     take_out(pubsub, &pubsub->topics[topic->kind], &topic_elements, cell);
     list_remove(&topic->link);
     heap_free(&pubsub->heap, topic, sizeof(*topic) + topic->length);
-    if (--pubsub->topics_count == 0) {
+    if (--pubsub->topics_count == 0 && pubsub == pubsub->worker->pubsub) {
         atomic_fetch_and(subscriber_workers(pubsub), ~(UINT64_C(1) << pubsub->worker->index));
     }
 }
@@ -173,14 +177,31 @@ static struct subscriptions *subscriptions_of(struct connection *connection) {
         for (int kind = 0; kind < PUBSUB_KINDS; kind++) {
             list_init(&subscriptions->lists[kind]);
         }
+        subscriptions->is_tls = transport_is_tls(&connection->transport);
         connection->subscriptions = subscriptions;
     }
     return connection->subscriptions;
 }
 
+/* Returns the topics that the connection subscribes to: the application's, or a Sentinel port's. */
+static struct pubsub *pubsub_of(const struct connection *connection) {
+    struct pubsub *pubsub = connection->home->pubsub;
+    if (connection->face != FACE_SENTINEL) {
+        return pubsub;
+    }
+    const struct subscriptions *subscriptions = connection->subscriptions;
+    const bool is_tls =
+        subscriptions != NULL ? subscriptions->is_tls : transport_is_tls(&connection->transport);
+    struct pubsub **own = &pubsub->sentinels[is_tls];
+    if (*own == NULL) {
+        *own = pubsub_new(connection->home);
+    }
+    return *own;
+}
+
 enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_kind kind,
                                      struct span name) {
-    struct pubsub *pubsub = connection->home->pubsub;
+    struct pubsub *pubsub = pubsub_of(connection);
     struct topic *topic = topic_find(pubsub, kind, name);
     if (topic == NULL) {
         topic = topic_new(pubsub, kind, name);
@@ -222,7 +243,7 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
 }
 
 bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, struct span name) {
-    struct pubsub *pubsub = connection->home->pubsub;
+    struct pubsub *pubsub = pubsub_of(connection);
     struct topic *topic = topic_find(pubsub, kind, name);
     struct table_cell *cell = topic == NULL ? NULL : subscription_cell(pubsub, topic, connection);
     if (cell == NULL) {
@@ -236,7 +257,7 @@ void pubsub_forget(struct connection *connection) {
     if (connection->subscriptions == NULL) {
         return;
     }
-    struct pubsub *pubsub = connection->home->pubsub;
+    struct pubsub *pubsub = pubsub_of(connection);
     for (int kind = 0; kind < PUBSUB_KINDS; kind++) {
         struct list *list = &connection->subscriptions->lists[kind];
         while (!list_is_empty(list)) {
@@ -358,9 +379,9 @@ static void release_forms(struct pubsub *pubsub) {
     }
 }
 
-size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
+/* Pushes a message to the subscribers of these topics. Returns how many got it. */
+static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct span channel,
                       struct span text) {
-    struct pubsub *pubsub = worker->pubsub;
     struct message message = {.channel = channel, .text = text};
     size_t receivers = 0;
     const struct topic *topic = topic_find(pubsub, kind, channel);
@@ -380,6 +401,19 @@ size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span 
         block_release(message.block);
     }
     return receivers;
+}
+
+size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
+                      struct span text) {
+    return deliver(worker->pubsub, kind, channel, text);
+}
+
+void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span channel,
+                             struct span text) {
+    struct pubsub *pubsub = worker->pubsub->sentinels[is_tls];
+    if (pubsub != NULL) {
+        deliver(pubsub, PUBSUB_CHANNEL, channel, text);
+    }
 }
 
 /* A message is worth no room that writes are refused for. */
@@ -600,6 +634,11 @@ struct pubsub *pubsub_new(struct worker *worker) {
 
 void pubsub_free(struct pubsub *pubsub) {
     ASSERT(pubsub->topics_count == 0);
+    for (size_t i = 0; i < 2; i++) {
+        if (pubsub->sentinels[i] != NULL) {
+            pubsub_free(pubsub->sentinels[i]);
+        }
+    }
     for (int kind = 0; kind < PUBSUB_KINDS; kind++) {
         table_free(&pubsub->topics[kind], &pubsub->heap);
     }

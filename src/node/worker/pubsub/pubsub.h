@@ -61,6 +61,10 @@ size_t pubsub_memory_bytes(const struct connection *connection);
  * reaches those of patterns; PUBSUB_SHARD_CHANNEL does not. */
 size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
                       struct span text);
+/* Pushes a Sentinel's event to this worker's subscribers at the Sentinel port, or at its TLS port.
+ * These subscribers get no other message, and no other function here counts their topics. */
+void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span channel,
+                             struct span text);
 /* Has the log tell the replicas that follow it, if there are any: behind what this worker has
  * changed. Not on a node whose log is its primary's. Run on `worker`. */
 void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct span channel,

@@ -42,6 +42,8 @@ void client_maintenance_command(struct session *session) {
         reply_error(session->reply, error);
         return;
     }
+    /* A client of a standalone port stays where it is through moves and failovers. */
+    wish = connection_sees_one_server(connection) ? MAINTENANCE_OFF : wish;
     connection->maintenance = wish;
     reply_ok(session->reply);
     const struct cluster *cluster = session_node(session)->cluster;

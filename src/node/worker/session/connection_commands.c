@@ -3,6 +3,8 @@
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
 #include "node/worker/access/login.h"
+#include "node/worker/access/sentinel_face.h"
+#include "node/worker/cluster.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/monitor.h"
@@ -75,6 +77,15 @@ static void select_command(struct session *session) {
 
 /* ---- who it is ---- */
 
+/* Whether AUTH without a name is a mistake, because no password is set that it could mean. */
+static bool lacks_password(const struct session *session) {
+    const struct node *node = session_node(session);
+    const bool has_sentinel_password =
+        session->connection->face == FACE_SENTINEL && **node->cluster->sentinel_password != '\0';
+    return node_state(node)->users.default_user->has_no_password && !has_sentinel_password;
+}
+
+/* AUTH [username] password. */
 static void auth_command(struct session *session) {
     if (session->args_count > 3) {
         session_reply_syntax_error(session);
@@ -85,7 +96,7 @@ static void auth_command(struct session *session) {
     }
     struct span name = session->args[1];
     if (session->args_count == 2) {
-        if (node_state(session_node(session))->users.default_user->has_no_password) {
+        if (lacks_password(session)) {
             reply_error(session->reply,
                         "ERR AUTH <password> called without any password configured for the "
                         "default user. Are you sure your configuration is correct?");
@@ -146,9 +157,24 @@ static bool hello_parse(struct session *session, struct hello *hello) {
     return true;
 }
 
+/* Returns what kind of server the client's port shows. */
+static const char *mode_of(const struct session *session) {
+    if (session->connection->face == FACE_SENTINEL) {
+        return "sentinel";
+    }
+    const bool sees_cluster =
+        session_node(session)->cluster != NULL && session->connection->face == FACE_OWN;
+    return sees_cluster ? "cluster" : "standalone";
+}
+
+/* Writes the reply of HELLO. A Sentinel has no role. */
 static void hello_reply(struct session *session) {
     struct reply *reply = session->reply;
-    reply_map(reply, 7);
+    const struct connection *connection = session->connection;
+    const bool has_role = connection->face != FACE_SENTINEL;
+    const bool is_replica = connection->face == FACE_OWN ? node_is_led(session_node(session))
+                                                         : connection->poses_as_replica;
+    reply_map(reply, has_role ? 7 : 6);
     reply_bulk_string(reply, "server");
     reply_bulk_string(reply, "redis");
     reply_bulk_string(reply, "version");
@@ -158,10 +184,11 @@ static void hello_reply(struct session *session) {
     reply_bulk_string(reply, "id");
     reply_integer(reply, (int64_t)session->connection->id);
     reply_bulk_string(reply, "mode");
-    bool is_clustered = session_node(session)->cluster != NULL;
-    reply_bulk_string(reply, is_clustered ? "cluster" : "standalone");
-    reply_bulk_string(reply, "role");
-    reply_bulk_string(reply, node_is_led(session_node(session)) ? "replica" : "master");
+    reply_bulk_string(reply, mode_of(session));
+    if (has_role) {
+        reply_bulk_string(reply, "role");
+        reply_bulk_string(reply, is_replica ? "replica" : "master");
+    }
     reply_bulk_string(reply, "modules");
     reply_array(reply, 0);
 }
@@ -175,7 +202,8 @@ static void hello_command(struct session *session) {
         return;
     }
     struct connection *connection = session->connection;
-    if ((connection->flags & CONNECTION_AUTHENTICATED) == 0) {
+    if (connection->face == FACE_SENTINEL ? !sentinel_face_is_open(connection)
+                                          : (connection->flags & CONNECTION_AUTHENTICATED) == 0) {
         reply_error(session->reply,
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise "
                     "the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the "

@@ -210,6 +210,11 @@ static void switch_on(struct session *session, struct tracking_options *options)
 }
 
 void client_tracking_command(struct session *session) {
+    /* Some clients ask for tracking on every connection. A Sentinel has no keys to tell of. */
+    if (session->connection->face == FACE_SENTINEL) {
+        reply_ok(session->reply);
+        return;
+    }
     struct tracking_options options = {.prefixes = BUFFER_EMPTY};
     if (parse_options(session, &options)) {
         if (span_is(session->args[2], "on")) {
