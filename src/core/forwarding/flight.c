@@ -31,10 +31,15 @@ bool flight_lose(struct flight *flight) {
     return is_harmless;
 }
 
+/* Whether the outage has begun, and is not forgotten at the time of the failure. */
+static bool outage_lasts(const struct outage *outage, const struct flight_failure *failure) {
+    return outage->since_ms != 0 &&
+           (failure->now_ms - outage->last_ms) / OUTAGE_KEPT_TIMEOUTS <= failure->timeout_ms;
+}
+
 /* Notes a failure, and returns for how long the outage has lasted. */
 static int64_t outage_note(struct outage *outage, const struct flight_failure *failure) {
-    if (outage->since_ms == 0 ||
-        (failure->now_ms - outage->last_ms) / OUTAGE_KEPT_TIMEOUTS > failure->timeout_ms) {
+    if (!outage_lasts(outage, failure)) {
         outage->since_ms = failure->now_ms;
     }
     outage->last_ms = failure->now_ms;
@@ -43,8 +48,8 @@ static int64_t outage_note(struct outage *outage, const struct flight_failure *f
 
 int64_t flight_pause_ms(const struct flight_failure *failure) {
     const int64_t waited_ms = outage_note(failure->of_request, failure);
-    const int64_t out_ms = outage_note(failure->of_node, failure);
-    if (waited_ms >= failure->timeout_ms || out_ms >= failure->timeout_ms) {
+    if (waited_ms >= failure->timeout_ms || outage_lasts(failure->of_node, failure)) {
+        outage_note(failure->of_node, failure);
         return FLIGHT_GIVE_UP;
     }
     const int64_t pause_ms = FLIGHT_PAUSE_MS_MIN + waited_ms / PAUSE_DIVISOR;

@@ -92,9 +92,10 @@ struct flight_failure {
 
 #define FLIGHT_GIVE_UP (-1)
 
-/* Notes a try that has failed. Returns the pause before the next try, or FLIGHT_GIVE_UP. Once a
- * node has been out for the timeout, each request for it gives up after one try. So a connection
- * that many threads share is not held up by each request for a lost shard. */
+/* Notes a try that has failed. Returns the pause before the next try, or FLIGHT_GIVE_UP. A node's
+ * outage begins when a request for the node gives up. Later requests for the node then give up
+ * after one try, so a connection that many threads share is not held up by each request for a lost
+ * shard. The caller ends a node's outage when the node answers, and when the map changes. */
 int64_t flight_pause_ms(const struct flight_failure *failure);
 
 #endif

@@ -279,11 +279,13 @@ bool forward_links_follow_map(struct forwarding *forwarding) {
     }
     map_return(forwarding->map);
     forwarding->map = map_borrow(map);
+    forwarding->of_nobody.since_ms = 0;
     memory_free(forwarding->by_node);
     forwarding->by_node = memory_alloc_zeroed(map->nodes_count * sizeof(struct forward_link *));
     for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
         struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
         const uint16_t node = link->is_dialled ? map_find(map, link->node) : MAP_NOBODY;
+        link->outage.since_ms = 0;
         if (link->is_dialled && link->twin != NULL) {
             /* CLUSTER RESET HARD gives this node another id. */
             memcpy(link->node, map->nodes[cluster->myself].id, MAP_ID_BYTES);
