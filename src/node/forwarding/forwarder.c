@@ -268,9 +268,14 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
         forwarder_go_on(connection);
         return;
     }
-    const bool is_hint =
-        (refusal == FLIGHT_ASK || refusal == FLIGHT_LACKS_SCRIPT) && attempt->refusal != refusal;
-    attempt->refusal = refusal;
+    bool is_hint = false;
+    if (refusal == FLIGHT_LACKS_SCRIPT) {
+        is_hint = !attempt->needs_scripts;
+        attempt->needs_scripts = true;
+    } else {
+        is_hint = refusal == FLIGHT_ASK && attempt->refusal != FLIGHT_ASK;
+        attempt->refusal = refusal;
+    }
     if (is_exec(next_request(connection))) {
         forwarded_exec_refused(connection, refusal);
     }
@@ -391,9 +396,8 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     const struct request *request = next_request(connection);
     const struct queued_command command = destination_command(connection, request);
     const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
-    const bool needs_scripts = attempt->refusal == FLIGHT_LACKS_SCRIPT;
-    inlet_begin(inlet, &listener, needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
-    if (UNLIKELY(needs_scripts)) {
+    inlet_begin(inlet, &listener, attempt->needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
+    if (UNLIKELY(attempt->needs_scripts)) {
         forwarded_exec_add_scripts(inlet, &command);
     }
     if (UNLIKELY(is_caching)) {

@@ -27,7 +27,8 @@ struct inlet;
 /* What is known of the client's next request from its earlier tries. */
 struct attempt {
     struct outage outage;
-    enum flight_refusal refusal; /* of the last try */
+    enum flight_refusal refusal; /* of the last try that did not lack a script */
+    bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
     bool has_waited;             /* it has blocked at an owner ... */
     int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
     struct buffer note;          /* ... and with this call_waiting.note */
