@@ -143,8 +143,12 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
     if (UNLIKELY(connection->is_diverted) && (is_local || destination.kind == DESTINATION_SHARDS)) {
         end_attempt(connection);
     }
+    if (is_here) {
+        connection->settings_number += is_exec(request); /* The queue may have SELECT or AUTH. */
+        return FORWARDING_RUNS_HERE;
+    }
     if (is_local) {
-        return is_here ? FORWARDING_RUNS_HERE : keep(connection, request);
+        return keep(connection, request);
     }
     struct forwarding *forwarding = forwarding_of(worker);
     if (destination.kind == DESTINATION_SHARDS) {
