@@ -75,7 +75,7 @@ static void add_settings(struct inlet *inlet) {
     const struct connection *connection = inlet->connection;
     const struct quorum_choice quorum = quorum_gate_choice(connection);
     struct reply *word = inlet_add_word(inlet, TUNNEL_CLIENT, CLIENT_WORDS);
-    reply_bulk_string(word, connection->user->name);
+    reply_bulk_string(word, connection->user == &user_superuser ? TUNNEL_SUPERUSER : connection->user->name);
     reply_bulk_string(word, connection->peer[0] == '\0' ? "?" : connection->peer);
     reply_bulk_string(word, connection->name == NULL ? "" : connection->name);
     reply_bulk_integer(word, connection->database);

@@ -36,7 +36,7 @@ struct word {
 /* Logs the connection in as the user that the front has named, if this node has that user now. */
 static void find_user(struct connection *connection) {
     struct outlet *outlet = connection->outlet;
-    const struct user *user = strcmp(outlet->missing_user, user_superuser.name) == 0
+    const struct user *user = strcmp(outlet->missing_user, TUNNEL_SUPERUSER) == 0
                                   ? &user_superuser
                                   : users_find(&node_state(connection->home->node)->users,
                                                span_of_string(outlet->missing_user));

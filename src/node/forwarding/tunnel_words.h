@@ -35,6 +35,9 @@
 #define TUNNEL_WAITS ">3\r\n+waits\r\n"
 #define TUNNEL_INVALIDATE ">2\r\n$10\r\ninvalidate\r\n"
 
+/* Stands for user_superuser in `client`. ACL SETUSER refuses a name with a blank. */
+#define TUNNEL_SUPERUSER "all rights"
+
 /* The arguments of `client`, in their order. Texts come first, numbers behind them. */
 enum client_word {
     CLIENT_WORD_USER,
