@@ -75,7 +75,8 @@ static void add_settings(struct inlet *inlet) {
     const struct connection *connection = inlet->connection;
     const struct quorum_choice quorum = quorum_gate_choice(connection);
     struct reply *word = inlet_add_word(inlet, TUNNEL_CLIENT, CLIENT_WORDS);
-    reply_bulk_string(word, connection->user == &user_superuser ? TUNNEL_SUPERUSER : connection->user->name);
+    reply_bulk_string(word, connection->user == &user_superuser ? TUNNEL_SUPERUSER
+                                                                : connection->user->name);
     reply_bulk_string(word, connection->peer[0] == '\0' ? "?" : connection->peer);
     reply_bulk_string(word, connection->name == NULL ? "" : connection->name);
     reply_bulk_integer(word, connection->database);
@@ -150,22 +151,26 @@ static void has_room(struct tunnel *tunnel) {
 
 /* ---- receiving ---- */
 
-/* Takes the owner's word that the next request has blocked. `words` is what follows its name. */
-static bool take_wait(struct inlet *inlet, struct span words) {
+/* Takes the owner's word that the next request has blocked. `words` is what follows its name in the
+ * text of the push. */
+static bool take_wait(struct inlet *inlet, const struct reply *push, struct span words) {
     const char *end = words.bytes + words.length;
     const char *number_end = memchr(words.bytes, '\r', words.length);
     const char *header_end =
         number_end == NULL ? NULL : memchr(number_end + 1, '\r', (size_t)(end - number_end) - 1);
     int64_t timeout_ms = 0;
-    if (header_end == NULL || end - header_end < 4 || inlet->flight.requests == 0 ||
+    if (header_end == NULL || end - header_end < 4 || words.bytes[0] != ':' ||
+        inlet->flight.requests == 0 ||
         !number_parse(span_of(words.bytes + 1, (size_t)(number_end - words.bytes) - 1),
                       &timeout_ms)) {
         return false;
     }
+    const struct span note = push->blocks_count != 0
+                                 ? block_span(push->blocks[0].block)
+                                 : span_of(header_end + 2, (size_t)(end - header_end) - 4);
     inlet->sent_us = 0;
     if (inlet->listener->waits != NULL) {
-        inlet->listener->waits(inlet, timeout_ms,
-                               span_of(header_end + 2, (size_t)(end - header_end) - 4));
+        inlet->listener->waits(inlet, timeout_ms, note);
     }
     return true;
 }
@@ -175,7 +180,8 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
     const struct span text = buffer_span(&push->buffer);
     const struct span waits = span_of_string(TUNNEL_WAITS);
     if (span_starts_with(text, waits)) {
-        return take_wait(inlet, span_of(text.bytes + waits.length, text.length - waits.length));
+        return take_wait(inlet, push,
+                         span_of(text.bytes + waits.length, text.length - waits.length));
     }
     return true;
 }
