@@ -296,7 +296,8 @@ class Tool(unittest.TestCase):
             single = os.path.join(top, "single.rdb")
             with open(single, "wb") as file:
                 file.write(TWO_DATABASES)
-            self.assertIn("1 key of database 1", self.tool("restore", single, "--yes"))
+            self.assertIn("2 keys restored" if self.program == TARN_SERVER else "1 key of database 1",
+                          self.tool("restore", single, "--yes"))
             self.assertEqual((target.ask("GET", "a"), target.ask("GET", "b")), (b"x", None))
             # One file has copies of keys whose slots its shard did not own, as during an atomic move.
             with open(os.path.join(folder, "cluster.json"), "r+", encoding="utf-8") as file:

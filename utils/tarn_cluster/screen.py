@@ -54,8 +54,8 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for node in cluster.nodes.values():
         if node.problem:
             console.print(node.problem, soft_wrap=True)
-    for line in database_lines(cluster):
-        console.print(line, soft_wrap=True)
+    for text in database_lines(cluster):
+        console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"Under way: {job_text(cluster, job)}, {job.slots_left:,} left"
                       + (f". Its last error: {job.error}" if job.error else ""), soft_wrap=True)
