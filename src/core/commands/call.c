@@ -219,6 +219,24 @@ uint64_t call_emit_to_database(struct call *call, const struct effect *effect) {
     return removed;
 }
 
+void call_emit_record(struct call *call, uint16_t slot, struct span name,
+                      const struct span *value) {
+    const struct effect effect = {
+        .kind = value != NULL ? EFFECT_RECORD_PUT : EFFECT_RECORD_DELETE,
+        .field = name,
+        .value = value != NULL ? *value : span_of(NULL, 0),
+        .expiry_ms = ENTRY_NO_EXPIRY,
+    };
+    const struct place place = {.store = call_store(call, slot), .slot = slot};
+    const struct call_observer *observer = &call->environment->observer;
+    /* The observer comes first: the name may lie in the record that the effect frees. */
+    if (observer->effect != NULL) {
+        observer->effect(observer->context, call, &place, &effect);
+    }
+    effect_apply_to_record(place.store, slot, &effect);
+    call->changes++;
+}
+
 void call_reply_string(struct call *call, const struct entry *entry) {
     if (UNLIKELY(entry_kind_bits(entry) == ENTRY_BLOCK)) {
         struct block *block = entry_block(entry);

@@ -164,6 +164,10 @@ static inline bool call_is_observed(const struct call *call) {
 }
 /* The same for an effect of node scope: applied to all stores. Answers the keys removed. */
 uint64_t call_emit_to_database(struct call *call, const struct effect *effect);
+/* Puts a record of a transaction over shards (core/store/records.h), or deletes the record if value
+ * is NULL. The effect joins the running group of the log, and counts as one change. No client is
+ * told. The caller has the slot's store. The call needs only its environment. */
+void call_emit_record(struct call *call, uint16_t slot, struct span name, const struct span *value);
 /* Tells clients to drop their whole caches, once per call. */
 void call_invalidate_all(struct call *call);
 /* An event that no effect carries (keymiss, a second one of the same effect). */

@@ -471,6 +471,14 @@ static const struct effect_kind_row kind_rows[] = {
                                .check = stream_effect_check,
                                .apply = stream_effect_element,
                                .write_commands = stream_element_commands},
+    [EFFECT_RECORD_PUT] = {.name = "record_put",
+                           .features = FEATURES_ONE_SERVER,
+                           .parts = EFFECT_PART_SLOT | EFFECT_PART_FIELD | EFFECT_PART_VALUE,
+                           .write_text = log_export_record_text},
+    [EFFECT_RECORD_DELETE] = {.name = "record_delete",
+                              .features = FEATURES_ONE_SERVER,
+                              .parts = EFFECT_PART_SLOT | EFFECT_PART_FIELD,
+                              .write_text = log_export_record_text},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
 _Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
@@ -561,6 +569,12 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
         watch_touch(&place->store->watches, place->database, place->key, touch_of(effect, is_new));
     }
     return outcome;
+}
+
+void effect_apply_to_record(struct store *store, uint16_t slot, const struct effect *effect) {
+    ASSERT(effect_is_of_record(effect->kind));
+    records_change(store, slot, effect->field,
+                   effect->kind == EFFECT_RECORD_PUT ? &effect->value : NULL);
 }
 
 /* ---- a fault ---- */

@@ -66,6 +66,8 @@
  *   44      stream_remember  key producer id, name  -      -       a message of XADD IDMP
  *   45      stream_forget    key producer -      how many  -       its oldest messages
  *   46      stream_element   key name     value  -         -       core/store/stream/stream_type.h
+ *   47      record_put       -    name     value -         -       of a slot: core/store/records.h
+ *   48      record_delete    -    name     -     -         -       likewise
  */
 #ifndef TARN_COMMANDS_EFFECT_H
 #define TARN_COMMANDS_EFFECT_H
@@ -122,6 +124,8 @@ enum effect_kind {
     EFFECT_STREAM_REMEMBER = 44,
     EFFECT_STREAM_FORGET = 45,
     EFFECT_STREAM_ELEMENT = 46,
+    EFFECT_RECORD_PUT = 47,
+    EFFECT_RECORD_DELETE = 48,
     EFFECT_KINDS,
 };
 
@@ -149,9 +153,15 @@ struct effect {
     int64_t expiry_ms; /* ENTRY_NO_EXPIRY: none */
 };
 
-/* False: it is for who follows the log, and leaves the data as it is. */
+/* The effect changes a record of a transaction over shards, and no key. */
+static inline bool effect_is_of_record(enum effect_kind kind) {
+    return kind == EFFECT_RECORD_PUT || kind == EFFECT_RECORD_DELETE;
+}
+
+/* Whether the effect changes what clients have stored: keys or libraries. Records are no such data,
+ * so exports, moves and undo leave them out. */
 static inline bool effect_changes_data(enum effect_kind kind) {
-    return kind != EFFECT_SLOT_DIGEST && kind != EFFECT_MESSAGE;
+    return kind != EFFECT_SLOT_DIGEST && kind != EFFECT_MESSAGE && !effect_is_of_record(kind);
 }
 
 /* It changes one field of a hash. */
@@ -202,6 +212,9 @@ int64_t effect_apply(struct place *place, const struct effect *effect);
  * again from there when it is beyond the end. Such an element is added: in place of the one that it
  * was, if its name is the same. False: there is no value, or it has no bytes. For tests. */
 bool effect_flip_bit(struct place *place, uint64_t bit);
+
+/* Applies record_put or record_delete to a slot of the store. The name is valid. */
+void effect_apply_to_record(struct store *store, uint16_t slot, const struct effect *effect);
 
 /* Applies an effect of node scope to one store. Answers the keys that it removed. */
 uint64_t effect_apply_to_database(struct store *store, const struct effect *effect);

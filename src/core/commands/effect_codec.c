@@ -245,6 +245,16 @@ static enum effect_replay_status replay_to_database(struct store *store,
     return EFFECT_REPLAY_DONE;
 }
 
+/* Replays record_put or record_delete. */
+static enum effect_replay_status replay_to_record(struct store *store,
+                                                  const struct effect_record *record) {
+    if (!record_name_is_valid(record->effect.field)) {
+        return EFFECT_REPLAY_OUT_OF_RANGE;
+    }
+    effect_apply_to_record(store, record->slot, &record->effect);
+    return EFFECT_REPLAY_DONE;
+}
+
 /* A value that is kept as a block comes as one, since that may find no memory. */
 static enum effect_replay_status replay_large_value(struct place *place,
                                                     const struct effect *effect) {
@@ -299,8 +309,9 @@ enum effect_replay_status effect_replay_to_store(struct store *store,
                                                  const struct effect_record *record) {
     const struct effect *effect = &record->effect;
     ASSERT(record->slot == EFFECT_NODE_SLOT || store_owns(store, record->slot));
-    if (!effect_changes_data(effect->kind)) {
-        return EFFECT_REPLAY_DONE;
+    if (UNLIKELY(!effect_changes_data(effect->kind))) {
+        return effect_is_of_record(effect->kind) ? replay_to_record(store, record)
+                                                 : EFFECT_REPLAY_DONE;
     }
     if (record->slot == EFFECT_NODE_SLOT) {
         return replay_to_database(store, effect);

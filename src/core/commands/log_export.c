@@ -1,4 +1,5 @@
 #include "core/commands/log_export.h"
+#include "core/transactions/promise_text.h"
 
 #include "base/assertion.h"
 #include "base/numbers.h"
@@ -241,6 +242,14 @@ static void write_parts(const struct effect_record *record, unsigned parts, stru
     }
     if ((parts & EFFECT_PART_NUMBER) != 0) {
         buffer_format(text, " number=%lld", (long long)effect->number);
+    }
+}
+
+void log_export_record_text(const struct effect_record *record, struct buffer *text) {
+    const struct effect *effect = &record->effect;
+    if (!promise_record_format(effect->field,
+                               effect->kind == EFFECT_RECORD_PUT ? &effect->value : NULL, text)) {
+        write_parts(record, effect_kind_find((unsigned)effect->kind)->parts, text);
     }
 }
 

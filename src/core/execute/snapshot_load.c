@@ -36,6 +36,8 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
     enum image_status status;
     image_reader_init(&images, buffer_span(&load->content));
     images.libraries = store_owns(load->store, 0) ? &load->store->libraries : NULL;
+    images.visit_record = image_load_transaction_record;
+    images.visit_context = load->store;
     const char *at = images.rest.bytes;
     while ((status = image_read(&images, &record)) == IMAGE_DONE) {
         if (store_owns(load->store, record.slot)) {

@@ -75,6 +75,8 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
     enum image_status status;
     image_reader_init(&images, chunk);
     images.libraries = store_owns(store, 0) ? &store->incoming_libraries : NULL;
+    images.visit_record = image_load_incoming_transaction_record;
+    images.visit_context = store;
     applier->has_incoming = true;
     const char *at = chunk.bytes;
     while ((status = image_read(&images, &record)) == IMAGE_DONE) {

@@ -9,7 +9,12 @@ static enum maxmemory_policy policy_of(const struct store *store) {
     return store->options->maxmemory_policy;
 }
 
-/* Keys of a database that may be evicted. */
+/* Whether the keys of this database and slot must stay for now. */
+static bool is_spared(const struct store *store, uint32_t database, uint32_t slot) {
+    return store_hides(store, database, slot) || store_pins(store, database, slot);
+}
+
+/* Keys of a database that may be evicted. Pinned keys count, since their pins end soon. */
 static uint64_t evictable_keys(const struct store *store, uint32_t database) {
     const struct database *found = store->databases[database];
     if (found == NULL || policy_of(store) == MAXMEMORY_NO_EVICTION) {
@@ -18,6 +23,32 @@ static uint64_t evictable_keys(const struct store *store, uint32_t database) {
     return maxmemory_policy_is_volatile(policy_of(store))
                ? store_visible_volatile_keys(store, database)
                : store_visible_keys(store, database);
+}
+
+/* The first slot at or behind `slot` that is not spared and has keys for the policy, or SLOTS. The
+ * database has evictable keys. */
+static uint32_t next_candidate_slot(const struct store *store, uint32_t database, uint32_t slot) {
+    const struct slot_expiry *expiries = store->databases[database]->expiries;
+    for (; (slot = store_next_slot(store, database, slot)) < SLOTS; slot++) {
+        if (!is_spared(store, database, slot) &&
+            (!maxmemory_policy_is_volatile(policy_of(store)) ||
+             expiries[slot - store->slot_first].volatile_count > 0)) {
+            break;
+        }
+    }
+    return slot;
+}
+
+bool eviction_is_pinned(const struct store *store) {
+    if (!pins_any(store->pins)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < store->database_count; i++) {
+        if (evictable_keys(store, i) > 0 && next_candidate_slot(store, i, 0) < SLOTS) {
+            return false;
+        }
+    }
+    return eviction_is_possible(store);
 }
 
 bool eviction_is_possible(const struct store *store) {
@@ -52,7 +83,7 @@ static uint32_t next_volatile_slot(const struct store *store, uint32_t database_
         if (database->group_earliest_ms[index / STORE_GROUP_SLOTS] == STORE_NO_EARLIEST) {
             step = STORE_GROUP_SLOTS - index % STORE_GROUP_SLOTS;
         } else if (database->expiries[index].volatile_count > 0 &&
-                   !store_hides(store, database_index, store->slot_first + index)) {
+                   !is_spared(store, database_index, store->slot_first + index)) {
             return index;
         }
         uint32_t left = store->slot_count - index;
@@ -98,8 +129,22 @@ static struct entry *search(struct store *store, uint32_t database_index, uint16
 /* Whether the policy may evict this entry of this slot. */
 static bool is_allowed(const struct store *store, uint32_t database, uint16_t slot,
                        const struct entry *entry) {
-    return !store_hides(store, database, slot) &&
+    return !is_spared(store, database, slot) &&
            (!maxmemory_policy_is_volatile(policy_of(store)) || entry_has(entry, ENTRY_FLAG_EXPIRY));
+}
+
+/* For a database whose keys are mostly pinned: an entry of the first slot that is not spared, from
+ * a random slot on and round the end. NULL: there is no such slot. */
+static struct entry *sample_unpinned(struct store *store, uint32_t database, uint16_t *slot) {
+    const uint32_t from =
+        store->slot_first + (uint32_t)random_below(&store->random, store->slot_count);
+    uint32_t found = next_candidate_slot(store, database, from);
+    found = found < SLOTS ? found : next_candidate_slot(store, database, 0);
+    if (found == SLOTS) {
+        return NULL;
+    }
+    *slot = (uint16_t)found;
+    return table_random(store_table(store, database, *slot), &store->random);
 }
 
 /* An entry of the database that may be evicted, by chance; NULL: none was found. */
@@ -116,7 +161,7 @@ static struct entry *sample(struct store *store, uint32_t database, uint16_t *sl
     }
     struct entry *entry = store_random_visible(store, database, &store->random);
     *slot = entry == NULL ? 0 : slot_of_key(entry_key(entry));
-    return entry;
+    return store_pins(store, database, *slot) ? sample_unpinned(store, database, slot) : entry;
 }
 
 /* ---- the pool ---- */

@@ -64,5 +64,7 @@ uint64_t eviction_best(const struct store *store);
 
 /* There are keys that the policy allows to evict, though a pick may not have found them yet. */
 bool eviction_is_possible(const struct store *store);
+/* There are such keys, but transactions over shards have pinned all of them. */
+bool eviction_is_pinned(const struct store *store);
 
 #endif

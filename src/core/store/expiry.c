@@ -167,12 +167,19 @@ static int kind_of(const struct table *table) {
     return table->bucket_count > EXPIRY_LARGE_BUCKETS ? EXPIRY_LARGE : EXPIRY_SMALL;
 }
 
+/* Whether the keys of the slot with this index must stay for now. The slot keeps its bound, so a
+ * later round of the walk comes back. The walk's tokens limit how often it looks. */
+static bool is_spared(const struct store *store, uint32_t database, uint32_t index) {
+    const uint32_t slot = store->slot_first + index;
+    return store_hides(store, database, slot) || store_pins(store, database, slot);
+}
+
 /* Whether this walk has to visit the slot now. */
 static bool is_mine(const struct walker *walker, uint32_t database_index, uint32_t index) {
     const struct database *database = walker->store->databases[database_index];
     return database->expiries[index].earliest_ms <= walker->now_ms &&
            kind_of(&database->slots[index]) == walker->kind &&
-           !store_hides(walker->store, database_index, walker->store->slot_first + index);
+           !is_spared(walker->store, database_index, index);
 }
 
 static uint32_t group_end(const struct store *store, uint32_t group) {
@@ -231,8 +238,7 @@ static bool walk_database(struct walker *walker, uint32_t database_index, bool *
     }
     struct expiry_walk *walk = &database->walks[walker->kind];
     while (has_work_left(walker)) {
-        if (walk->is_inside &&
-            store_hides(walker->store, database_index, walker->store->slot_first + walk->slot)) {
+        if (walk->is_inside && is_spared(walker->store, database_index, walk->slot)) {
             walk->is_inside = false;
         } else if (walk->is_inside) {
             do_bucket(walker, database_index, database);

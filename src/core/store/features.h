@@ -12,7 +12,8 @@
  *                 effects, elements of images and payloads
  *   4      0.2.0  moves of slots: their changes of the map, effects and messages; read leases
  *   5      0.2.0  broken links: relayed messages of the bus; reserves of a shard in the map
- *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding
+ *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding;
+ *                 records of transactions over shards, as effects and in images
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new

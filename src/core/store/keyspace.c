@@ -34,7 +34,17 @@ void keyspace_free(struct keyspace *keyspace) {
     for (uint32_t i = 0; i < keyspace->store_count; i++) {
         store_free(keyspace->stores[i]);
     }
+    memory_free(keyspace->pins);
     memory_free(keyspace);
+}
+
+void keyspace_use_pins(struct keyspace *keyspace) {
+    ASSERT(keyspace->pins == NULL);
+    keyspace->pins = memory_alloc_zeroed(sizeof(*keyspace->pins));
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        ASSERT(list_is_empty(records_all(keyspace->stores[i])));
+        keyspace->stores[i]->pins = keyspace->pins;
+    }
 }
 
 void keyspace_spread(struct keyspace *keyspace, uint32_t databases) {

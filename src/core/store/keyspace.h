@@ -20,6 +20,7 @@ struct keyspace {
     /* Slots of which this node has all keys; NULL: all slots. Others belong to other nodes of the
      * cluster, or are on their way. It changes under a stop of all workers. */
     const struct slot_set *whole_slots;
+    struct pins *pins; /* NULL without a cluster */
     uint64_t secret;
     atomic_uint_least64_t ready_keys; /* so far, of all stores: watch.h */
     uint8_t owners[SLOTS];            /* index of the store that owns the slot */
@@ -37,6 +38,9 @@ void keyspace_free(struct keyspace *keyspace);
 static inline struct store *keyspace_store(const struct keyspace *keyspace, uint16_t slot) {
     return keyspace->stores[keyspace->store_count == 1 ? 0 : keyspace->owners[slot]];
 }
+
+/* Gives the keyspace and its stores their pins. For a node of a cluster, before it loads data. */
+void keyspace_use_pins(struct keyspace *keyspace);
 
 /* Sets spread_databases here and in all stores. Under a stop of all workers. */
 void keyspace_spread(struct keyspace *keyspace, uint32_t databases);

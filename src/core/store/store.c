@@ -58,6 +58,8 @@ struct store *store_new(const struct store_plan *plan) {
     list_init(&store->graveyard);
     libraries_init(&store->libraries);
     libraries_init(&store->incoming_libraries);
+    records_init(&store->records);
+    records_init(&store->incoming_records);
     return store;
 }
 
@@ -102,6 +104,7 @@ void store_free(struct store *store) {
     tracked_keys_free_step(store, SIZE_MAX);
     libraries_clear(&store->libraries);
     libraries_clear(&store->incoming_libraries);
+    records_clear(store);
     shapes_free(&store->shapes);
     heap_free_all(&store->heap);
     memory_free(store->eviction_pool);
@@ -405,6 +408,7 @@ void store_take_incoming(struct store *store, uint16_t slot) {
     if (slot == 0) {
         libraries_take(&store->libraries, &store->incoming_libraries);
     }
+    records_take_incoming(store, slot);
     for (uint32_t i = 0; i < store->database_count; i++) {
         const struct table *table = store_table(store, store_incoming(store, i), slot);
         store_flush_slot(store, i, slot);
@@ -418,6 +422,7 @@ void store_take_incoming(struct store *store, uint16_t slot) {
 }
 
 void store_drop_incoming(struct store *store, uint16_t slot) {
+    records_drop_incoming(store, slot);
     for (uint32_t i = 0; i < store->database_count; i++) {
         store_flush_slot(store, store_incoming(store, i), slot);
     }
@@ -427,6 +432,7 @@ void store_drop_incoming(struct store *store, uint16_t slot) {
 }
 
 void store_drop_all_incoming(struct store *store) {
+    records_drop_all_incoming(store);
     for (uint32_t i = 0; i < store->database_count; i++) {
         store_flush(store, store_incoming(store, i));
     }

@@ -27,6 +27,8 @@
 #include "core/store/entry.h"
 #include "core/store/hash/shapes.h"
 #include "core/store/libraries.h"
+#include "core/store/pins.h"
+#include "core/store/records.h"
 #include "core/store/slot.h"
 #include "core/store/store_options.h"
 #include "core/store/tracked_keys.h"
@@ -141,6 +143,9 @@ struct store {
     uint32_t charged;     /* index of the slot that the heap's changes belong to: slot_memory.h */
     size_t settled_bytes; /* of the heap, that have been given to slots */
     struct shapes shapes; /* the field names that its small hashes share */
+    struct pins *pins;    /* keyspace.pins */
+    struct records records;
+    struct records incoming_records; /* of images, until these take the place of their slots */
 };
 
 /* The options stay the caller's and must outlive the store. */
@@ -173,6 +178,13 @@ static inline void store_raise_version(const struct store *store, uint16_t slot)
 
 static inline bool store_owns(const struct store *store, uint16_t slot) {
     return slot - store->slot_first < store->slot_count;
+}
+
+/* Whether a transaction over shards has pinned the keys of this database and slot. The keys of a
+ * whole database belong to SLOT_ANCHOR. */
+static inline bool store_pins(const struct store *store, uint32_t database, uint32_t slot) {
+    return pins_any(store->pins) &&
+           pins_has(store->pins, database < store->spread_databases ? (uint16_t)slot : SLOT_ANCHOR);
 }
 
 /* The slot's table, or NULL when the database was never used. */

@@ -657,6 +657,7 @@ int cluster_open(struct server *server) {
     for (uint32_t i = 0; i < server->node.keyspace->store_count; i++) {
         store_count_slots(server->node.keyspace->stores[i]);
     }
+    keyspace_use_pins(server->node.keyspace);
     server->node.keyspace->whole_slots = &seat->face.whole;
     char text[MAP_ID_TEXT_BYTES];
     log_notice("Node in a cluster, I'm %s", map_id_format(text, seat->id));

@@ -75,6 +75,9 @@ static bool frame_is_lost(void *context, const struct history *history,
     struct effect_record record;
     (void)history;
     while (effect_read(&content, &record) == EFFECT_READ_DONE) {
+        if (effect_is_of_record(record.effect.kind)) {
+            slot_set_add(&change->touched, record.slot); /* A new image brings the right records. */
+        }
         if (!effect_changes_data(record.effect.kind)) {
             continue;
         }

@@ -37,7 +37,9 @@ static void record(void *context, const struct call *call, const struct place *p
         entry.database = place->database;
         entry.slot = place->slot;
         note_slot(worker, place->slot);
-        notes_count_key(worker, call, place, effect);
+        if (LIKELY(!effect_is_of_record(effect->kind))) {
+            notes_count_key(worker, call, place, effect);
+        }
     } else {
         worker->has_changed_all = true;
     }
@@ -54,7 +56,7 @@ static void record_of_replica(void *context, const struct call *call, const stru
     if (node_state(worker->node)->log != NULL && !node_state(worker->node)->is_replica) {
         record(context, call, place, effect);
     }
-    if (place != NULL && !call->is_of_primary) {
+    if (place != NULL && !call->is_of_primary && !effect_is_of_record(effect->kind)) {
         replica_expiry_note(worker->node, place, effect);
     }
 }

@@ -213,7 +213,7 @@ static void value_end(struct cut *cut, struct cut_value *value) {
 
 /* A record of some pieces of a walk, begun with the first element: pieces may be empty, records are
  * not. */
-struct record {
+struct elements_record {
     struct cut *cut;
     struct cut_value *value;
     struct image_chunk *chunk;
@@ -222,14 +222,14 @@ struct record {
     bool has_elements;
 };
 
-static struct record record_begin(struct cut *cut, struct cut_value *value) {
+static struct elements_record record_begin(struct cut *cut, struct cut_value *value) {
     struct image_chunk *chunk = chunk_for(cut, value->database);
-    return (struct record){
+    return (struct elements_record){
         .cut = cut, .value = value, .chunk = chunk, .bytes_before = image_chunk_bytes(chunk)};
 }
 
 static void record_visit(struct span name, struct span value, void *context) {
-    struct record *record = context;
+    struct elements_record *record = context;
     if (!record->has_elements) {
         struct image_key key = image_key_of(record->value->entry, record->cut->plan.has_access);
         image_write_elements(record->chunk, &key, record->value->is_begun);
@@ -240,18 +240,18 @@ static void record_visit(struct span name, struct span value, void *context) {
 }
 
 /* Answers where the walk goes on. */
-static uint64_t record_add(struct record *record, uint64_t position) {
+static uint64_t record_add(struct elements_record *record, uint64_t position) {
     const struct entry *entry = record->value->entry;
     record->pieces++;
     return type_of(entry)->walk(entry, position, record_visit, record);
 }
 
-static bool record_has_room(const struct record *record) {
+static bool record_has_room(const struct elements_record *record) {
     return record->pieces < CUT_FIELD_BUCKETS &&
            image_chunk_bytes(record->chunk) - record->bytes_before < CUT_BYTES_AT_ONCE;
 }
 
-static void record_end(const struct record *record) {
+static void record_end(const struct elements_record *record) {
     if (record->has_elements) {
         image_write_elements_end(record->chunk);
     }
@@ -268,7 +268,7 @@ static bool buckets_step(struct cut *cut, struct cut_value *value) {
     if (!walk_next(&value->fields, &index)) {
         return true;
     }
-    struct record record = record_begin(cut, value);
+    struct elements_record record = record_begin(cut, value);
     bool has_next = true;
     do {
         record_add(&record, index);
@@ -279,7 +279,7 @@ static bool buckets_step(struct cut *cut, struct cut_value *value) {
 
 /* The next pieces of a collection that the cut has a reference to; true when they were the last. */
 static bool reference_step(struct cut *cut, struct cut_value *value) {
-    struct record record = record_begin(cut, value);
+    struct elements_record record = record_begin(cut, value);
     do {
         value->position = record_add(&record, value->position);
     } while (value->position != 0 && record_has_room(&record));
@@ -376,7 +376,7 @@ static void write_fields_early(struct cut *cut, struct cut_value *value, uint32_
     if (!walk_has_done(&value->fields, index)) {
         walk_mark(&value->fields, index);
         cut->early_buckets++;
-        struct record record = record_begin(cut, value);
+        struct elements_record record = record_begin(cut, value);
         record_add(&record, index);
         record_end(&record);
     }
@@ -401,6 +401,17 @@ static void write_libraries(struct cut *cut) {
     }
 }
 
+/* Writes all records of the slot when its cut begins, so that later changes of them need no
+ * care. */
+static void write_transaction_records(struct cut *cut) {
+    const struct store *store = cut->plan.store;
+    for (const struct record *record = records_first_in(store, (uint16_t)cut->slot); record != NULL;
+         record = records_next_in(store, record)) {
+        image_write_transaction_record(chunk_for(cut, 0), record);
+        cut->work->bytes += record->name.length + record->value.length;
+    }
+}
+
 static void slot_begin(struct cut *cut) {
     const struct store *store = cut->plan.store;
     cut->position = cut->plan.target.position(cut->plan.target.context);
@@ -418,6 +429,9 @@ static void slot_begin(struct cut *cut) {
     }
     if (UNLIKELY(cut->slot == 0)) {
         write_libraries(cut);
+    }
+    if (!cut->plan.is_for_move) {
+        write_transaction_records(cut);
     }
 }
 

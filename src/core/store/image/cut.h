@@ -63,7 +63,7 @@ struct cut_plan {
     size_t bytes_max;
     size_t step_bytes; /* CUT_STEP_BYTES, less in tests; cut_set_step() changes it */
     bool has_access;   /* keep access data: maxmemory-policy looks at them */
-    bool is_for_move;  /* only the spread databases: spread_keys.h */
+    bool is_for_move;  /* only the spread databases (spread_keys.h), and no records */
     bool has_no_packs; /* each collection as its elements, for who looks at them */
 };
 

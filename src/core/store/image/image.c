@@ -17,6 +17,9 @@
 
 _Static_assert(VALUE_TYPES <= UINT8_MAX + 1, "a type fits the escape's byte");
 
+/* The bytes with which the record of a transaction begins. */
+static const char transaction_head[1 + ESCAPE_BYTES] = {IMAGE_ESCAPE, IMAGE_TRANSACTION_RECORD, 0};
+
 /* ---- chunks ---- */
 
 struct image_chunk *image_chunk_new(void) {
@@ -213,6 +216,12 @@ void image_write_library(struct image_chunk *chunk, const struct library *librar
     write_span(&chunk->bytes, library->source);
 }
 
+void image_write_transaction_record(struct image_chunk *chunk, const struct record *record) {
+    buffer_append(&chunk->bytes, transaction_head, sizeof(transaction_head));
+    write_span(&chunk->bytes, record->name);
+    write_span(&chunk->bytes, record->value);
+}
+
 /* ---- reading ---- */
 
 void image_reader_init(struct image_reader *reader, struct span bytes) {
@@ -385,15 +394,42 @@ static bool read_library(struct image_reader *reader, struct span *rest) {
     return true;
 }
 
+/* Whether the bytes begin with the record of a transaction. */
+static bool begins_transaction_record(struct span rest) {
+    return rest.length >= sizeof(transaction_head) &&
+           memcmp(rest.bytes, transaction_head, sizeof(transaction_head)) == 0;
+}
+
+/* Takes the record of a transaction from the front of the bytes. False: the record is damaged. */
+static bool read_transaction_record(struct image_reader *reader, struct span *rest) {
+    struct span name;
+    struct span value;
+    skip(rest, sizeof(transaction_head));
+    if (!reader->has_slot || !varint_read_span(rest, &name) || !record_name_is_valid(name) ||
+        !varint_read_span(rest, &value)) {
+        return false;
+    }
+    reader->has_records = true;
+    if (reader->visit_record != NULL) {
+        reader->visit_record(reader->visit_context, reader->slot, name, value);
+    }
+    return true;
+}
+
 /* Takes the records between those of keys. */
 static bool read_between(struct image_reader *reader, struct span *rest) {
     while (rest->length > 0) {
         unsigned kind = (unsigned char)rest->bytes[0];
-        if (kind != IMAGE_SLOT && kind != IMAGE_LIBRARY) {
+        bool is_sound;
+        if (kind == IMAGE_SLOT || kind == IMAGE_LIBRARY) {
+            skip(rest, 1);
+            is_sound = kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest);
+        } else if (kind == IMAGE_ESCAPE && begins_transaction_record(*rest)) {
+            is_sound = read_transaction_record(reader, rest);
+        } else {
             break;
         }
-        skip(rest, 1);
-        if (!(kind == IMAGE_SLOT ? read_slot(reader, rest) : read_library(reader, rest))) {
+        if (!is_sound) {
             return false;
         }
         reader->rest = *rest;
@@ -428,7 +464,7 @@ enum image_status image_read(struct image_reader *reader, struct image_record *r
 bool image_report_escape(const struct image_reader *reader, struct buffer *report) {
     const unsigned char *bytes = (const unsigned char *)reader->rest.bytes;
     if (reader->rest.length <= ESCAPE_BYTES || (bytes[0] & KIND_MASK) != IMAGE_ESCAPE ||
-        is_known_escape(bytes[1], bytes[2])) {
+        is_known_escape(bytes[1], bytes[2]) || begins_transaction_record(reader->rest)) {
         return false;
     }
     buffer_format(report,
@@ -458,6 +494,9 @@ unsigned image_features(struct span bytes) {
     while (image_read(&reader, &record) == IMAGE_DONE) {
         unsigned own = record_features(&record);
         level = own > level ? own : level;
+    }
+    if (reader.has_records && level < FEATURES_ONE_SERVER) {
+        level = FEATURES_ONE_SERVER;
     }
     return reader.has_libraries && level < FEATURES_COLLECTIONS ? FEATURES_COLLECTIONS : level;
 }

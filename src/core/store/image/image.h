@@ -15,6 +15,8 @@
  *   7-14  the same two for lists, sets, sorted sets and streams (core/store/type.h: image_kind);
  *         those of expiring hashes are 5 and 6 with IMAGE_FLAG_STAMPED
  *   15    library      name, source: a library of functions (core/store/libraries.h), in slot 0
+ *   16    record       name, value: of a transaction over shards (core/store/records.h). It is an
+ *                      escape without flags, whose byte of type is 0
  *   key = bytes, [expiry: 8 bytes, ms since the epoch, little endian], [access data: 3 bytes];
  *   the first with IMAGE_FLAG_EXPIRY, the second with IMAGE_FLAG_ACCESS.
  *
@@ -58,6 +60,8 @@ enum image_kind {
 #define IMAGE_ESCAPE 0
 /* The kind of a record that is no key's. */
 #define IMAGE_LIBRARY 15
+/* In an escape only: a record of a transaction over shards. */
+#define IMAGE_TRANSACTION_RECORD 16
 
 enum {
     IMAGE_FLAG_EXPIRY = 0x10,
@@ -126,18 +130,25 @@ void image_write_elements(struct image_chunk *chunk, const struct image_key *key
 void image_write_element(struct image_chunk *chunk, struct span name, struct span value);
 void image_write_elements_end(struct image_chunk *chunk);
 void image_write_library(struct image_chunk *chunk, const struct library *library);
+void image_write_transaction_record(struct image_chunk *chunk, const struct record *record);
 
 struct image_key image_key_of(const struct entry *entry, bool has_access);
 
 /* ---- reading ---- */
+
+/* Is told of a record of a transaction over shards. The name is valid. */
+typedef void image_record_visit(void *context, uint16_t slot, struct span name, struct span value);
 
 struct image_reader {
     struct span rest;
     uint32_t database;
     uint16_t slot;
     bool has_slot;
-    bool has_libraries;          /* some came so far */
-    struct libraries *libraries; /* where they go, or NULL */
+    bool has_libraries;               /* some came so far */
+    struct libraries *libraries;      /* where they go, or NULL */
+    bool has_records;                 /* of transactions: some came so far */
+    image_record_visit *visit_record; /* NULL: these records are passed over */
+    void *visit_context;
 };
 
 enum image_status {
@@ -160,7 +171,8 @@ struct image_record {
 };
 
 void image_reader_init(struct image_reader *reader, struct span bytes);
-/* The next record of a key; spans point into the bytes. Libraries are taken on the way. */
+/* The next record of a key; spans point into the bytes. Libraries and the records of
+ * transactions are taken on the way. */
 enum image_status image_read(struct image_reader *reader, struct image_record *record);
 /* After IMAGE_DAMAGED: if the reader stands at an escape that this version does not know, appends
  * "expected ..., found ..." with the escape's numbers, and returns true. */
@@ -174,5 +186,9 @@ bool image_next_element(struct span *elements, struct span *name, struct span *v
 enum image_status image_load(struct store *store, const struct image_record *record);
 /* The same for what is to take the slot's place: see store_take_incoming(). */
 enum image_status image_load_incoming(struct store *store, const struct image_record *record);
+/* For image_reader.visit_record, with a store as the context: the same two for the record of a
+ * transaction. A record of another store's slot is passed over. */
+image_record_visit image_load_transaction_record;
+image_record_visit image_load_incoming_transaction_record;
 
 #endif

@@ -223,3 +223,17 @@ enum image_status image_load_incoming(struct store *store, const struct image_re
     incoming.database = store_incoming(store, record->database);
     return load_record(store, &incoming);
 }
+
+void image_load_transaction_record(void *context, uint16_t slot, struct span name,
+                                   struct span value) {
+    if (store_owns(context, slot)) {
+        records_change(context, slot, name, &value);
+    }
+}
+
+void image_load_incoming_transaction_record(void *context, uint16_t slot, struct span name,
+                                            struct span value) {
+    if (store_owns(context, slot)) {
+        records_put_incoming(context, slot, name, value);
+    }
+}

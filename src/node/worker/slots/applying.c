@@ -113,7 +113,8 @@ static void effect_applied(void *context, const struct effect_record *record) {
     node_slot_writable(node, record->slot)->changed = lane->end;
     lane->taker->executor.changes++;
     struct call_environment *environment = &lane->taker->executor.environment;
-    if (UNLIKELY(environment->observer.event_classes != 0)) {
+    if (UNLIKELY(environment->observer.event_classes != 0) &&
+        !effect_is_of_record(record->effect.kind)) {
         struct call call = {.environment = environment, .database = record->database};
         call_notify_effect(&call, &record->effect, record->key);
     }
@@ -280,7 +281,8 @@ void applying_keep(struct applying *applying, const struct slot_set *slots) {
     hand_over_slots(applying, PART_KEEP, slots);
 }
 
-/* Whom the records of a chunk concern; those behind damage are left out. */
+/* Whom the records of a chunk concern; a chunk with damage or with records of
+ * transactions goes to all workers. */
 static uint64_t chunk_workers(const struct node *node, struct span chunk) {
     if (node->worker_count == 1) {
         return 1;
@@ -294,7 +296,7 @@ static uint64_t chunk_workers(const struct node *node, struct span chunk) {
         workers |= node_store_bit(node, record.slot);
     }
     workers |= reader.has_libraries ? node_store_bit(node, 0) : 0;
-    return status == IMAGE_END ? workers : node_all_workers(node);
+    return status == IMAGE_END && !reader.has_records ? workers : node_all_workers(node);
 }
 
 void applying_image(struct applying *applying, struct span chunk) {
