@@ -51,6 +51,7 @@ HEALTHY = {
     'tarn_cluster_weaknesses{kind="single_copy"}': "0+0",
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
+    "tarn_forward_timeouts_total": "5+0",
 }
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
@@ -75,6 +76,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnClusterDown": ("redis_cluster_state", "0+0"),
     "TarnClusterWeakness": ('tarn_cluster_weaknesses{kind="single_copy"}', "1+0"),
     "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
+    "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
 }
 
 

@@ -126,7 +126,9 @@ class Scraped(unittest.TestCase):
                "--tls-cert-file", f"{cls.folder}/server.crt", "--tls-key-file", f"{cls.folder}/server.key"]
         cls.nodes = []
         clients = []
-        for options in (["--metrics-port", str(cls.metrics_port), *tls], ["--metrics-allow", "127.0.0.1"]):
+        front_port = port_pick()
+        for options in (["--metrics-port", str(cls.metrics_port), *tls],
+                        ["--metrics-allow", "127.0.0.1", "--cluster-standalone-port", str(front_port)]):
             node = Server(TARN_SERVER, ["--bind", "127.0.0.1", "--cluster-enabled", "yes", "--appendonly", "yes",
                                         "--appendfsync", "always", "--cluster-replica-no-failover", "yes", *options],
                           workers=2)
@@ -142,6 +144,9 @@ class Scraped(unittest.TestCase):
         own_slots(cls.client, 0, 16383)
         cls.client.command("CLIENT", "PAUSE", "1000", "WRITE")
         until_ok(cls.client, "SET", HOT_KEY, "1", "EX", "100000")
+        front = Connection(front_port)
+        cls.addClassCleanup(front.close)
+        until_ok(front, "SET", HOT_KEY, "1", "KEEPTTL")
 
     @classmethod
     def start_prometheus(cls) -> None:

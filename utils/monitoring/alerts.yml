@@ -171,3 +171,11 @@ groups:
         annotations:
           summary: "Slots are to leave the shard, and none has left for half an hour."
           description: "On {{ $labels.instance }}. See TarnMoveStuck in docs/operations.md."
+      - alert: TarnForwardingFails
+        expr: "increase(tarn_forward_timeouts_total[5m]) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Clients of the standalone port get errors for the keys of some shard."
+          description: "On {{ $labels.instance }}. See TarnForwardingFails in docs/operations.md."

@@ -51,6 +51,15 @@ static struct network_result read_input(struct transport *transport, void *bytes
     return (struct network_result){.bytes = taken, .status = NETWORK_MOVED};
 }
 
+/* Counts the commands that the connection has run since its last write. */
+static void count_served(struct outlet *outlet) {
+    const struct forward_link *link = forward_link_of(&outlet->tunnel);
+    if (link->twin == NULL) {
+        link->forwarding->figures.served += outlet->connection->commands - outlet->counted;
+    }
+    outlet->counted = outlet->connection->commands;
+}
+
 /* Adds output to the link's queue, up to the first part that does not fit whole. */
 static struct network_result write_parts(struct transport *transport, const struct iovec *parts,
                                          size_t count) {
@@ -58,6 +67,7 @@ static struct network_result write_parts(struct transport *transport, const stru
     if (outlet->tunnel.mux == NULL) {
         return (struct network_result){.status = NETWORK_ERROR, .error = EPIPE};
     }
+    count_served(outlet);
     size_t written = 0;
     for (size_t i = 0; i < count; i++) {
         const size_t taken =

@@ -29,6 +29,7 @@ struct outlet {
     struct list link;    /* in forwarding.outlets, while there is such input and a watch for it */
     unsigned events;     /* that the connection watches for */
     enum mux_frame end;  /* that tells the front when the connection closes */
+    uint64_t counted;    /* of the connection's commands, those in forwarding_figures.served */
 
     /* What travels with the connection. */
     unsigned mode; /* enum tunnel_mode */

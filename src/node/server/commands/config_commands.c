@@ -2,6 +2,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/config/client_ports.h"
+#include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
@@ -126,6 +127,7 @@ static void rewrite_command(struct session *session) {
 
 static void reset_worker(struct worker *worker) {
     executor_reset_statistics(&worker->executor);
+    forward_tally_reset(worker);
     worker_store(worker)->statistics = (struct store_statistics){0};
     worker->work_max = (struct tick_work){0};
     worker->tick_cpu_ns = (struct histogram){0};

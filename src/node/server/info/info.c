@@ -1,5 +1,5 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the sections "waits" and "workers", and the fields that begin with "tarn_". A section is a
+ * the sections "waits", "forwarding" and "workers", and the fields that begin with "tarn_". A section is a
  * function, and a field a call in it: base/protocol/info_fields.h.
  */
 #include "node/server/info/info.h"
@@ -46,6 +46,7 @@ static const struct section sections[] = {
     {"latencystats", "Latencystats", NULL, info_latency_stats, TALLY_COMMANDS, 0},
     {"waits", "Waits", NULL, info_waits, TALLY_COMMANDS, 0},
     {"cluster", "Cluster", info_cluster, NULL, 0, DEFAULT | SURVEYED},
+    {"forwarding", "Forwarding", NULL, info_forwarding, TALLY_FORWARDING, SURVEYED},
     {"workers", "Workers", info_workers, NULL, 0, 0},
     {"keyspace", "Keyspace", NULL, info_keyspace, TALLY_DATABASES, DEFAULT | SURVEYED},
 };
@@ -75,7 +76,11 @@ static void append_section(struct buffer *info, const struct section *section,
     }
 }
 
+/* Two sections are only there with TLS, or in a cluster. */
 static bool is_there(const struct section *section, const struct server *server) {
+    if (section->append_tallied == info_forwarding) {
+        return server->node.cluster != NULL;
+    }
     return section->append != info_tls || tls_options_are_on(&server->options->tls);
 }
 

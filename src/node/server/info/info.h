@@ -36,6 +36,8 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
 void info_tls(struct buffer *info, struct server *server);
 void info_cpu(struct buffer *info, struct server *server);
 void info_cluster(struct buffer *info, struct server *server);
+/* info_forwarding.c. Only for a node of a cluster. */
+void info_forwarding(struct buffer *info, struct server *server, const struct tally *tally);
 /* info_hot_keys.c */
 void info_hot_keys(struct buffer *info, struct server *server);
 /* A line for each hot key. It has the key's name if the session's user may read that key. */

@@ -29,6 +29,7 @@ void tally_free(struct tally *tally) {
     memory_free(tally->commands);
     buffer_free(&tally->errors);
     buffer_free(&tally->databases);
+    forward_tally_free(&tally->forwarding);
     *tally = (struct tally){.commands = NULL};
 }
 
@@ -197,6 +198,9 @@ static void take_worker(struct tally *tally, struct worker *worker, unsigned par
     if ((parts & TALLY_ERRORS) != 0) {
         add_errors(tally, &worker->executor);
     }
+    if ((parts & TALLY_FORWARDING) != 0) {
+        forward_tally_add(&tally->forwarding, worker);
+    }
     if ((parts & TALLY_CONNECTIONS) != 0) {
         LIST_FOR_EACH(link, &worker->connections) {
             add_connection(tally, LIST_ENTRY(link, struct connection, link));
@@ -312,6 +316,7 @@ bool tally_step(struct tally *tally, struct worker *worker, struct tally_cursor 
     add_counters(tally, worker);
     add_commands(tally, &worker->executor);
     add_errors(tally, &worker->executor);
+    forward_tally_add(&tally->forwarding, worker);
     for (enum pubsub_kind kind = 0; kind < PUBSUB_KINDS; kind++) {
         tally->sums.topics[kind] += pubsub_own_topics(worker, kind);
     }
@@ -354,6 +359,7 @@ void tally_merge(struct tally *tally, const struct tally *other) {
         add_command(tally, i, other->commands[i]);
     }
     add_waits(tally, other->waits);
+    forward_tally_merge(&tally->forwarding, &other->forwarding);
     buffer_append_span(&tally->errors, buffer_span(&other->errors));
     buffer_append_span(&tally->databases, buffer_span(&other->databases));
 }

@@ -10,6 +10,7 @@
 #ifndef TARN_SERVER_TALLY_H
 #define TARN_SERVER_TALLY_H
 
+#include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
 #include "node/server/info/figures.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -33,6 +34,7 @@ enum tally_part {
     TALLY_TOPICS = 1 << 5,
     TALLY_TRACKING = 1 << 6,
     TALLY_SCRIPTS = 1 << 7, /* evicted_scripts */
+    TALLY_FORWARDING = 1 << 8,
 };
 
 /* Only uint64_t, so that tally_merge() can add them as an array. */
@@ -104,6 +106,7 @@ struct tally {
     struct wait_statistics waits[WAIT_CAUSES];
     struct buffer errors;    /* of struct error_statistics; once settled, sorted and distinct */
     struct buffer databases; /* of struct tally_database, those with keys; likewise */
+    struct forward_tally forwarding;
 
     struct tally_slots groups[TALLY_GROUPS]; /* only in a survey of a cluster's node */
 

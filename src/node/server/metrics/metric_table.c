@@ -18,6 +18,7 @@
     .lines = "slave",                                                                              \
     .labels = {{"slave_ip", "ip"}, {"slave_port", "port"}, {"slave_state", "state"}}
 #define OF_PRIMARY .labels = {{"master_host", NULL}, {"master_port", NULL}}
+#define OF_PEER .lines = "tarn_forward_peer", .labels = {{"peer_host", "host"}, {"peer_port", "port"}}
 #define OF_HOT_KEY .labels = {{"rank", NULL}, {"db", NULL}, {"slot", NULL}, {"key", NULL}}
 
 #define PANEL(text, grafana_unit) .panel = {.title = (text), .unit = (grafana_unit)}
@@ -467,6 +468,52 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_move_hold_max_seconds",
            "The longest time for which this node has held writes to hand slots over."),
      .field = "tarn_move_hold_max_usec", IN_US},
+
+    {SECTION("Forwarding")},
+    {COUNTER("tarn_forward_requests_total",
+             "Requests at the standalone port that another node has answered."),
+     OF_PEER, .field = "requests", PANEL("Forwarded requests", "ops")},
+    {COUNTER("tarn_forward_flights_total",
+             "Round trips to that node. A client's requests in a row for one node take one."),
+     OF_PEER, .field = "flights"},
+    {COUNTER("tarn_forward_timed_flights_total",
+             "The sample of these round trips that was timed. Commands that block are left out."),
+     OF_PEER, .field = "timed_flights"},
+    {COUNTER("tarn_forward_timed_seconds_total", "Time that the timed round trips have taken."),
+     OF_PEER, .field = "timed_usec", IN_US,
+     .panel = {"Mean round trip of forwarding", "s",
+               "rate(tarn_forward_timed_seconds_total{}[$__rate_interval]) / "
+               "rate(tarn_forward_timed_flights_total{}[$__rate_interval])"}},
+    {COUNTER("tarn_forward_sent_bytes_total", "Bytes that were sent on the links to that node."),
+     OF_PEER, .field = "sent_bytes"},
+    {COUNTER("tarn_forward_received_bytes_total", "Bytes that were received on these links."),
+     OF_PEER, .field = "received_bytes"},
+    {GAUGE("tarn_forward_tunnels", "Clients that have used that node lately, or wait there."),
+     OF_PEER, .field = "tunnels"},
+    {GAUGE("tarn_forward_link_up",
+           "1 while a link to that node is up. A link that has ended stays down until a request "
+           "needs it."),
+     OF_PEER, .field = "state"},
+    {COUNTER("tarn_forward_link_failures_total", "Dials that failed, and links that ended."),
+     OF_PEER, .field = "failures"},
+    {COUNTER("tarn_forward_retries_total",
+             "Times that a request was routed anew, as in a failover or a move."),
+     .field = "tarn_forward_retries", PANEL("Retries of forwarding", "ops")},
+    {COUNTER("tarn_forward_timeouts_total",
+             "Requests that got an error, since no node ran them within cluster-forward-timeout, "
+             "or their node refuses the link."),
+     .field = "tarn_forward_timeouts",
+     .alert = {"TarnForwardingFails", "increase(tarn_forward_timeouts_total[5m]) > 0", "0m",
+               CRITICAL, "Clients of the standalone port get errors for the keys of some shard."}},
+    {COUNTER("tarn_forward_closed_clients_total",
+             "Clients that were disconnected, since the outcome of a write was unknown."),
+     .field = "tarn_forward_closed_clients"},
+    {COUNTER("tarn_forward_cross_shard_errors_total",
+             "Requests that were refused, since their keys are on several shards."),
+     .field = "tarn_forward_cross_shard_errors"},
+    {COUNTER("tarn_forward_served_requests_total",
+             "Commands that this node has run for the clients of other nodes."),
+     .field = "tarn_forward_served_requests"},
 };
 
 const size_t metric_table_count = sizeof(metric_table) / sizeof(metric_table[0]);

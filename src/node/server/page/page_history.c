@@ -23,6 +23,7 @@ enum column {
     COLUMN_HITS,
     COLUMN_MISSES,
     COLUMN_BUSY_US,
+    COLUMN_FORWARDED,
     COLUMN_WAITS,   /* per minute: the mean wait needs rates below one per second, too */
     COLUMN_WAIT_US, /* one for each cause */
     RATES = COLUMN_WAIT_US + WAIT_CAUSES,
@@ -46,6 +47,7 @@ static const char *const column_names[COLUMNS] = {
     [COLUMN_HITS] = "hits",
     [COLUMN_MISSES] = "misses",
     [COLUMN_BUSY_US] = "busy_us",
+    [COLUMN_FORWARDED] = "forwarded",
     [COLUMN_WAITS] = "waits_per_minute",
     [COLUMN_PERIOD] = "period",
     [COLUMN_P50_US] = "p50_us",
@@ -93,7 +95,8 @@ static void read_totals(const struct survey *survey, struct totals *totals) {
                      [COLUMN_ERRORS] = tally->sums.error_replies,
                      [COLUMN_HITS] = tally->sums.hits,
                      [COLUMN_MISSES] = tally->sums.misses,
-                     [COLUMN_BUSY_US] = tally->sums.busy_us},
+                     [COLUMN_BUSY_US] = tally->sums.busy_us,
+ [COLUMN_FORWARDED] = tally->forwarding.traffic.requests},
     };
     memcpy(totals->groups, tally->groups, sizeof(totals->groups));
     for (size_t i = 0; i < tally->commands_count; i++) {

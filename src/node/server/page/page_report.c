@@ -98,6 +98,26 @@ static void write_hot_keys(const struct page_viewer *viewer, struct buffer *out)
     json_close(out, ']');
 }
 
+/* Writes a row for each node to which this node has forwarded requests. */
+static void write_forwarding(const struct survey *survey, struct buffer *out) {
+    size_t count = 0;
+    const struct forward_peer *peers = forward_tally_peers(&survey->tally.forwarding, &count);
+    json_open(out, "forwarding", '[');
+    for (size_t i = 0; i < count; i++) {
+        const struct forward_traffic *traffic = &peers[i].traffic;
+        char id[MAP_ID_TEXT_BYTES];
+        json_open(out, NULL, '{');
+        json_text(out, "id", map_id_format(id, peers[i].id));
+        json_text(out, "state", forward_peer_state_name(peers[i].state));
+        json_text(out, "trouble", peers[i].trouble);
+        json_number(out, "requests", traffic->requests);
+        json_number(out, "bytes", traffic->sent_bytes + traffic->received_bytes);
+        json_number(out, "round_trip_us", forward_traffic_round_trip_us(traffic));
+        json_close(out, '}');
+    }
+    json_close(out, ']');
+}
+
 static void write_slow_command(void *context, const struct slow_command *command) {
     struct buffer *out = context;
     json_open(out, NULL, '{');
@@ -133,6 +153,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);
+        write_forwarding(survey, out);
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
         page_history_write_slots(history, out);

@@ -40,6 +40,11 @@ const CHECKS = [{
     title: "The last snapshot failed",
     text: "The server's log file has the error.",
 }, {
+    applies: (_, report) => report.forwarding?.some((peer) => peer.state === "refused"),
+    level: "danger",
+    title: "Requests cannot be forwarded",
+    text: "Another node refuses the link. The section Forwarding has the reason.",
+}, {
     applies: (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
         Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0) >=
             MEMORY_WARNING_SHARE * Number(info.maxmemory),

@@ -4,6 +4,7 @@ import { hotKeysSection, movesSection, slowSection } from "./activity.js";
 import { chartsSection, firstPeriod } from "./charts.js";
 import { element, update } from "./dom.js";
 import * as format from "./format.js";
+import { forwardingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
@@ -45,6 +46,7 @@ function sections(shown) {
         element("div", {}, cluster && slotsSection(shown, view, cluster)),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
         element("div", {}, cluster && movesSection(shown, view, cluster)),
+        element("div", {}, forwardingSection(shown, members)),
         element("div.pair", {}, hotKeysSection(members), slowSection(shown, members)),
     ];
 }

@@ -19,7 +19,19 @@ interface NodeReport {
     slots?: SlotGroup[];
     replicas?: Replica[];
     hot_keys?: HotKey[];
+    /** Missing in the report of an earlier version. */
+    forwarding?: ForwardPeer[];
     slow?: SlowCommand[];
+}
+
+/** A node to which requests were forwarded. The figures count from the start. */
+interface ForwardPeer {
+    id: string;
+    state: "up" | "connecting" | "down" | "refused";
+    trouble: string;
+    requests: number;
+    bytes: number;
+    round_trip_us: number;
 }
 
 interface Replica {

@@ -1,0 +1,52 @@
+// Draws what the nodes forward for the clients of their standalone ports.
+
+import { element } from "./dom.js";
+import * as format from "./format.js";
+import { sampleAt, sum } from "./model.js";
+import { icon, link, remark, section, table } from "./parts.js";
+
+const ROWS_MAX = 12;
+
+/**
+ * A link that is down is dialled again by the next request, so only a refusal needs a person.
+ * @type {Record<ForwardPeer["state"], Level>}
+ */
+const LINK_LEVELS = { up: "good", connecting: "note", down: "note", refused: "danger" };
+
+/**
+ * The row of one front and one node to which the front forwards.
+ * @param {Model} model
+ * @param {Member} front
+ * @param {ForwardPeer} peer
+ */
+function peerRow(model, front, peer) {
+    const owner = model.members.find((member) => member.id === peer.id);
+    return [
+        [
+            element("span.route", {}, link(front), " to ", owner ? link(owner) : `node ${peer.id.slice(0, 8)}`),
+            element("span.quiet.under", {}, format.readable(peer.trouble)),
+        ],
+        element("span.state", {}, icon(LINK_LEVELS[peer.state]), peer.state),
+        format.count(peer.requests),
+        format.bytes(peer.bytes),
+        peer.round_trip_us > 0 ? format.duration(peer.round_trip_us) : format.UNKNOWN,
+    ];
+}
+
+/**
+ * Refused links come first, then the busiest ones. There is no section if nothing was ever forwarded.
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export function forwardingSection(model, members) {
+    const rows = members.flatMap((front) => (front.report?.forwarding ?? []).map((peer) => ({ front, peer })))
+        .sort(({ peer: one }, { peer: other }) =>
+            Number(other.state === "refused") - Number(one.state === "refused") || other.requests - one.requests);
+    const rate = sum(members.map((member) => (member.report?.info && sampleAt(member, model.period)?.forwarded) ?? 0));
+    return rows.length > 0 && section("forwarding", "Forwarding", `${format.count(rate)} requests/s now`,
+        table([
+            ["From and to", ""], ["Link", ""], ["Requests so far", ".number.wide"], ["Traffic", ".number.wide"],
+            ["Mean round trip", ".number"],
+        ], [rows.slice(0, ROWS_MAX).map(({ front, peer }) => peerRow(model, front, peer))]),
+        rows.length > ROWS_MAX && remark(`${format.several(rows.length - ROWS_MAX, "more link")}: choose a node.`));
+}
