@@ -9,11 +9,13 @@ from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, NodeError
-from .node import Node, database_keys, owners_of, parse_info, parse_zones, read_nodes
+from .node import Node, database_keys, owners_of, parse_info, parse_zones, printable, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
+# A client that sees one server expects each of these options to have one value.
+SHARED_OPTIONS = ("databases", "maxmemory-policy", "notify-keyspace-events", "proto-max-bulk-len", "sentinel-name")
 
 
 @dataclass
@@ -115,6 +117,8 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
                     cluster.bytes[slot] = facts["memory-bytes"]
                 if "cpu-usec" in facts:
                     cluster.spent_usec[slot] = facts["cpu-usec"]
+        if any(node.ports for node in nodes):
+            list(readers.map(lambda node: _read_settings(node, access), (node for node in nodes if not node.problem)))
     if lacks_leader and any("myself" in node.flags and node.problem and node.address != address for node in nodes):
         cluster.moved_to = address
     return cluster
@@ -176,6 +180,23 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         return {}
     finally:
         link.close()
+
+
+def _read_settings(node: Node, access: Access) -> None:
+    """Fills in the node's users and its SHARED_OPTIONS, as far as the node tells them."""
+    link = Link(node.address, access)
+    try:
+        users, options = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", *SHARED_OPTIONS)])
+    except NodeError:
+        return
+    finally:
+        link.close()
+    if isinstance(users, list):
+        # The order of passwords and of key patterns has no meaning. That of the rules for commands has.
+        node.users = {printable(name): printable(b" ".join(sorted(rules, key=lambda rule: (
+            rule if rule[:1] in b"#~%&" else b"")))) for _, name, *rules in map(bytes.split, users)}
+    if isinstance(options, list):
+        node.options = {printable(name): printable(value) for name, value in zip(options[::2], options[1::2])}
 
 
 def read_bytes(cluster: Cluster, slots: Iterable[int]) -> List[float]:

@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Dict, Iterator, List, NamedTuple
 
 from .cluster import Cluster, living_shards
+from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
 from .layout import closeness, moves_apart
@@ -36,7 +37,7 @@ def findings(cluster: Cluster) -> List[Finding]:
                         f"for each other node: redis-cli -h {cluster.moved_to.host} -p {cluster.moved_to.port} "
                         "CLUSTER MEET NEW-IP PORT")]
     found = [*_of_slots(cluster), *_of_databases(cluster), *_of_nodes(cluster), *_of_copies(cluster),
-             *_of_voters(cluster), *_of_differences(cluster)]
+             *_of_voters(cluster), *_of_differences(cluster), *map(Finding._make, troubles(cluster))]
     return list(dict.fromkeys(found))
 
 

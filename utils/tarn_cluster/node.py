@@ -10,6 +10,10 @@ from .layout import Place
 from .link import Address, Link, NodeError, Refusal
 from .plan import SLOTS
 
+# The options of the ports for clients that do not know clusters: plain, and with TLS.
+STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
+SENTINEL = ("sentinel-port", "sentinel-tls-port")
+
 
 @dataclass
 class Node:  # pylint: disable=too-many-instance-attributes
@@ -31,11 +35,25 @@ class Node:  # pylint: disable=too-many-instance-attributes
     owners: Tuple[str, ...] = ()    # the owner of each slot, as this node sees it
     # How far its clock is ahead of ours, at least and at most: an answer takes a while.
     clock_ahead_seconds: Tuple[float, float] = (0, 0)
+    # Only in a cluster with standalone ports, and if our user may read them: each user's rules, and some options.
+    users: Optional[Dict[str, str]] = None
+    options: Optional[Dict[str, str]] = None
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""
         text = self.info.get(name, "")
         return int(text) if text.lstrip("-").isdigit() else 0
+
+    def lines(self, prefix: str) -> List[Dict[str, str]]:
+        """The pairs of each numbered line of INFO, such as listener0:name=tcp,port=6379."""
+        return [dict(pair.partition("=")[::2] for pair in text.split(",")) for name, text in self.info.items()
+                if name.startswith(prefix) and name[len(prefix):].isdigit()]
+
+    @property
+    def ports(self) -> Dict[str, int]:
+        """The open standalone and Sentinel ports, by their options."""
+        return {line["name"]: int(line["port"]) for line in self.lines("listener")
+                if line.get("name") in STANDALONE + SENTINEL}
 
     @property
     def keys(self) -> int:

@@ -19,6 +19,7 @@ from rich.text import Text
 from .cluster import Cluster
 from .effort import Amount, progress_text, size_text
 from .findings import Finding, job_text, not_survived, totals, version_of, weaknesses
+from .forwarding import peers, port_lines, traffic_lines
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
 
@@ -54,7 +55,7 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for node in cluster.nodes.values():
         if node.problem:
             console.print(node.problem, soft_wrap=True)
-    for text in database_lines(cluster):
+    for text in (*database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster)):
         console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"Under way: {job_text(cluster, job)}, {job.slots_left:,} left"
@@ -169,13 +170,14 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
     return {
         **totals(cluster),
         "databases": databases(cluster),
+        "forwarding": [peer._asdict() for peer in peers(cluster)],
         "not_survived": not_survived(cluster),
         "findings": [finding._asdict() for finding in found],
         "moves": [{**job._asdict(), "slots": slot_ranges(job.slots)} for job in cluster.running_jobs],
         "members": [{
             "id": node.id, "address": str(node.address), "shard": shard[0].id, "zone": node.zone,
             "role": "replica" if node.primary_id else "primary", "failed": node.failed,
-            "problem": node.problem, "slots": slot_ranges(node.slots), "keys": node.keys,
+            "problem": node.problem, "slots": slot_ranges(node.slots), "keys": node.keys, "ports": node.ports,
             "bytes": node.number("used_memory"),
             "operations_per_second": node.number("instantaneous_ops_per_sec"),
             "offset": node.number("master_repl_offset"), "version": version_of(node),

@@ -17,6 +17,7 @@ from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, Declined, agreed
 from .effort import Amount, amount_of, measure_echo, plan_text, size_text
 from .findings import findings
+from .forwarding import NO_PORTS, port_lines
 from .layout import Place, shards_of
 from .link import Access, Link, NodeError
 from .members import Newcomer, create, forget, is_begun, join, new_nodes, replicate, settle, shard_for
@@ -187,6 +188,8 @@ class Run:
         create(new)
         cluster = read_cluster(self.args.address[0], self.access)
         show_status(self.console, cluster, slot_load(cluster, cluster))
+        if not port_lines(cluster) and all(node.is_tarn for node in cluster.nodes.values()):
+            self.say(NO_PORTS)
         return 0
 
     def add(self) -> int:

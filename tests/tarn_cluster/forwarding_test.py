@@ -1,0 +1,94 @@
+"""What create, status and check of utils/tarn-cluster say of the standalone ports and of forwarding."""
+
+import json
+import os
+import subprocess
+from typing import List
+
+import undo_test
+from compat.cluster import wait_until
+from compat.server import port_pick
+from tarn_cluster.cluster import read_cluster
+from tarn_cluster.forwarding import NO_PORTS, troubles
+from tarn_cluster.link import Access, Address, Link, NodeError
+from tarn_cluster.node import own_row
+from tarn_cluster.plan import ANCHOR
+
+
+class Forwarding(undo_test.Tools):
+    """Each test is named after what it proves."""
+
+    def front(self, port: int, access: Access = Access()) -> Link:
+        """A client of a standalone port."""
+        link = Link(Address("127.0.0.1", port), access)
+        self.addCleanup(link.close)
+        return link
+
+    def troubles(self, access: Access = Access()) -> List[str]:
+        """The texts of the findings about forwarding."""
+        return [text for text, _ in troubles(read_cluster(self.nodes[0].address, access, counts_slots=False))]
+
+    def test_create_tells_how_other_clients_get_in(self) -> None:
+        self.assertIn(NO_PORTS, self.tool("create", self.start(*undo_test.IN_CLUSTER), "--replicas", 0, "--yes"))
+        self.assertEqual(self.troubles(), [])
+
+    def test_status_shows_the_traffic_and_check_what_differs(self) -> None:
+        ports = {self.start(*undo_test.IN_CLUSTER, "--cluster-standalone-port", str(port)): port
+                 for port in (port_pick(), port_pick())}
+        created = self.tool("create", *ports, "--replicas", 0, "--yes")
+        self.assertIn("Clients for one server: " + ", ".join(
+            f"127.0.0.1:{ports[node]}" for node in sorted(ports, key=lambda node: node.address)), created)
+        self.assertNotIn(NO_PORTS, created)
+        self.settle()
+        front, owner = sorted(ports, key=lambda node: ANCHOR in own_row(node).slots)
+        self.front(ports[front]).ask_in_turn([("INCR", "a")] * 7)
+        self.assertRegex(self.tool("status"), f"Forwarded so far: 7 requests.*\n  {front} to {owner}: 7 requests, "
+                                              r".* ms a round trip\n")
+        self.assertEqual([(row["front"], row["to"], row["state"], row["requests"])
+                          for row in json.loads(self.tool("status", "--json"))["forwarding"]],
+                         [(str(front), str(owner), "up", 7)])
+        self.assertEqual(self.troubles(), [])
+
+        front.ask("ACL", "SETUSER", "shop", "on", ">one", ">two", "~*", "+get")
+        owner.ask("ACL", "SETUSER", "shop", "on", ">two", ">one", "~*", "+get")
+        self.assertEqual(self.troubles(), [])
+        owner.ask("ACL", "SETUSER", "shop", "+set")
+        owner.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+        late = self.start(*undo_test.IN_CLUSTER)
+        self.tool("add", late, "--as-replica-of", owner, "--yes")
+        found = "\n".join(row["text"] for row in json.loads(self.tool("status", "--json"))["findings"])
+        self.assertIn(f"other nodes have a cluster-standalone-port, but not {late}\n", found)
+        self.assertIn("the user shop is different", found)
+        self.assertRegex(found, f"the option maxmemory-policy is different.*: {owner} against")
+        self.assertNotIn("the user default", found)
+
+    def test_check_names_a_link_that_is_refused(self) -> None:
+        port = port_pick()
+        self.tool("create", *(self.start(*undo_test.IN_CLUSTER, "--cluster-standalone-port", str(number))
+                              for number in (port, port_pick())), "--replicas", 0, "--yes")
+        self.settle()
+        for node in self.nodes:
+            node.ask("CONFIG", "SET", "requirepass", "sesame")
+        access = Access(password="sesame")
+        client = self.front(port, access)
+        with self.assertRaisesRegex(NodeError, "cluster-secret"):
+            client.ask_in_turn([("GET", "a"), ("GET", "b")])
+        self.assertRegex("\n".join(self.troubles(access)),
+                         f"^{self.nodes[0]} cannot forward requests to {self.nodes[1]}: .*Set cluster-secret")
+
+        for node in self.nodes:
+            node.ask("CONFIG", "SET", "cluster-secret", "of the nodes")
+        wait_until("the keys are served", lambda: client.ask_each([("GET", "a"), ("GET", "b")]) == [None, None])
+        self.assertEqual(self.troubles(access), [])
+
+    def test_utils_run_opens_the_ports_that_it_prints(self) -> None:
+        run = [os.path.join(undo_test.TOP, "utils", "run"), "--cluster"]
+        env = {**os.environ, "TARN_CLUSTER_FOLDER": self.folder}
+        self.addCleanup(subprocess.run, [*run, "stop"], env=env, stdout=subprocess.DEVNULL, check=False)
+        said = subprocess.run([*run, "--cluster-node-timeout", "15000"], env=env, check=True, text=True,
+                              stdout=subprocess.PIPE).stdout
+        port, sentinel_port = (int(said.partition(title)[2].split("-p ")[1].split()[0])
+                               for title in ("As one server:", "As Sentinels:"))
+        self.front(port).ask_in_turn([("SET", key, 1) for key in "abc"])
+        host, named = self.front(sentinel_port).ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+        self.assertEqual((host, self.front(int(named)).ask("GET", "b")), (b"127.0.0.1", b"1"))

@@ -1,0 +1,115 @@
+"""The ports at which a cluster looks like one server, and what the nodes forward there. Pure functions."""
+
+from __future__ import annotations
+
+from typing import Callable, Dict, Iterator, List, Mapping, NamedTuple, Tuple
+
+from .cluster import Cluster
+from .effort import size_text
+from .node import SENTINEL, STANDALONE, Node, count_text
+
+CLIENTS = {STANDALONE: "Clients for one server", SENTINEL: "Clients for Sentinel"}
+NAMED_MAX = 6                   # addresses in one line
+LINKS_MAX = 12                  # lines of `status`
+NO_PORTS = ("Only cluster clients can use this cluster. For all others, start the nodes with cluster-standalone-port, "
+            "and perhaps sentinel-port: see docs/one-server.md")
+
+
+class Peer(NamedTuple):
+    """What a front has forwarded to one node since the front's start."""
+
+    front: str
+    to: str
+    is_needed: bool             # that node has slots now
+    state: str
+    requests: int
+    round_trip_usec: int
+    bytes: int
+    trouble: str
+
+
+def peers(cluster: Cluster) -> List[Peer]:
+    """The links of all nodes: refused ones first, then the busiest."""
+    found = [Peer(str(node.address), str(owner.address), bool(owner.slots), line["state"], int(line["requests"]),
+                  int(line["round_trip_usec"]), int(line["sent_bytes"]) + int(line["received_bytes"]),
+                  line["trouble"])
+             for node in cluster.nodes.values() for line in node.lines("tarn_forward_peer")
+             if (owner := cluster.nodes.get(line["id"]))]
+    return sorted(found, key=lambda peer: (peer.state != "refused", -peer.requests, peer.front, peer.to))
+
+
+def _named(names: List[str]) -> str:
+    """The first names, and the number of the others."""
+    return ", ".join(names[:NAMED_MAX]) + (f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else "")
+
+
+def _living(cluster: Cluster) -> List[Node]:
+    """The nodes that have answered, by their addresses."""
+    return sorted((node for node in cluster.nodes.values() if node.info and not node.problem),
+                  key=lambda node: node.address)
+
+
+def port_lines(cluster: Cluster) -> List[str]:
+    """For each kind of port that is open, a line with the addresses that clients are to use."""
+    lines = []
+    for options, clients in CLIENTS.items():
+        for option, manner in zip(options, ("", " with TLS")):
+            addresses = [str(node.address._replace(port=node.ports[option]))
+                         for node in _living(cluster) if option in node.ports]
+            if addresses:
+                lines.append(f"{clients}{manner}: {_named(addresses)}")
+    return lines
+
+
+def traffic_lines(cluster: Cluster) -> List[str]:
+    """How much was forwarded, to whom, and how long that took. No lines if nothing was."""
+    links = peers(cluster)
+    if not links:
+        return []
+
+    def total(name: str) -> int:
+        return sum(node.number(f"tarn_forward_{name}") for node in cluster.nodes.values())
+    lines = [f"Forwarded so far: {count_text(total('requests'), 'request')}. Routed anew: {total('retries'):,}. "
+             f"Not served: {total('timeouts'):,}. Over several shards: {total('cross_shard_errors'):,}. "
+             f"Clients closed: {total('closed_clients'):,}"]
+    for peer in links[:LINKS_MAX]:
+        lines.append(f"  {peer.front} to {peer.to}: {count_text(peer.requests, 'request')}, {size_text(peer.bytes)}"
+                     + (f", {peer.round_trip_usec / 1000:.2f} ms a round trip" if peer.round_trip_usec else "")
+                     + (f"; {peer.state}: {peer.trouble}" if peer.trouble else ""))
+    if len(links) > LINKS_MAX:
+        lines.append(f"  and {count_text(len(links) - LINKS_MAX, 'more link')}; --json has all")
+    return lines
+
+
+def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
+    """What keeps the cluster from looking like one server, each with its remedy."""
+    nodes = _living(cluster)
+    for options in CLIENTS:
+        lacking = [str(node.address) for node in nodes if not node.ports.keys() & options]
+        if 0 < len(lacking) < len(nodes):
+            yield (f"other nodes have a {options[0]}, but not {_named(lacking)}",
+                   f"restart each of these nodes with {options[0]}")
+    refused: Dict[str, List[str]] = {}
+    for peer in peers(cluster):
+        if peer.state == "refused" and peer.is_needed:
+            refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
+    for reason, fronts in refused.items():
+        yield (f"{_named(fronts)} cannot forward requests to {reason}",
+               "see docs/one-server.md, \"Security\"; the next request for that node tries again")
+    yield from _differences([node for node in nodes if node.users is not None], lambda node: node.users or {},
+                            "the user", "send the same ACL SETUSER or ACL DELUSER to a standalone port")
+    yield from _differences([node for node in nodes if node.options is not None], lambda node: node.options or {},
+                            "the option", "give the option one value on all nodes")
+
+
+def _differences(nodes: List[Node], read: Callable[[Node], Mapping[str, str]], noun: str,
+                 remedy: str) -> Iterator[Tuple[str, str]]:
+    """Each name whose value is not the same on all nodes, with the nodes that differ from most. Values are not
+    shown, since those of users have the hashes of passwords."""
+    for name in sorted({name for node in nodes for name in read(node)}):
+        values = [read(node).get(name) for node in nodes]
+        usual = max(values, key=values.count)
+        others = [str(node.address) for node, value in zip(nodes, values) if value != usual]
+        if others:
+            yield (f"{noun} {name} is different or missing on some nodes, so a client's result depends on the shard: "
+                   f"{_named(others)} against the rest", remedy)
