@@ -36,9 +36,10 @@ def check(value: Any, kind: str, path: str) -> None:
 
 
 def objects(text: str) -> Dict[str, Any]:
-    found = {item["kind"]: item for item in yaml.safe_load_all(text)}
-    for kind, item in found.items():
-        check(item, f"V1{kind}", kind)
+    """The objects by "kind/name", each checked against the schema."""
+    found = {f"{item['kind']}/{item['metadata']['name']}": item for item in yaml.safe_load_all(text)}
+    for name, item in found.items():
+        check(item, f"V1{item['kind']}", name)
     return found
 
 
@@ -46,7 +47,17 @@ class KubernetesTest(unittest.TestCase):
     text = EXAMPLE.read_text(encoding="utf-8")
 
     def test_the_example_fits_the_schema(self) -> None:
-        self.assertEqual({kind: item["apiVersion"] for kind, item in objects(self.text).items()}, GROUPS)
+        self.assertEqual({item["kind"]: item["apiVersion"] for item in objects(self.text).values()}, GROUPS)
+
+    def test_the_service_for_plain_clients_leads_to_the_standalone_port_of_ready_pods(self) -> None:
+        found = objects(self.text)
+        service, pod = found["Service/tarn-standalone"]["spec"], found["StatefulSet/tarn"]["spec"]["template"]
+        container = pod["spec"]["containers"][0]
+        ports = {port["name"]: str(port["containerPort"]) for port in container["ports"]}
+        self.assertEqual(ports[service["ports"][0]["targetPort"]],
+                         container["args"][container["args"].index("--cluster-standalone-port") + 1])
+        self.assertEqual(service["selector"], pod["metadata"]["labels"])
+        self.assertNotIn("publishNotReadyAddresses", service)
 
     def test_mistakes_do_not_fit(self) -> None:
         for right, wrong in (("mountPath", "mountpath"), ('"yes"', "yes"), ("  serviceName: tarn\n", "")):

@@ -153,6 +153,8 @@ def try_example(engine: Engine) -> None:
     def check_keys() -> None:
         for key in keys:
             wait(f"{key} is served", lambda key=key: pods[0].ask("-c", "get", key) == key)
+            wait(f"{key} is served at the standalone port",
+                 lambda key=key: pods[0].ask("-h", "tarn-1.tarn", "-p", "6380", "get", key) == key)
 
     print("  the job makes a cluster of the pods, whose clients are sent to names")
     job = start_job()

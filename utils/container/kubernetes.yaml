@@ -14,8 +14,21 @@ spec:
   selector: {app: tarn}
   ports:
     - {name: clients, port: 6379}
+    - {name: standalone, port: 6380}
+    - {name: sentinel, port: 26379}
     - {name: bus, port: 16379}
     - {name: metrics, port: 9121}
+---
+# One address for programs that know only a single Redis server. Each ready pod serves every key.
+apiVersion: v1
+kind: Service
+metadata:
+  name: tarn-standalone
+  labels: {app: tarn}
+spec:
+  selector: {app: tarn}
+  ports:
+    - {name: standalone, port: 6379, targetPort: standalone}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -57,6 +70,10 @@ spec:
           args:
             - --cluster-enabled
             - "yes"
+            - --cluster-standalone-port
+            - "6380"
+            - --sentinel-port
+            - "26379"
             - --cluster-announce-hostname
             - $(POD).tarn.$(NAMESPACE).svc.cluster.local
             - --cluster-preferred-endpoint-type
@@ -77,6 +94,8 @@ spec:
             - {name: TARN_CLUSTER_SECRET_FILE, value: /secret/cluster-secret}
           ports:
             - {name: clients, containerPort: 6379}
+            - {name: standalone, containerPort: 6380}
+            - {name: sentinel, containerPort: 26379}
             - {name: bus, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
           # Ready: the data is loaded, and a replica has the link to its primary.
