@@ -1,6 +1,6 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the sections "waits", "forwarding" and "workers", and the fields that begin with "tarn_". A section is a
- * function, and a field a call in it: base/protocol/info_fields.h.
+ * the sections "waits", "forwarding" and "workers", and the fields that begin with "tarn_". A
+ * section is a function, and a field a call in it: base/protocol/info_fields.h.
  */
 #include "node/server/info/info.h"
 

@@ -26,10 +26,9 @@ static void append_peer(struct buffer *info, const struct forward_peer *peer,
                   forward_peer_state_name(peer->state));
     buffer_format(info, ",requests=%" PRIu64 ",flights=%" PRIu64 ",tunnels=%" PRIu64,
                   traffic->requests, traffic->flights, traffic->tunnels);
-    buffer_format(info,
-                  ",round_trip_usec=%" PRIu64 ",timed_flights=%" PRIu64 ",timed_usec=%" PRIu64,
-                  forward_traffic_round_trip_us(traffic), traffic->timed_flights,
-                  traffic->timed_us);
+    buffer_format(
+        info, ",round_trip_usec=%" PRIu64 ",timed_flights=%" PRIu64 ",timed_usec=%" PRIu64,
+        forward_traffic_round_trip_us(traffic), traffic->timed_flights, traffic->timed_us);
     buffer_format(info, ",sent_bytes=%" PRIu64 ",received_bytes=%" PRIu64 ",failures=%" PRIu64,
                   traffic->sent_bytes, traffic->received_bytes, traffic->link_failures);
     buffer_append_string(info, ",trouble=");

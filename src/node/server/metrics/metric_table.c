@@ -18,7 +18,8 @@
     .lines = "slave",                                                                              \
     .labels = {{"slave_ip", "ip"}, {"slave_port", "port"}, {"slave_state", "state"}}
 #define OF_PRIMARY .labels = {{"master_host", NULL}, {"master_port", NULL}}
-#define OF_PEER .lines = "tarn_forward_peer", .labels = {{"peer_host", "host"}, {"peer_port", "port"}}
+#define OF_PEER                                                                                    \
+    .lines = "tarn_forward_peer", .labels = {{"peer_host", "host"}, {"peer_port", "port"}}
 #define OF_HOT_KEY .labels = {{"rank", NULL}, {"db", NULL}, {"slot", NULL}, {"key", NULL}}
 
 #define PANEL(text, grafana_unit) .panel = {.title = (text), .unit = (grafana_unit)}

@@ -96,7 +96,7 @@ static void read_totals(const struct survey *survey, struct totals *totals) {
                      [COLUMN_HITS] = tally->sums.hits,
                      [COLUMN_MISSES] = tally->sums.misses,
                      [COLUMN_BUSY_US] = tally->sums.busy_us,
- [COLUMN_FORWARDED] = tally->forwarding.traffic.requests},
+                     [COLUMN_FORWARDED] = tally->forwarding.traffic.requests},
     };
     memcpy(totals->groups, tally->groups, sizeof(totals->groups));
     for (size_t i = 0; i < tally->commands_count; i++) {
