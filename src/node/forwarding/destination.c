@@ -1,6 +1,7 @@
 #include "node/forwarding/destination.h"
 
 #include "node/worker/databases.h"
+#include "node/worker/tracking/tracking_commands.h"
 
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
@@ -139,7 +140,8 @@ struct destination destination_of(const struct worker *worker, const struct conn
 
 enum queued_place destination_of_queued(const struct command_entry *entry) {
     const struct command *row = entry->command;
-    if (row->databases.is_selected || (row->flags & COMMAND_NO_AUTH) != 0) {
+    if (row->databases.is_selected || (row->flags & COMMAND_NO_AUTH) != 0 ||
+        row->session == client_caching_command) {
         return QUEUED_AT_BOTH;
     }
     const bool subscribes =

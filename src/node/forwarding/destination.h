@@ -39,7 +39,7 @@ struct destination destination_of(const struct worker *worker, const struct conn
 enum queued_place {
     QUEUED_AT_OWNER,
     QUEUED_AT_FRONT, /* it changes or shows the client's own connection */
-    QUEUED_AT_BOTH,  /* likewise, and the later commands depend on that: SELECT, HELLO, AUTH */
+    QUEUED_AT_BOTH,  /* likewise, and later commands depend on that, as on SELECT or AUTH */
 };
 enum queued_place destination_of_queued(const struct command_entry *entry);
 

@@ -5,6 +5,7 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/standing.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -23,8 +24,7 @@ static bool is_exec(const struct request *request) {
 
 /* ---- lifecycle ---- */
 
-/* Makes the forwarder of a client that has none. */
-static void forwarder_make(struct connection *connection) {
+void forwarder_make(struct connection *connection) {
     if (UNLIKELY(connection->forwarder == NULL)) {
         connection->forwarder = memory_alloc_zeroed(sizeof(struct forwarder));
         list_init(&connection->forwarder->inlets);
@@ -63,6 +63,7 @@ void forwarder_free(struct connection *connection) {
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
+    standing_free(connection);
     memory_free(forwarder);
     connection->forwarder = NULL;
 }
@@ -79,7 +80,7 @@ void forwarder_sweep(struct connection *connection) {
     if (forwarder->blocked_at != NULL) {
         connection_shrink_input(connection);
     } else if (list_is_empty(&forwarder->inlets) && connection->requests == NULL &&
-               connection->transaction == NULL) {
+               connection->transaction == NULL && forwarder->standing == NULL) {
         forwarder_free(connection);
     }
 }
@@ -121,6 +122,9 @@ static enum forwarding_outcome keep(struct connection *connection, struct reques
     request->is_for_node = true;
     if (is_exec(request) || destination_of_queued(request->command) != QUEUED_AT_OWNER) {
         connection->settings_number++;
+    }
+    if (connection->forwarder != NULL) {
+        connection->forwarder->repeats_exec = connection_has_exec_answers(connection);
     }
     return FORWARDING_RUNS_HERE;
 }

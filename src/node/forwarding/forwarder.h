@@ -23,6 +23,7 @@
 #include "node/forwarding/forwarding.h"
 
 struct inlet;
+struct standing;
 
 /* What is known of the client's next request from its earlier tries. */
 struct attempt {
@@ -42,7 +43,12 @@ struct forwarder {
     struct inlet *blocked_at; /* the next request waits there, as BLPOP does; or NULL */
     int64_t due_ms;           /* monotonic: the end of a pause */
     struct attempt attempt;
+    struct standing *standing; /* standing.h, or NULL */
+    bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
 };
+
+/* Makes the forwarder of a client that has none. */
+void forwarder_make(struct connection *connection);
 
 /* As forwarding_take() and forwarding_allows(). */
 enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
@@ -53,6 +59,11 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
 void forwarder_depart(struct connection *connection);
 /* The connection waits no longer: the worker looks at its next request. */
 void forwarder_go_on(struct connection *connection);
+
+/* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
+static inline bool connection_has_exec_answers(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->answers != NULL;
+}
 
 /* Whether the client's request has blocked at another node. */
 static inline bool forwarder_is_blocked(const struct connection *connection) {

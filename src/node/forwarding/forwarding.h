@@ -40,6 +40,11 @@ struct forwarding {
     struct loop_timer pause_timer;
     bool pauses_are_due;
 
+    /* Clients that track, listen to events or monitor: standing.h. */
+    struct list standings;
+    struct list standings_due;
+    uint64_t standings_index; /* of the map that they have followed */
+
     struct list outlets;   /* that have input for their connection: outlet.h */
     struct reply requests; /* room in which a flight is put together */
     char *input;           /* room into which links are read */

@@ -52,6 +52,7 @@ bool inlet_watches(const struct inlet *inlet) {
 
 bool inlet_is_idle(const struct inlet *inlet) {
     return flight_has_landed(&inlet->flight) && !inlet_watches(inlet) &&
+           !mirror_stands(&inlet->mirror) &&
            inlet->connection->home->steady_ms - inlet->used_ms >= INLET_IDLE_MS;
 }
 
@@ -90,14 +91,21 @@ static void add_settings(struct inlet *inlet) {
     inlet->has_settings = true;
 }
 
-void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, unsigned mode) {
-    const struct connection *connection = inlet->connection;
-    ASSERT(flight_has_landed(&inlet->flight));
+void inlet_begin_words(struct inlet *inlet) {
     ASSERT(reply_bytes(requests_of(inlet)) == 0);
+    if (UNLIKELY(!inlet->has_settings ||
+                 inlet->settings_number != inlet->connection->settings_number)) {
+        add_settings(inlet);
+    }
+}
+
+void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, unsigned mode) {
+    ASSERT(flight_has_landed(&inlet->flight));
     inlet->flight = (struct flight){.requests = 0};
     inlet->listener = listener;
-    if (UNLIKELY(!inlet->has_settings || inlet->settings_number != connection->settings_number)) {
-        add_settings(inlet);
+    inlet_begin_words(inlet);
+    if (UNLIKELY(inlet->connection->forwarder->standing != NULL) && (mode & TUNNEL_ANY_NODE) == 0) {
+        mirror_add(inlet);
     }
     if (UNLIKELY(inlet->needs_go || inlet->mode != mode)) {
         reply_bulk_integer(inlet_add_word(inlet, TUNNEL_GO, 1), mode);
@@ -134,9 +142,13 @@ void inlet_add_request(struct inlet *inlet, const struct queued_command *command
 }
 
 void inlet_send(struct inlet *inlet) {
-    struct reply *requests = requests_of(inlet);
     const bool is_timed = inlet->to->figures.flights++ % INLET_TIMED_FLIGHTS == 0;
     inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
+    inlet_send_words(inlet);
+}
+
+void inlet_send_words(struct inlet *inlet) {
+    struct reply *requests = requests_of(inlet);
     outbox_send(&inlet->outbox, &inlet->tunnel, requests);
     reply_clear(requests);
     if (UNLIKELY(requests->buffer.capacity > REQUESTS_KEPT_BYTES)) {
@@ -183,7 +195,7 @@ static bool take_push(struct inlet *inlet, const struct reply *push) {
         return take_wait(inlet, push,
                          span_of(text.bytes + waits.length, text.length - waits.length));
     }
-    return true;
+    return mirror_take_push(inlet, push);
 }
 
 /* Ends a flight whose last reply has come. */
@@ -230,6 +242,9 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
         inlet->listener->lost(inlet, frame == MUX_CLOSE ? INLET_IS_CLOSED
                                      : is_harmless      ? INLET_MAY_RETRY
                                                         : INLET_IS_UNKNOWN);
+    }
+    if (mirror_stands(&inlet->mirror) && !inlet->to->forwarding->is_over) {
+        mirror_end(inlet, frame);
     }
     inlet_free(inlet);
 }

@@ -17,6 +17,7 @@
 #include "core/forwarding/outbox.h"
 #include "core/forwarding/reply_reader.h"
 #include "node/forwarding/forward_link.h"
+#include "node/forwarding/mirror.h"
 #include "node/forwarding/tunnel_words.h"
 
 #define INLET_IDLE_MS 1000
@@ -63,6 +64,7 @@ struct inlet {
     bool has_settings;
     bool needs_go;    /* the owner refuses requests */
     bool has_watches; /* the owner may watch keys */
+    struct mirror mirror;
 };
 
 extern const struct mux_functions inlet_functions;
@@ -87,5 +89,9 @@ void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command
 void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write);
 /* The flight leaves with the tick's write to the link. */
 void inlet_send(struct inlet *inlet);
+
+/* As inlet_begin() and inlet_send(), for words alone. A flight may be under way. */
+void inlet_begin_words(struct inlet *inlet);
+void inlet_send_words(struct inlet *inlet);
 
 #endif

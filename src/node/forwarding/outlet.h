@@ -40,6 +40,14 @@ struct outlet {
     struct buffer resumed_note;
 };
 
+/* A word of the front with its arguments. */
+struct word {
+    struct worker *worker;
+    struct connection *connection;
+    const struct span *args;
+    uint32_t args_count;
+};
+
 extern const struct mux_functions outlet_functions;
 
 /* Tells the connections of all outlets with input that they can read. */
@@ -50,6 +58,11 @@ enum forwarding_outcome outlet_take(struct worker *worker, struct connection *co
                                     struct request *request);
 bool outlet_allows(const struct worker *worker, const struct connection *connection,
                    const struct request *request);
+/* Under a stop of all workers: takes the request if it is a word, and then returns true. */
+bool outlet_take_stopped(struct worker *worker, struct connection *connection,
+                         const struct request *request);
+/* Whether this node has the user that the front has named. The connection is that user then. */
+bool outlet_has_user(struct connection *connection);
 /* Admission or the end of a wait has written a reply at the mark. If that is a redirect, or says
  * that the node cannot serve now, a refusal takes its place. */
 void outlet_turn_away(struct connection *connection, struct reply_mark mark);

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/outlet.h"
+#include "node/forwarding/outlet_wishes.h"
 #include "node/forwarding/tunnel_words.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -25,14 +26,6 @@ static void follow_state(struct connection *connection) {
 
 /* ---- the front's words ---- */
 
-/* A word with its arguments. */
-struct word {
-    struct worker *worker;
-    struct connection *connection;
-    const struct span *args;
-    uint32_t args_count;
-};
-
 /* Logs the connection in as the user that the front has named, if this node has that user now. */
 static void find_user(struct connection *connection) {
     struct outlet *outlet = connection->outlet;
@@ -45,6 +38,13 @@ static void find_user(struct connection *connection) {
         memory_free(outlet->missing_user);
         outlet->missing_user = NULL;
     }
+}
+
+bool outlet_has_user(struct connection *connection) {
+    if (connection->outlet->missing_user != NULL) {
+        find_user(connection);
+    }
+    return connection->outlet->missing_user == NULL;
 }
 
 /* Sets or clears a flag of the connection. */
@@ -144,14 +144,29 @@ static const struct {
     {TUNNEL_CACHING, 0, take_caching},
     {TUNNEL_RESUME, 2, take_resume},
     {TUNNEL_SCRIPT, 1, take_script},
+    {TUNNEL_LISTEN, 2, outlet_take_listen},
+    {TUNNEL_UNLISTEN, 2, outlet_take_unlisten},
+    {TUNNEL_CONFIRM, 0, outlet_take_confirm},
 };
 
-/* Acts on a word of the front, at home. A word that makes no sense closes the tunnel. */
+/* Whether the request is a word of the front. */
+static bool is_word(const struct connection *connection, const struct request *request) {
+    return request->args_count >= 2 && request_args(connection, request)[0].length == 0;
+}
+
+/* Whether the word is `stand`, which has any number of prefixes, and needs a stop. */
+static bool is_stand(const struct connection *connection, const struct request *request) {
+    return request->args_count >= 2 + STAND_WORDS &&
+           span_is(request_args(connection, request)[1], TUNNEL_STAND);
+}
+
+/* Acts on a word of the front, at home or under a stop. A word that makes no sense closes the
+ * tunnel. */
 static void take_word(struct worker *worker, struct connection *connection,
                       const struct request *request) {
     const struct span *args = request_args(connection, request);
     const struct word word = {worker, connection, args + 2, request->args_count - 2};
-    bool is_right = false;
+    bool is_right = is_stand(connection, request) && outlet_take_stand(&word);
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
         if (word.args_count == words[i].args_count && span_is(args[1], words[i].name)) {
             is_right = words[i].take(&word);
@@ -162,6 +177,15 @@ static void take_word(struct worker *worker, struct connection *connection,
         connection_close(connection);
     }
     follow_state(connection);
+}
+
+bool outlet_take_stopped(struct worker *worker, struct connection *connection,
+                         const struct request *request) {
+    if (!is_word(connection, request)) {
+        return false;
+    }
+    take_word(worker, connection, request);
+    return true;
 }
 
 /* ---- refusals ---- */
@@ -262,12 +286,18 @@ static void reject_stranger(struct worker *worker, struct connection *connection
 enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
                                     struct request *request) {
     struct outlet *outlet = connection->outlet;
-    if (request->args_count >= 2 && request_args(connection, request)[0].length == 0) {
+    if (is_word(connection, request)) {
         if (connection->home != worker) {
             mail_send(worker, connection, connection->home->index);
             return FORWARDING_TAKEN;
         }
+        if (is_stand(connection, request)) {
+            connection_leave(connection);
+            list_push_back(&worker->stopping, &connection->run_link);
+            return FORWARDING_TAKEN;
+        }
         take_word(worker, connection, request);
+        connection_take_deferred(connection); /* A word has no reply that pushes could follow. */
         return FORWARDING_DONE;
     }
     if (UNLIKELY(outlet->missing_user != NULL)) {

@@ -13,12 +13,21 @@
  *   resume    milliseconds note  the next request has waited before: the rest of its timeout, 0 for
  *                                none, and its call_waiting.note
  *   script    text               a script that the owner has said it lacks
+ *   stand     enum stand_word    the client's tracking options and MONITOR. The prefixes of BCAST
+ *                                follow
+ *   listen    is_pattern name    a subscription, which gets only keyspace events
+ *   unlisten  is_pattern name    ends that subscription
+ *   confirm                      asks for the push `confirmed`
  *
  * The owner's words are refusals (core/forwarding/flight.h), and pushes in the form of RESP3,
  * whatever the client's protocol is:
  *
  *   waits       milliseconds note   the request has blocked; as for `resume`
  *   invalidate  keys                as for a client that tracks
+ *   message, pmessage               a keyspace event, as for a subscriber
+ *   ran         line                a line of MONITOR
+ *   denied                          the owner lacks the user of `stand` or `listen`, or its right
+ *   confirmed                       all words before `confirm` are in force
  */
 #ifndef TARN_FORWARDING_TUNNEL_WORDS_H
 #define TARN_FORWARDING_TUNNEL_WORDS_H
@@ -30,10 +39,19 @@
 #define TUNNEL_CACHING "caching"
 #define TUNNEL_RESUME "resume"
 #define TUNNEL_SCRIPT "script"
+#define TUNNEL_STAND "stand"
+#define TUNNEL_LISTEN "listen"
+#define TUNNEL_UNLISTEN "unlisten"
+#define TUNNEL_CONFIRM "confirm"
 
 /* How pushes begin. */
 #define TUNNEL_WAITS ">3\r\n+waits\r\n"
 #define TUNNEL_INVALIDATE ">2\r\n$10\r\ninvalidate\r\n"
+#define TUNNEL_MESSAGE ">3\r\n$7\r\nmessage\r\n"
+#define TUNNEL_PMESSAGE ">4\r\n$8\r\npmessage\r\n"
+#define TUNNEL_RAN ">2\r\n+ran\r\n"
+#define TUNNEL_DENIED ">1\r\n+denied\r\n"
+#define TUNNEL_CONFIRMED ">1\r\n+confirmed\r\n"
 
 /* Stands for user_superuser in `client`. ACL SETUSER refuses a name with a blank. */
 #define TUNNEL_SUPERUSER "all rights"
@@ -51,6 +69,15 @@ enum client_word {
     CLIENT_WORD_READERS,
     CLIENT_WORD_TIMEOUT,
     CLIENT_WORDS,
+};
+
+/* The first arguments of `stand`, in their order. All are numbers. */
+enum stand_word {
+    STAND_WORD_MONITORS,
+    STAND_WORD_TRACKS,
+    STAND_WORD_MODES,  /* enum tracker_mode */
+    STAND_WORD_AUTHOR, /* the client's id if the owner is its front, else 0 */
+    STAND_WORDS,
 };
 
 /* Bits. Without any, the owner runs a request only if its own map leads the request to it. */

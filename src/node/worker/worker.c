@@ -288,9 +288,10 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
     struct route route = {0};
     enum dispatch_outcome outcome = DISPATCH_DONE;
-    if (connection->home != worker || !connection->closes) {
+    struct request *request = &list->items[list->next];
+    if ((connection->home != worker || !connection->closes) &&
+        !(connection->face == FACE_TUNNEL && outlet_take_stopped(worker, connection, request))) {
         admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
-        struct request *request = &list->items[list->next];
         worker->running = connection;
         bool must_wait =
             (connection_sees_one_server(connection) &&

@@ -1,11 +1,15 @@
 #include "node/worker/access/login.h"
 
 #include "base/memory.h"
+#include "node/forwarding/standing.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
 
 static void set_user(struct connection *connection, const struct user *user) {
+    if (connection->user != user) {
+        standing_follow_user(connection);
+    }
     connection->user = user;
     tracker_follow_user(connection);
     connection->flags &= ~(unsigned)CONNECTION_RESTRICTED;

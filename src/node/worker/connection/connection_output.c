@@ -1,6 +1,7 @@
 /* Output of connections: writing, pushes, and its limits. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/forwarding/standing.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_info.h"
@@ -210,7 +211,7 @@ void connection_write(struct connection *connection) {
     if (connection->is_away || connection->gather.store_count != 0) {
         return;
     }
-    if (!connection->is_writable) {
+    if (!connection->is_writable || UNLIKELY(standing_holds_output(connection))) {
         put_aside(connection);
         return;
     }
@@ -253,7 +254,7 @@ void connection_write(struct connection *connection) {
 /* A command of its own is under way: what is in the reply may be a part of its answer. */
 static bool is_busy(const struct connection *connection) {
     return connection->is_away || connection->is_gated || connection->home->running == connection ||
-           connection->gather.store_count != 0;
+           connection->gather.store_count != 0 || connection_has_exec_answers(connection);
 }
 
 void connection_set_protocol(struct connection *connection, int protocol) {
@@ -295,8 +296,8 @@ void connection_pushed(struct connection *connection) {
 }
 
 void connection_take_deferred(struct connection *connection) {
-    if (UNLIKELY(connection->gather.store_count != 0)) {
-        connection->flags |= CONNECTION_PUSHED; /* They follow the gather's last part. */
+    if (UNLIKELY(connection->gather.store_count != 0 || connection_has_exec_answers(connection))) {
+        connection->flags |= CONNECTION_PUSHED; /* They follow the command's last part. */
         return;
     }
     connection->flags &= ~(unsigned)CONNECTION_PUSHED;

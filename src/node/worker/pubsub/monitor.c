@@ -1,6 +1,8 @@
 #include "node/worker/pubsub/monitor.h"
 
 #include "base/io/clock.h"
+#include "node/forwarding/standing.h"
+#include "node/forwarding/tunnel_words.h"
 #include "node/worker/pubsub/notices.h"
 
 /* ---- telling ---- */
@@ -47,6 +49,9 @@ static void append_origin(struct buffer *line, const struct connection *connecti
 
 void monitor_feed(struct worker *worker, const struct connection *connection,
                   const struct queued_command *command, uint64_t redacted) {
+    if (standing_hides_command(connection, command->command)) {
+        return;
+    }
     struct buffer line = BUFFER_EMPTY;
     append_origin(&line, connection);
     for (uint32_t i = 0; i < command->args_count; i++) {
@@ -67,6 +72,9 @@ void monitor_deliver(struct worker *worker, struct span line) {
             continue;
         }
         struct buffer *buffer = &connection_push_reply(connection)->buffer;
+        if (connection->face == FACE_TUNNEL) {
+            buffer_append_string(buffer, TUNNEL_RAN);
+        }
         buffer_append_byte(buffer, '+');
         buffer_append_span(buffer, line);
         buffer_append(buffer, "\r\n", 2);
@@ -82,7 +90,7 @@ void monitor_close_all(struct worker *worker) {
 
 /* ---- coming and going ---- */
 
-static void monitor_join(struct connection *connection) {
+void monitor_join(struct connection *connection) {
     struct worker *home = connection->home;
     struct node *node = home->node;
     connection->flags |= CONNECTION_MONITOR;
@@ -116,6 +124,7 @@ static void monitor_command(struct session *session) {
     }
     if ((connection->flags & CONNECTION_MONITOR) == 0) {
         monitor_join(connection);
+        standing_follow_options(connection);
         reply_ok(session->reply);
     } /* Redis does not answer a second MONITOR. */
 }

@@ -18,6 +18,8 @@ void monitor_feed(struct worker *worker, const struct connection *connection,
 void monitor_deliver(struct worker *worker, struct span line);
 /* They missed a line: closes them. */
 void monitor_close_all(struct worker *worker);
+/* The connection becomes a monitor. Under a stop of all workers. */
+void monitor_join(struct connection *connection);
 /* The connection stops to be a monitor, if it is one. On its home, or while that stands still. */
 void monitor_leave(struct connection *connection);
 

@@ -68,7 +68,8 @@ static void arrived(struct worker *worker, struct notices_post *arrival) {
         at += header.channel_length + header.text_length;
         switch (header.kind) {
         case NOTICE_MESSAGE:
-            pubsub_deliver(worker, PUBSUB_CHANNEL, channel, text);
+        case NOTICE_LOGGED_EVENT:
+            pubsub_deliver_event(worker, channel, text, header.kind == NOTICE_LOGGED_EVENT);
             break;
         case NOTICE_MONITOR_LINE:
             monitor_deliver(worker, text);
@@ -78,6 +79,9 @@ static void arrived(struct worker *worker, struct notices_post *arrival) {
             break;
         case NOTICE_BROADCAST:
             broadcast_collect(worker, channel, text);
+            break;
+        case NOTICE_RELAYED:
+            invalidation_take_relayed(worker, channel, text);
             break;
         }
     }
@@ -92,7 +96,7 @@ void notices_settle_losses(struct worker *worker) {
         return;
     }
     unsigned kinds = atomic_exchange(lost, 0);
-    if ((kinds >> NOTICE_MESSAGE & 1) != 0) {
+    if ((kinds & (1U << NOTICE_MESSAGE | 1U << NOTICE_LOGGED_EVENT)) != 0) {
         pubsub_close_event_listeners(worker);
     }
     if ((kinds >> NOTICE_MONITOR_LINE & 1) != 0) {
@@ -100,6 +104,9 @@ void notices_settle_losses(struct worker *worker) {
     }
     if ((kinds & (1U << NOTICE_INVALIDATION | 1U << NOTICE_BROADCAST)) != 0) {
         invalidation_push_to_all(worker);
+    }
+    if ((kinds >> NOTICE_RELAYED & 1) != 0) {
+        invalidation_relay_to_all(worker);
     }
 }
 

@@ -28,10 +28,12 @@ struct notices;
 struct worker;
 
 enum notice {
-    NOTICE_MESSAGE,      /* of a channel: for pubsub_deliver() */
+    NOTICE_MESSAGE,      /* a keyspace event, for pubsub_deliver_event() */
+    NOTICE_LOGGED_EVENT, /* likewise, from the log of a primary */
     NOTICE_MONITOR_LINE, /* for monitor_deliver(); it has no channel */
     NOTICE_INVALIDATION, /* a key and its readers, for invalidation_deliver() */
     NOTICE_BROADCAST,    /* a key and its author, for broadcast_collect() */
+    NOTICE_RELAYED,      /* keys in RESP3 and a client's id, for invalidation_take_relayed() */
 };
 
 struct notices *notices_new(void);

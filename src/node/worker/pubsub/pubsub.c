@@ -6,6 +6,7 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
+#include "node/forwarding/standing.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
@@ -16,6 +17,7 @@ struct topic {
     struct list subscriptions; /* by topic_link */
     uint64_t hash;
     uint32_t subscriptions_count;
+    uint32_t clients_count; /* subscriptions that are not of tunnels */
     enum pubsub_kind kind;
     size_t length;
     char name[];
@@ -43,9 +45,10 @@ struct pubsub {
     struct table topics[PUBSUB_KINDS]; /* by name */
     struct list lists[PUBSUB_KINDS];   /* the same, by link */
     size_t topics_count;
-    struct table subscriptions; /* by topic and connection */
-    struct reply forms[2];      /* scratch: a message in RESP2 and RESP3 */
-    struct buffer channel;      /* scratch: the channel of a keyspace event */
+    size_t client_topics[PUBSUB_KINDS]; /* topics with a clients_count */
+    struct table subscriptions;         /* by topic and connection */
+    struct reply forms[2];              /* scratch: a message in RESP2 and RESP3 */
+    struct buffer channel;              /* scratch: the channel of a keyspace event */
     struct field_events fields;
     /* The topics of the Sentinel port and of the Sentinel TLS port; NULL before their first
      * subscriber. These two have no further ones. */
@@ -131,6 +134,7 @@ static struct topic *topic_new(struct pubsub *pubsub, enum pubsub_kind kind, str
     }
     topic->hash = hash_bytes(name, pubsub->secret);
     topic->subscriptions_count = 0;
+    topic->clients_count = 0;
     topic->kind = kind;
     topic->length = name.length;
     if (name.length != 0) {
@@ -224,6 +228,10 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
     subscriptions->bytes += subscription_bytes(topic);
     connection_limit_reply(connection);
     add(pubsub, &pubsub->subscriptions, &subscription_elements, subscription);
+    if (connection->face != FACE_TUNNEL) {
+        pubsub->client_topics[kind] += topic->clients_count++ == 0;
+    }
+    standing_follow_topic(connection, kind, name, true);
     return PUBSUB_CHANGED;
 }
 
@@ -237,6 +245,10 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     connection->subscriptions->counts[topic->kind]--;
     connection->subscriptions->bytes -= subscription_bytes(topic);
     connection_limit_reply(connection);
+    if (connection->face != FACE_TUNNEL) {
+        pubsub->client_topics[topic->kind] -= --topic->clients_count == 0;
+    }
+    standing_follow_topic(connection, topic->kind, span_of(topic->name, topic->length), false);
     if (--topic->subscriptions_count == 0) {
         topic_free(pubsub, topic);
     }
@@ -251,6 +263,12 @@ bool pubsub_unsubscribe(struct connection *connection, enum pubsub_kind kind, st
     }
     leave(pubsub, topic, connection, cell);
     return true;
+}
+
+bool pubsub_is_subscribed(struct connection *connection, enum pubsub_kind kind, struct span name) {
+    const struct pubsub *pubsub = connection->home->pubsub;
+    struct topic *topic = topic_find(pubsub, kind, name);
+    return topic != NULL && subscription_cell(pubsub, topic, connection) != NULL;
 }
 
 void pubsub_forget(struct connection *connection) {
@@ -319,6 +337,8 @@ struct message {
     struct span channel;
     struct span text;
     struct block *block; /* of the text, when it is to be shared and somebody gets it */
+    unsigned deaf_faces; /* bits of enum client_face: such connections do not get it */
+    bool has_forms;      /* it has been written into pubsub.forms */
 };
 
 static void write_text(struct reply *form, struct message *message) {
@@ -354,19 +374,21 @@ static size_t push_to_topic(struct pubsub *pubsub, const struct topic *topic,
     LIST_FOR_EACH(link, &topic->subscriptions) {
         struct connection *connection =
             LIST_ENTRY(link, struct subscription, topic_link)->connection;
-        if (!connection_takes_pushes(connection)) {
+        if (!connection_takes_pushes(connection) ||
+            (message->deaf_faces >> connection->face & 1) != 0) {
             continue;
         }
         struct reply *reply = connection_push_reply(connection);
-        int i = reply->protocol - 2;
+        int i = connection->face == FACE_TUNNEL ? 1 : reply->protocol - 2;
         if (!is_written[i]) {
             is_written[i] = true;
+            message->has_forms = true;
             write_form(&pubsub->forms[i], topic, message);
         }
         reply_append(reply, &pubsub->forms[i]);
         connection_pushed(connection);
     }
-    return topic->subscriptions_count;
+    return topic->clients_count;
 }
 
 /* Scratch that one large message made large is not kept. */
@@ -380,9 +402,8 @@ static void release_forms(struct pubsub *pubsub) {
 }
 
 /* Pushes a message to the subscribers of these topics. Returns how many got it. */
-static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct span channel,
-                      struct span text) {
-    struct message message = {.channel = channel, .text = text};
+static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct message message) {
+    const struct span channel = message.channel;
     size_t receivers = 0;
     const struct topic *topic = topic_find(pubsub, kind, channel);
     if (topic != NULL) {
@@ -396,24 +417,33 @@ static size_t deliver(struct pubsub *pubsub, enum pubsub_kind kind, struct span 
             }
         }
     }
-    if (receivers > 0) {
+    if (message.has_forms) {
         release_forms(pubsub);
         block_release(message.block);
     }
     return receivers;
 }
 
-size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
-                      struct span text) {
-    return deliver(worker->pubsub, kind, channel, text);
-}
-
 void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span channel,
                              struct span text) {
     struct pubsub *pubsub = worker->pubsub->sentinels[is_tls];
     if (pubsub != NULL) {
-        deliver(pubsub, PUBSUB_CHANNEL, channel, text);
+        deliver(pubsub, PUBSUB_CHANNEL, (struct message){.channel = channel, .text = text});
     }
+}
+
+size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span channel,
+                      struct span text) {
+    return deliver(
+        worker->pubsub, kind,
+        (struct message){.channel = channel, .text = text, .deaf_faces = 1U << FACE_TUNNEL});
+}
+
+void pubsub_deliver_event(struct worker *worker, struct span channel, struct span text,
+                          bool is_logged) {
+    const unsigned deaf_faces = is_logged ? 1U << FACE_TUNNEL | 1U << FACE_STANDALONE : 0;
+    deliver(worker->pubsub, PUBSUB_CHANNEL,
+            (struct message){.channel = channel, .text = text, .deaf_faces = deaf_faces});
 }
 
 /* A message is worth no room that writes are refused for. */
@@ -447,10 +477,11 @@ void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct s
 
 void pubsub_publish(struct worker *worker, struct span channel, struct span text) {
     uint64_t bits = atomic_load(&worker->node->counters.subscriber_workers);
+    const bool is_logged = node_state(worker->node)->is_replica;
     if ((bits >> worker->index & 1) != 0) {
-        pubsub_deliver(worker, PUBSUB_CHANNEL, channel, text);
+        pubsub_deliver_event(worker, channel, text, is_logged);
     }
-    notices_add(worker, bits, NOTICE_MESSAGE, channel, text);
+    notices_add(worker, bits, is_logged ? NOTICE_LOGGED_EVENT : NOTICE_MESSAGE, channel, text);
 }
 
 uint32_t pubsub_next_worker(const struct node *node, uint32_t from) {
@@ -465,7 +496,7 @@ size_t pubsub_topic_subscribers(const struct node *node, enum pubsub_kind kind, 
     size_t count = 0;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         const struct topic *topic = topic_find(node->workers[i]->pubsub, kind, name);
-        count += topic == NULL ? 0 : topic->subscriptions_count;
+        count += topic == NULL ? 0 : topic->clients_count;
     }
     return count;
 }
@@ -476,11 +507,12 @@ void pubsub_each_topic(const struct node *node, enum pubsub_kind kind,
         LIST_FOR_EACH(link, &node->workers[i]->pubsub->lists[kind]) {
             const struct topic *topic = LIST_ENTRY(link, struct topic, link);
             struct span name = span_of(topic->name, topic->length);
-            bool is_told = false; /* by a worker before this one */
-            for (uint32_t before = 0; before < i && !is_told; before++) {
-                is_told = topic_find(node->workers[before]->pubsub, kind, name) != NULL;
+            bool is_left_out = topic->clients_count == 0;
+            for (uint32_t before = 0; before < i && !is_left_out; before++) {
+                const struct topic *told = topic_find(node->workers[before]->pubsub, kind, name);
+                is_left_out = told != NULL && told->clients_count > 0;
             }
-            if (!is_told) {
+            if (!is_left_out) {
                 found(context, name);
             }
         }
@@ -488,7 +520,7 @@ void pubsub_each_topic(const struct node *node, enum pubsub_kind kind,
 }
 
 size_t pubsub_own_topics(const struct worker *worker, enum pubsub_kind kind) {
-    return worker->pubsub->topics[kind].element_count;
+    return worker->pubsub->client_topics[kind];
 }
 
 /* ---- slots that have gone ---- */
@@ -585,10 +617,10 @@ void pubsub_notify_configure(struct worker *worker) {
 }
 
 /* A channel that begins so, or a pattern that does not begin otherwise. */
-static bool may_begin_with(const struct topic *topic, const char *prefix) {
-    bool is_pattern = topic->kind == PUBSUB_PATTERN;
+static bool may_begin_with(enum pubsub_kind kind, struct span name, const char *prefix) {
+    bool is_pattern = kind == PUBSUB_PATTERN;
     for (size_t i = 0; prefix[i] != '\0'; i++) {
-        char c = i < topic->length ? topic->name[i] : '\0';
+        char c = i < name.length ? name.bytes[i] : '\0';
         if (is_pattern && (c == '*' || c == '?' || c == '[' || c == '\\')) {
             return true;
         }
@@ -599,12 +631,17 @@ static bool may_begin_with(const struct topic *topic, const char *prefix) {
     return true;
 }
 
+bool pubsub_may_match_events(enum pubsub_kind kind, struct span name) {
+    return kind != PUBSUB_SHARD_CHANNEL &&
+           (may_begin_with(kind, name, "__key") || may_begin_with(kind, name, "__subkey"));
+}
+
 void pubsub_close_event_listeners(struct worker *worker) {
     static const enum pubsub_kind kinds[] = {PUBSUB_CHANNEL, PUBSUB_PATTERN};
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         LIST_FOR_EACH(link, &worker->pubsub->lists[kinds[i]]) {
             struct topic *topic = LIST_ENTRY(link, struct topic, link);
-            if (!may_begin_with(topic, "__key") && !may_begin_with(topic, "__subkey")) {
+            if (!pubsub_may_match_events(topic->kind, span_of(topic->name, topic->length))) {
                 continue;
             }
             LIST_FOR_EACH(place, &topic->subscriptions) {

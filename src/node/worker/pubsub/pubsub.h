@@ -50,6 +50,11 @@ bool pubsub_any(const struct connection *connection,
                 bool (*fits)(const void *context, enum pubsub_kind kind, struct span name),
                 const void *context);
 
+/* Whether the connection listens to this name. On its home. */
+bool pubsub_is_subscribed(struct connection *connection, enum pubsub_kind kind, struct span name);
+/* Whether a subscription to this name may get keyspace events. */
+bool pubsub_may_match_events(enum pubsub_kind kind, struct span name);
+
 /* How many it listens to, of one kind and in all. Whoever holds the connection. */
 uint32_t pubsub_count(const struct connection *connection, enum pubsub_kind kind);
 size_t pubsub_subscriptions(const struct connection *connection);
@@ -65,11 +70,16 @@ size_t pubsub_deliver(struct worker *worker, enum pubsub_kind kind, struct span 
  * These subscribers get no other message, and no other function here counts their topics. */
 void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span channel,
                              struct span text);
+/* As pubsub_deliver(), for a keyspace event. Tunnels get only these. An event that `is_logged`
+ * comes from the log of a primary. Clients that see one server hear of it from that primary
+ * instead. */
+void pubsub_deliver_event(struct worker *worker, struct span channel, struct span text,
+                          bool is_logged);
 /* Has the log tell the replicas that follow it, if there are any: behind what this worker has
  * changed. Not on a node whose log is its primary's. Run on `worker`. */
 void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct span channel,
                           struct span text);
-/* Sends a message to the subscribers of all workers, without waiting. Run on `worker`. */
+/* Sends a keyspace event to the subscribers of all workers, without waiting. Run on `worker`. */
 void pubsub_publish(struct worker *worker, struct span channel, struct span text);
 /* Shard channels of slots that are not ours any more: this worker's subscribers are told that they
  * listen to them no longer. As redis-server does. */
@@ -80,7 +90,7 @@ void pubsub_close_event_listeners(struct worker *worker);
 /* The first worker from `from` on that has subscribers, or worker_count. */
 uint32_t pubsub_next_worker(const struct node *node, uint32_t from);
 
-/* Over all workers: while all stand still, or there is only one. */
+/* Over all workers: while all stand still, or there is only one. Tunnels are not counted. */
 
 /* Subscriptions to one name. */
 size_t pubsub_topic_subscribers(const struct node *node, enum pubsub_kind kind, struct span name);

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
+#include "node/forwarding/standing.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/cluster.h"
@@ -226,6 +227,7 @@ static void reset_command(struct session *session) {
     monitor_leave(connection);
     pubsub_forget(connection);
     tracker_switch_off(connection);
+    standing_follow_options(connection);
     if (connection->transaction != NULL) {
         transaction_drop(session->worker, connection);
     }

@@ -3,27 +3,41 @@
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
 
-/* Writes the message as a push in RESP3, and as a message of a channel in RESP2. A client of RESP2
- * can take it only while it is subscribed, to whichever channel. */
-static void push_keys(struct connection *connection, bool is_redirected, const struct span *keys,
-                      size_t count) {
+#define NULL_OF_RESP3 "_\r\n"
+
+/* The keys of one message. If it has neither form, the client is to drop everything. */
+struct message {
+    const struct span *keys;
+    size_t count;
+    struct span array; /* the keys as another node has written them */
+};
+
+/* Writes the message as a push in RESP3 and to a tunnel, and as a message of a channel in RESP2. A
+ * client of RESP2 can take it only while it is subscribed, to whichever channel. */
+static void push_keys(struct connection *connection, bool is_redirected,
+                      const struct message *message) {
     static const char push_head[] = ">2\r\n$10\r\ninvalidate\r\n";
     static const char message_head[] = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n";
     struct reply *reply = connection_push_reply(connection);
-    if (reply->protocol == 3) {
+    const bool is_push = reply->protocol == 3 || connection->face == FACE_TUNNEL;
+    if (is_push) {
         buffer_append(&reply->buffer, push_head, sizeof(push_head) - 1);
     } else if (is_redirected && pubsub_subscriptions(connection) > 0) {
         buffer_append(&reply->buffer, message_head, sizeof(message_head) - 1);
     } else {
         return;
     }
-    if (keys == NULL) {
-        reply_null(reply);
-    } else {
-        reply_array(reply, count);
-        for (size_t i = 0; i < count; i++) {
-            reply_bulk(reply, keys[i]);
+    if (message->keys != NULL) {
+        reply_array(reply, message->count);
+        for (size_t i = 0; i < message->count; i++) {
+            reply_bulk(reply, message->keys[i]);
         }
+    } else if (message->array.length > 0) {
+        buffer_append_span(&reply->buffer, message->array);
+    } else if (is_push) {
+        buffer_append_string(&reply->buffer, NULL_OF_RESP3);
+    } else {
+        reply_null(reply);
     }
     connection_pushed(connection);
 }
@@ -40,19 +54,31 @@ static void push_broken(struct connection *connection) {
     }
 }
 
-const struct worker *invalidation_push(const struct worker *worker, const struct tracker *tracker,
-                                       const struct span *keys, size_t count) {
+/* As invalidation_push(), for any message. */
+static const struct worker *push_message(const struct worker *worker, const struct tracker *tracker,
+                                         const struct message *message) {
     const struct tracker *receiver = tracker_receiver(tracker);
     const struct tracker *told = receiver != NULL ? receiver : tracker;
     struct connection *connection = atomic_load_explicit(&told->connection, memory_order_relaxed);
     if (told->home == worker && connection != NULL && connection_takes_pushes(connection)) {
         if (receiver != NULL) {
-            push_keys(connection, tracker->redirect_id != 0, keys, count);
+            push_keys(connection, tracker->redirect_id != 0, message);
         } else {
             push_broken(connection);
         }
     }
     return told->home;
+}
+
+const struct worker *invalidation_push(const struct worker *worker, const struct tracker *tracker,
+                                       const struct span *keys, size_t count) {
+    /* A client that sees one server reads nothing from a replica. The primaries tell that client of
+     * their changes. Only keys that were read before the node stepped down are still told. */
+    if (tracker->sees_one_server && node_state(worker->node)->is_replica &&
+        (keys == NULL || (tracker->modes & TRACKER_BCAST) != 0)) {
+        return worker;
+    }
+    return push_message(worker, tracker, &(struct message){.keys = keys, .count = count});
 }
 
 static void push_all_visit(void *element, void *worker) {
@@ -91,4 +117,42 @@ void invalidation_send(struct worker *worker, struct span key, const uint64_t *r
     const struct span ids = span_of(readers, count * sizeof(*readers));
     const uint64_t homes = invalidation_deliver(worker, key, ids);
     notices_add(worker, homes, NOTICE_INVALIDATION, key, ids);
+}
+
+/* ---- for clients of the standalone port ---- */
+
+void invalidation_relay(struct worker *worker, uint64_t id, struct span keys) {
+    const struct trackers *trackers = node_state(worker->node)->trackers;
+    const struct tracker *tracker = trackers == NULL ? NULL : trackers_find(trackers, id);
+    if (tracker == NULL || !tracker_is_on(tracker)) {
+        return;
+    }
+    const bool is_null = span_equal(keys, span_of_string(NULL_OF_RESP3));
+    const struct message message = {.array = span_of(keys.bytes, is_null ? 0 : keys.length)};
+    const struct worker *home = push_message(worker, tracker, &message);
+    if (home != worker) {
+        notices_add(worker, UINT64_C(1) << home->index, NOTICE_RELAYED, keys,
+                    span_of(&id, sizeof(id)));
+    }
+}
+
+void invalidation_take_relayed(struct worker *worker, struct span keys, struct span id) {
+    uint64_t number = 0;
+    memcpy(&number, id.bytes, sizeof(number));
+    invalidation_relay(worker, number, keys);
+}
+
+void invalidation_relay_all(const struct connection *connection) {
+    invalidation_relay(connection->home, connection->id, span_of_string(NULL_OF_RESP3));
+}
+
+/* Tells one client to drop everything, whatever the node's role is. */
+static void relay_all_visit(void *tracker, void *worker) {
+    if (tracker_is_on(tracker)) {
+        push_message(worker, tracker, &(struct message){.keys = NULL});
+    }
+}
+
+void invalidation_relay_to_all(struct worker *worker) {
+    trackers_each(node_state(worker->node)->trackers, relay_all_visit, worker);
 }

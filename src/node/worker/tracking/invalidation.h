@@ -25,4 +25,16 @@ const struct worker *invalidation_push(const struct worker *worker, const struct
 /* Tells all clients for which this worker pushes to drop everything. */
 void invalidation_push_to_all(struct worker *worker);
 
+/* ---- for clients of the standalone port: node/forwarding/standing.h ---- */
+
+/* Passes on an invalidation of another node to the client with this id, if that client tracks.
+ * `keys` is an array in RESP3, or its null. */
+void invalidation_relay(struct worker *worker, uint64_t id, struct span keys);
+/* The same for a NOTICE_RELAYED. `id` holds the number. */
+void invalidation_take_relayed(struct worker *worker, struct span keys, struct span id);
+/* Tells the client to drop everything, if it tracks. On its home. */
+void invalidation_relay_all(const struct connection *connection);
+/* A NOTICE_RELAYED was lost: all clients for which this worker pushes drop everything. */
+void invalidation_relay_to_all(struct worker *worker);
+
 #endif

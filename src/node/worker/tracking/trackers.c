@@ -100,6 +100,7 @@ struct tracker *tracker_of(struct connection *connection) {
     struct tracker *tracker = memory_alloc_zeroed(sizeof(*tracker));
     tracker->id = connection->id;
     tracker->home = connection->home;
+    tracker->sees_one_server = connection_sees_one_server(connection);
     atomic_init(&tracker->connection, connection);
     atomic_init(&tracker->user, connection->user);
     list_init(&tracker->broadcast_link);

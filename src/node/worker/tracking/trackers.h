@@ -29,9 +29,11 @@ struct tracker {
     struct worker *home;
     struct connection *_Atomic connection; /* NULL: it has closed. Only home follows the pointer */
     const struct user *_Atomic user;       /* the connection's, valid while is_on */
+    bool sees_one_server;                  /* as the connection does */
     atomic_bool is_on;
     atomic_bool is_broken; /* an invalidation has found that its REDIRECT target has closed */
     unsigned modes;        /* enum tracker_mode */
+    uint64_t author_id;    /* whom NOLOOP spares: `id`, or the client of a tunnel to this node */
     uint64_t redirect_id;  /* 0: none */
     struct span *prefixes; /* sorted; one allocation with their bytes */
     size_t prefixes_count;

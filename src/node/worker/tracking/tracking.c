@@ -92,7 +92,7 @@ static void call_has_changed(void *context, const struct call *call, const struc
     const struct connection *running = worker->running;
     const bool is_hidden = running != NULL && tracker_has_mode(running, TRACKER_NOLOOP) &&
                            gate_is_write(call) && effect->event != EVENT_EXPIRED_ID;
-    effect_changed(worker, place, effect, is_hidden ? running->id : 0);
+    effect_changed(worker, place, effect, is_hidden ? running->tracker->author_id : 0);
 }
 
 void tracking_observe(const struct node *node) {

@@ -1,5 +1,6 @@
 #include "node/worker/tracking/tracking_commands.h"
 
+#include "node/forwarding/standing.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/tracking.h"
@@ -180,9 +181,26 @@ static void deliver_pending(const struct node *node) {
     }
 }
 
+bool tracking_switch_on(struct connection *connection, const struct tracking_plan *plan) {
+    struct node *node = connection->home->node;
+    struct tracker *tracker = tracker_of(connection);
+    tracking_observe(node);
+    deliver_pending(node);
+    trackers_sweep(node);
+    if (!tracker_set_prefixes(tracker, plan->prefixes, plan->prefixes_count)) {
+        return false;
+    }
+    tracker->modes = plan->modes;
+    tracker->author_id = plan->author_id == 0 ? tracker->id : plan->author_id;
+    tracker->redirect_id = plan->target == NULL ? 0 : tracker_of(plan->target)->id;
+    atomic_store(&tracker->is_broken, false);
+    atomic_store(&tracker->is_on, true);
+    broadcast_enlist(tracker);
+    return true;
+}
+
 /* CLIENT TRACKING ON. If tracking is on already, prefixes are added and all else is replaced. */
 static void switch_on(struct session *session, struct tracking_options *options) {
-    struct node *node = session_node(session);
     const struct tracker *on = tracker_if_on(session->connection);
     const char *conflict = conflict_of(options, on);
     if (conflict != NULL) {
@@ -192,20 +210,17 @@ static void switch_on(struct session *session, struct tracking_options *options)
     if ((options->modes & TRACKER_BCAST) != 0 && !join_prefixes(session, &options->prefixes, on)) {
         return;
     }
-    struct tracker *tracker = tracker_of(session->connection);
-    tracking_observe(node);
-    deliver_pending(node);
-    trackers_sweep(node);
-    if (!tracker_set_prefixes(tracker, (const void *)options->prefixes.bytes,
-                              options->prefixes.length / sizeof(struct span))) {
+    const struct tracking_plan plan = {
+        .modes = options->modes,
+        .target = options->target,
+        .prefixes = (const void *)options->prefixes.bytes,
+        .prefixes_count = options->prefixes.length / sizeof(struct span),
+    };
+    if (!tracking_switch_on(session->connection, &plan)) {
         reply_error(session->reply, "OOM there is not enough memory for these prefixes");
         return;
     }
-    tracker->modes = options->modes;
-    tracker->redirect_id = options->target == NULL ? 0 : tracker_of(options->target)->id;
-    atomic_store(&tracker->is_broken, false);
-    atomic_store(&tracker->is_on, true);
-    broadcast_enlist(tracker);
+    standing_follow_options(session->connection);
     reply_ok(session->reply);
 }
 
@@ -221,6 +236,7 @@ void client_tracking_command(struct session *session) {
             switch_on(session, &options);
         } else if (span_is(session->args[2], "off")) {
             tracker_switch_off(session->connection);
+            standing_follow_options(session->connection);
             reply_ok(session->reply);
         } else {
             session_reply_syntax_error(session);
