@@ -21,6 +21,7 @@ struct forwarding_figures {
     uint64_t timeouts;       /* requests that were answered with an error, since nobody ran them */
     uint64_t closed_clients; /* for a write with an unknown outcome */
     uint64_t crossings;      /* requests that were refused for keys of several shards */
+    uint64_t served;         /* commands that this worker has run for the clients of other nodes */
 };
 
 /* A worker's state. It is made when the worker first needs it. */
@@ -38,6 +39,11 @@ struct forwarding {
     struct list paused;    /* for another try */
     struct loop_timer pause_timer;
     bool pauses_are_due;
+
+    /* Clients that track, listen to events or monitor: standing.h. */
+    struct list standings;
+    struct list standings_due;
+    uint64_t standings_index; /* of the map that they have followed */
 
     struct list outlets;   /* that have input for their connection: outlet.h */
     struct reply requests; /* room in which a flight is put together */
