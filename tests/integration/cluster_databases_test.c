@@ -1,4 +1,4 @@
-/* Databases in a cluster: spread ones go with their slots, whole ones stay with the anchor. */
+/* Databases in a cluster: spread ones go with their slots, whole ones go with the anchor. */
 #include "tests/integration/faces.h"
 #include "tests/integration/move_load.h"
 #include "tests/integration/process.h"
@@ -12,7 +12,7 @@
  * first one owns {b} and {c}, and the second one {a}, {d} and the anchor. */
 #define A_SLOT "15495"
 #define ANCHOR "16383"
-#define STAYS "Slot 16383 cannot leave its shard"
+#define STAYS "Slot 16383 can leave its shard only by an atomic move"
 #define OPTIONS "--enable-debug-command yes --cluster-allow-replica-migration no "
 
 /* Starts two shards that spread two databases. */
@@ -156,14 +156,11 @@ static void check_crossing(const struct server nodes[2]) {
     redisFree(client);
 }
 
-/* Nothing takes the anchor from its shard while whole databases have keys. */
+/* Only a move takes the anchor from its shard while whole databases have keys. */
 static void check_anchor_stays(const struct server nodes[2]) {
     expect_part(node_ask(&nodes[1], "CLUSTER DELSLOTS " ANCHOR), STAYS);
     expect_part(ask_about(&nodes[1], "CLUSTER SETSLOT " ANCHOR " MIGRATING", &nodes[0]), STAYS);
-    expect_part(ask_about(&nodes[1], "CLUSTER MIGRATESLOTS SLOTSRANGE 16380 16383 NODE", &nodes[0]),
-                STAYS);
     node_expect_soon(&nodes[0], "tarn_cluster_is_anchored:1", "INFO cluster");
-    expect_part(node_ask(&nodes[0], "CLUSTER MIGRATION IMPORT 16383 16383"), STAYS);
     expect_part(ask_about(&nodes[0], "CLUSTER SETSLOT " ANCHOR " IMPORTING", &nodes[1]), STAYS);
     expect_part(ask_about(&nodes[0], "CLUSTER SETSLOT " ANCHOR " NODE", &nodes[0]), STAYS);
     expect_part(node_ask(&nodes[1], "CLUSTER SLOT-STATS SLOTSRANGE 16383 16383"), "key-count :6 ");
@@ -260,7 +257,8 @@ static void check_undo(const struct server nodes[2]) {
     expect_in(&nodes[1], 2, "[1 3 3]", "MGET {a} {b} {c}");
 }
 
-/* The first write to a whole database ends a move of the anchor. Without keys the anchor moves. */
+/* A move of the anchor and other slots carries the keys that come into whole databases meanwhile.
+ * The source serves these databases no longer. */
 static void check_move_of_anchor(const struct server nodes[2]) {
     expect_in(&nodes[1], 2, "+OK", "FLUSHDB");
     expect_part(ask_about(&nodes[1], "CLUSTER SETSLOT " ANCHOR " MIGRATING", &nodes[0]), "+OK");
@@ -269,23 +267,39 @@ static void check_move_of_anchor(const struct server nodes[2]) {
     expect_part(node_ask(&nodes[1], "CLUSTER SETSLOT " ANCHOR " STABLE"), "+OK");
     node_expect_soon(&nodes[0], "tarn_cluster_is_anchored:0", "INFO cluster");
 
-    const struct reply_text id = move_and_pause(&nodes[1], &nodes[0], ANCHOR " " ANCHOR);
-    expect_in(&nodes[1], 2, "nil", "BLPOP {b} 0.001");
-    expect_part(node_ask(&nodes[1], "INFO cluster"), "tarn_cluster_is_anchored:0");
-    expect_in(&nodes[1], 2, "+OK", "SET {b} 1");
-    expect_part(node_ask(&nodes[1], "INFO cluster"), "tarn_cluster_is_anchored:1");
-    expect_part(node_ask(&nodes[1], "DEBUG PAUSE-MOVES off"), "+OK");
-    expect_part(move_expect_end(&nodes[0], &id, "failed"), STAYS);
-    expect_in(&nodes[1], 2, "1", "GETDEL {b}");
-
     redisContext *waiter = tool_connect(&nodes[1], 2);
-    client_send(waiter, "BLPOP {d} 0");
-    node_expect_soon(&nodes[1], "blocked_clients:1", "INFO clients");
-    expect_part(ask_about(&nodes[1], "CLUSTER MIGRATESLOTS SLOTSRANGE 16383 16383 NODE", &nodes[0]),
-                "+OK");
+    client_send(waiter, "BLPOP {d}jobs 0");
+    const struct reply_text id = move_and_pause(&nodes[1], &nodes[0], "11298 11298 16000 " ANCHOR);
+    expect_in(&nodes[1], 2, "+OK", "MSET {a} 1 {b} 2");
+    expect_in(&nodes[1], 1, "+OK", "MSET {d}in 3 {d}out 4");
+    redisContext *client = select_database(standalone_connect(&nodes[1]), 1);
+    EXPECT(client, ":1", "MOVE {d}out 2");
+    redisFree(client);
+    expect_in(&nodes[1], 1, "+OK", "SET {e}stays 5");
+    expect_part(node_ask(&nodes[1], "DEBUG PAUSE-MOVES off"), "+OK");
+    expect_part(move_expect_end(&nodes[0], &id, "completed"), "retries :0 ");
     expect_part(client_read(waiter), "-MOVED " ANCHOR);
     redisFree(waiter);
-    expect_in(&nodes[0], 2, "+OK", "SET {d} 1");
+    expect_in(&nodes[0], 2, "[1 2 4]", "MGET {a} {b} {d}out");
+    expect_in(&nodes[0], 1, "[3 nil]", "MGET {d}in {d}out");
+    expect_in(&nodes[1], 1, "[{e}stays]", "KEYS *");
+    expect_in(&nodes[1], 2, ":0", "DBSIZE");
+}
+
+/* A flush or swap of a whole database at either side makes the move copy the databases anew. */
+static void check_flush_during_move(const struct server nodes[2]) {
+    struct reply_text id = move_and_pause(&nodes[0], &nodes[1], ANCHOR " " ANCHOR);
+    expect_in(&nodes[0], 2, "+OK", "SWAPDB 2 3");
+    expect_part(node_ask(&nodes[0], "DEBUG PAUSE-MOVES off"), "+OK");
+    expect_part(move_expect_end(&nodes[1], &id, "completed"), "retries :1 ");
+    expect_in(&nodes[1], 2, ":0", "DBSIZE");
+
+    id = move_and_pause(&nodes[1], &nodes[0], ANCHOR " " ANCHOR);
+    expect_in(&nodes[0], 3, "+OK", "FLUSHDB");
+    expect_part(node_ask(&nodes[1], "DEBUG PAUSE-MOVES off"), "+OK");
+    expect_part(move_expect_end(&nodes[0], &id, "completed"), "retries :1 ");
+    server_expect_log(&nodes[1], "The target was flushed");
+    expect_in(&nodes[0], 3, "[1 2 4]", "MGET {a} {b} {d}out");
 }
 
 START_TEST(two_shards_serve_spread_and_whole_databases_through_moves) {
@@ -300,6 +314,7 @@ START_TEST(two_shards_serve_spread_and_whole_databases_through_moves) {
     check_move_by_keys(nodes);
     check_undo(nodes);
     check_move_of_anchor(nodes);
+    check_flush_during_move(nodes);
     nodes_stop(nodes, 2);
 }
 END_TEST

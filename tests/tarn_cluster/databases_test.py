@@ -6,7 +6,6 @@ from typing import Dict, Tuple
 
 import undo_test
 from compat.cluster import wait_until
-from tarn_cluster.command_line import NOT_FINISHED
 from tarn_cluster.link import Access, DatabaseLink
 from tarn_cluster.node import own_row
 from tarn_cluster.plan import ANCHOR
@@ -73,18 +72,17 @@ class Databases(undo_test.Tools):
         self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 0)
         self.assertIn(f"key:7 (db {WHOLE})", self.tool("restore", now, "--yes"))
 
-    def test_moves_leave_the_anchor_and_undo_follows_each_database(self) -> None:
+    def test_drain_takes_the_whole_databases_and_undo_follows_each_database(self) -> None:
         other, holder = self.begin()
         moment = self.moment()
         slots = [slot_of(name) for name in NAMES if slot_of(name) in own_row(holder).slots][:3]
         self.tool("reshard", "--from", holder, "--to", other, "--slot", ",".join(map(str, slots)), "--key-by-key", "--yes")
         self.assertEqual(self.all_data(), DATA)
-        self.assertIn("cannot leave", self.tool("reshard", "--from", holder, "--to", other, "--slot", ANCHOR, "--yes",
-                                                status=REFUSED))
-        self.assertIn("cannot leave", self.tool("remove", holder, "--yes", status=REFUSED))
-        self.assertIn("keeps this slot", self.tool("drain", holder, "--yes", status=NOT_FINISHED))
+        self.assertIn("only an atomic move", self.tool("drain", holder, "--key-by-key", "--yes", status=REFUSED))
+        self.assertIn("go with slot 16383: 40 keys", self.tool("drain", holder, "--yes"))
         self.settle()
-        self.assertEqual(own_row(holder).slots, (ANCHOR,))
+        self.assertEqual(own_row(holder).slots, ())
+        self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 40)
         self.assertEqual(self.all_data(), DATA)
 
         self.flush()
@@ -95,10 +93,18 @@ class Databases(undo_test.Tools):
         self.tool("undo", "--to", moment, "--yes")
         self.assertEqual(self.all_data(), DATA)
 
-        # The past of the whole databases follows the anchor, too.
-        self.link(holder, WHOLE).ask("FLUSHDB")
-        holder.ask("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", ANCHOR, ANCHOR, "NODE", own_row(other).id)
-        wait_until("the anchor has moved", lambda: ANCHOR in own_row(other).slots)
+    def test_reshard_a_weight_of_zero_and_remove_take_the_whole_databases(self) -> None:
+        other, holder = self.begin()
+        self.tool("reshard", "--from", holder, "--to", other, "--slot", ANCHOR, "--yes")
         self.settle()
-        self.tool("undo", "--to", moment, "--yes")
+        self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 40)
+        for node in self.nodes:
+            node.ask("CONFIG", "SET", "cluster-rebalance", "auto", "cluster-rebalance-period", 100,
+                     "cluster-rebalance-weight", 0 if node is other else 100)
+        wait_until("the balancer has emptied the shard", lambda: not own_row(other).slots)
+        self.settle()
         self.assertEqual(self.all_data(), DATA)
+        for node in self.nodes:
+            node.ask("CONFIG", "SET", "cluster-rebalance", "off")
+        self.tool("remove", holder, "--yes")
+        self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 40)

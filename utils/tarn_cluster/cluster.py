@@ -66,7 +66,7 @@ class Cluster:
 
     @property
     def anchored(self) -> Optional[Node]:
-        """The primary that must keep the anchor, because its whole databases have keys."""
+        """The primary that has the anchor, if its whole databases have keys."""
         return next((node for node in self.nodes.values() if node.whole_keys and ANCHOR in node.slots), None)
 
     def find(self, name: str) -> Node:

@@ -39,7 +39,7 @@ class Holder(NamedTuple):
     slots: Tuple[int, ...]
     share: float = 1.0
     zone: str = ""
-    fixed: Tuple[int, ...] = ()     # those of its slots that cannot move
+    fixed: Tuple[int, ...] = ()     # those of its slots that move only if it is to keep nothing
 
 
 def rebalance(holders: Mapping[str, Holder], weights: Weights, threshold: float, sizes: Weights = NOTHING,
@@ -61,7 +61,7 @@ def rebalance(holders: Mapping[str, Holder], weights: Weights, threshold: float,
         zones=[zones.index(zone) for zone in zones], holders=owners, bytes=[round(size) for size in sizes],
         sizes=[round(weight) for weight in weights], loads=[round(load) for load in loads],
         tolerances=(Tolerance(tolerance, tolerance), LOAD_TOLERANCE),
-        fixed=[slot for holder in holders.values() for slot in holder.fixed]))
+        fixed=[slot for holder in holders.values() if holder.share for slot in holder.fixed]))
     found: Dict[Tuple[str, str], List[int]] = {}
     for slot in range(SLOTS):
         if after[slot] != owners[slot]:
@@ -86,8 +86,8 @@ def fill(holders: Mapping[str, Holder], new: str, keys: Weights) -> List[Move]:
 
 
 def drain(holders: Mapping[str, Holder], old: str, keys: Weights) -> List[Move]:
-    """Moves all slots of a primary that can move to the others; those with least of them get most."""
-    holders = {**holders, old: Holder(_movable(holders[old]), 0)}
+    """Moves all slots of a primary to the others; those with least of them get most."""
+    holders = {**holders, old: Holder(holders[old].slots, 0)}
     units = {node: len(holder.slots) for node, holder in holders.items()}
     after = _deal(holders, units, {node: 0 if node == old else units[node] for node in units},
                   {node: 0 if node == old else SLOTS for node in units})
@@ -97,13 +97,15 @@ def drain(holders: Mapping[str, Holder], old: str, keys: Weights) -> List[Move]:
 def take(holders: Mapping[str, Holder], source: str, target: str, weights: Weights,
          amount: float) -> List[Move]:
     """Moves slots that weigh `amount` together, as near as whole slots allow."""
-    slots = _run(_movable(holders[source]), weights, amount, weights)
+    holder = holders[source]
+    takes_all = amount >= sum(weights[slot] for slot in holder.slots)
+    slots = _run(holder.slots if takes_all else _movable(holder), weights, amount, weights)
     return [Move(source, target, slots)] if slots else []
 
 
 def _movable(holder: Holder) -> Tuple[int, ...]:
-    """The holder's slots without the fixed ones."""
-    return tuple(slot for slot in holder.slots if slot not in holder.fixed)
+    """The holder's slots without the fixed ones. A holder without a share gives all slots."""
+    return tuple(slot for slot in holder.slots if not holder.share or slot not in holder.fixed)
 
 
 def _deal(holders: Mapping[str, Holder], units: Units, low: Units, high: Units) -> Units:

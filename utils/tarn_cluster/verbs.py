@@ -113,8 +113,6 @@ class Run:
             wanted = set(self.args.slot) - set(target.slots)
             if wanted - set(source.slots):
                 raise NodeError(f"{source.address} does not own {slot_ranges(wanted - set(source.slots))}")
-            if plan.ANCHOR in wanted and source is cluster.anchored:
-                raise NodeError(_anchor_text(source))
             moves = [plan.Move(source.id, target.id, tuple(sorted(wanted)))] if wanted else []
         elif self.args.bytes:
             sizes = read_bytes(cluster, source.slots)
@@ -230,8 +228,6 @@ class Run:
         if node.failed and node.slots:
             raise NodeError(f"{node.address} has failed and owns slots. If it is gone for good: "
                             f"tarn-cluster replace {node.address} HOST:PORT")
-        if node is cluster.anchored:
-            raise NodeError(f"{_anchor_text(node)}. Let a replica take over first (CLUSTER FAILOVER), or empty them")
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
         if node.slots or any(move.source == node.id for move in self._begun):
@@ -395,24 +391,21 @@ class Run:
             raise NodeError(f"{node.address} has keys of slots that a lost node was giving to it: "
                             f"{slot_ranges(away)}. First start that node again, or replace it")
         copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
-        if copies and node is not cluster.anchored:
+        if copies:
             self.say("Its replicas go to the shards that need them most.")
         if node.slots and node.number("tarn_undo_reach_seconds") > 0:
             self.say("Its slots lose their past when it has left: do any undo first.")
         moves = plan.drain(holders, node.id, cluster.keys)
-        keeps_anchor = node is cluster.anchored
-        if keeps_anchor:
-            self.say(f"{_anchor_text(node)}. So the node keeps this slot and its replicas.")
-        if not moves and not self._begun and (keeps_anchor or not copies):
-            self.say("No slot has to move." if not keeps_anchor else "No other slot is left.")
-            return NOT_FINISHED if keeps_anchor else 0
+        if not moves and not self._begun and not copies:
+            self.say("No slot has to move.")
+            return 0
         if not self._agreed_on(cluster, moves):
             return None
         code = self._carry_out(cluster, moves)
         if not self.read_nodes().nodes[node.id].slots:
             # They would all follow to one new owner.
             self._place_anew(copies, node)
-        return code or (NOT_FINISHED if keeps_anchor else 0)
+        return code
 
     def _place_anew(self, copies: Sequence[str], leaving: Node) -> None:
         """Gives replicas, by their IDs, the primaries that need them most."""
@@ -435,6 +428,11 @@ class Run:
         if self._half_moved:
             self.say("An interrupted run began to move some of these slots; they move first.")
         why_not = self._why_not_atomic(cluster)
+        anchored = cluster.anchored
+        takes_whole = anchored is not None and any(plan.ANCHOR in move.slots for move in moves)
+        if takes_whole and why_not:
+            raise NodeError(f"slot {plan.ANCHOR} has whole databases with keys, which only an atomic move can carry. "
+                            f"These slots would move key by key: {why_not}")
         every = [*self._begun, *moves]
         if every:
             self._sizes = read_bytes(cluster, [slot for move in every for slot in move.slots])
@@ -442,6 +440,9 @@ class Run:
             self.say(plan_text(amount_of(every, cluster.keys, self._sizes), max(
                 _echo_seconds(cluster, name) for name in {move.source for move in every}),
                 not why_not and not self._half_moved))
+        if anchored is not None and takes_whole:
+            self.say(f"The whole databases go with slot {plan.ANCHOR}: "
+                     f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
         return agreed(self.args)
@@ -474,12 +475,6 @@ class Run:
         if mover.left:
             self.say(f"Not moved: {slot_ranges(mover.left)}")
         return NOT_FINISHED if mover.left else 0
-
-
-def _anchor_text(node: Node) -> str:
-    """Says why the anchor cannot move."""
-    return (f"Slot {plan.ANCHOR} cannot leave {node.address} while its whole databases have keys: "
-            + ", ".join(map(str, sorted(node.whole_keys))))
 
 
 def _echo_seconds(cluster: Cluster, name: str) -> float:

@@ -18,12 +18,15 @@
 /* While the target is heard, a batch may make no progress for so many times the patience. The
  * digest of a very large slot needs that. */
 #define STALL_PATIENCES 24
+/* Each so many bytes of the batch add one more: whole databases can fill a node. */
+#define STALL_BYTES (UINT64_C(64) * 1024 * 1024)
 
 enum dialling { DIAL_NONE, DIAL_BEGUN, DIAL_CONNECTED, DIAL_GREETED, DIAL_LOST };
 
 struct batch {
     bool is_open; /* between the data's begin() and end() */
     struct slot_set slots;
+    uint64_t memory_bytes; /* that the slots took when they were chosen */
     uint64_t sent_bytes;
     uint64_t applied_bytes;
     uint64_t advanced_us; /* the last progress that the current stage waits for */
@@ -81,9 +84,11 @@ static void enter(struct move_source *source, enum move_source_stage stage) {
     source->batch.advanced_us = source->view->now_us;
 }
 
+/* Whether the batch has made no progress for longer than its size explains. */
 static bool has_stalled(const struct move_source *source) {
+    const uint64_t patiences = STALL_PATIENCES + source->batch.memory_bytes / STALL_BYTES;
     return since_us(source, source->batch.advanced_us) >=
-           STALL_PATIENCES * move_patience_us(source->view);
+           patiences * move_patience_us(source->view);
 }
 
 static void send_number(struct move_source *source, enum move_message_kind kind, uint64_t number) {
@@ -250,6 +255,7 @@ static void choose_batch(struct move_source *source, const struct map_move *move
         is_full |= source->left_bytes > 0 && source->left_bytes + weights[slot] > MOVE_BATCH_BYTES;
         if (!is_full) {
             slot_set_add(&source->batch.slots, (uint16_t)slot);
+            source->batch.memory_bytes += weights[slot];
         }
         source->left_bytes += weights[slot];
     }

@@ -2,8 +2,12 @@
 
 #include "base/memory.h"
 
-static uint32_t words_of(const struct store *store) {
-    return (store->slot_count + 63) / 64;
+/* Sets one bit of store.hidden. */
+static void hide(struct store *store, uint32_t index) {
+    if (store->hidden == NULL) {
+        store->hidden = memory_alloc_zeroed((store->slot_count / 64 + 1) * sizeof(*store->hidden));
+    }
+    store->hidden[index / 64] |= UINT64_C(1) << index % 64;
 }
 
 void store_hide_slots(struct store *store, const struct slot_set *slots) {
@@ -11,18 +15,20 @@ void store_hide_slots(struct store *store, const struct slot_set *slots) {
     memory_free(store->hidden);
     store->hidden = NULL;
     for (uint32_t slot = store->slot_first; (slot = slot_set_next(slots, slot)) < end; slot++) {
-        if (store->hidden == NULL) {
-            store->hidden = memory_alloc_zeroed(words_of(store) * sizeof(*store->hidden));
-        }
-        uint32_t index = slot - store->slot_first;
-        store->hidden[index / 64] |= UINT64_C(1) << index % 64;
+        hide(store, slot - store->slot_first);
+    }
+    if (slot_set_has(slots, SLOT_ANCHOR)) {
+        hide(store, store->slot_count);
     }
 }
 
 uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, uint32_t slot) {
     const struct database *found = store->databases[database];
-    if (LIKELY(store->hidden == NULL) || found == NULL || database >= store->spread_databases) {
+    if (LIKELY(store->hidden == NULL) || found == NULL) {
         return SLOTS;
+    }
+    if (database >= store->spread_databases) {
+        return store_hides_whole(store, database) ? store_next_slot(store, database, slot) : SLOTS;
     }
     uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;
     for (; index < store->slot_count; index = (index / 64 + 1) * 64) {
@@ -35,6 +41,9 @@ uint32_t store_next_hidden_slot(const struct store *store, uint32_t database, ui
 }
 
 uint32_t store_next_visible_slot(const struct store *store, uint32_t database, uint32_t slot) {
+    if (store_hides_whole(store, database)) {
+        return SLOTS;
+    }
     slot = store_next_slot(store, database, slot);
     while (slot < SLOTS && store_hides(store, database, slot)) {
         slot = store_next_slot(store, database, slot + 1);
@@ -43,9 +52,9 @@ uint32_t store_next_visible_slot(const struct store *store, uint32_t database, u
 }
 
 uint64_t store_visible_keys(const struct store *store, uint32_t database) {
-    uint64_t keys = store_keys(store, database);
-    for (uint32_t slot = 0; (slot = store_next_hidden_slot(store, database, slot)) < SLOTS;
-         slot++) {
+    uint64_t keys = store_hides_whole(store, database) ? 0 : store_keys(store, database);
+    for (uint32_t slot = 0;
+         keys > 0 && (slot = store_next_hidden_slot(store, database, slot)) < SLOTS; slot++) {
         keys -= store_table(store, database, (uint16_t)slot)->element_count;
     }
     return keys;
@@ -53,7 +62,7 @@ uint64_t store_visible_keys(const struct store *store, uint32_t database) {
 
 uint64_t store_visible_volatile_keys(const struct store *store, uint32_t database) {
     const struct database *found = store->databases[database];
-    uint64_t keys = found == NULL ? 0 : found->volatile_keys;
+    uint64_t keys = found == NULL || store_hides_whole(store, database) ? 0 : found->volatile_keys;
     for (uint32_t slot = 0;
          keys > 0 && (slot = store_next_hidden_slot(store, database, slot)) < SLOTS; slot++) {
         keys -= found->expiries[slot - store->slot_first].volatile_count;

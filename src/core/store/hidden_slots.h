@@ -1,7 +1,9 @@
 /* Hidden slots: slots whose keys a node stores but does not own, because a move is bringing them or
  * has taken them away. Commands that list or count keys leave them out, and they neither expire nor
- * are evicted. The log, images and digests treat them like all others. Only spread
- * databases are hidden (spread_keys.h).
+ * are evicted. The log, images and digests treat them like all others. The whole databases of a
+ * cluster are hidden with SLOT_ANCHOR, in every store (spread_keys.h).
+ *
+ * store.hidden has a bit for each slot of the store, and then one for the whole databases.
  *
  * Thread: the store's.
  */
@@ -11,14 +13,22 @@
 #include "core/store/slot_set.h"
 #include "core/store/store.h"
 
-/* Hides those of the slots that are in this store, and shows all others. */
+/* Hides the store's keys that belong to these slots, and shows all others. */
 void store_hide_slots(struct store *store, const struct slot_set *slots);
 
 /* Whether the slot's keys in this database are hidden. */
 static inline bool store_hides(const struct store *store, uint32_t database, uint32_t slot) {
-    uint32_t index = slot - store->slot_first;
-    return UNLIKELY(store->hidden != NULL) && database < store->spread_databases &&
-           (store->hidden[index / 64] >> index % 64 & 1) != 0;
+    if (LIKELY(store->hidden == NULL)) {
+        return false;
+    }
+    const uint32_t index =
+        database < store->spread_databases ? slot - store->slot_first : store->slot_count;
+    return (store->hidden[index / 64] >> index % 64 & 1) != 0;
+}
+
+/* Whether the database is a whole one, and hidden. */
+static inline bool store_hides_whole(const struct store *store, uint32_t database) {
+    return database >= store->spread_databases && store_hides(store, database, store->slot_first);
 }
 
 /* Return the first slot at or behind `slot` that has keys and is hidden, or visible; or SLOTS. */

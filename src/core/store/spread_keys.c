@@ -16,12 +16,23 @@ uint64_t store_spread_keys(const struct store *store, uint16_t slot) {
     return keys;
 }
 
-uint32_t store_first_spread_database(const struct store *store, uint16_t slot) {
-    uint32_t database = 0;
-    while (database < store->spread_databases && keys_in(store, database, slot) == 0) {
-        database++;
+struct database_range store_batch_databases(const struct store *store, const struct slot_set *batch,
+                                            uint16_t slot) {
+    const bool has_spread = batch == NULL || slot_set_has(batch, slot);
+    const bool has_whole = batch == NULL || slot_set_has(batch, SLOT_ANCHOR);
+    return (struct database_range){
+        .first = has_spread ? 0 : store->spread_databases,
+        .end = has_whole ? store->database_count : store->spread_databases,
+    };
+}
+
+uint64_t store_batch_keys(const struct store *store, const struct slot_set *batch, uint16_t slot) {
+    const struct database_range range = store_batch_databases(store, batch, slot);
+    uint64_t keys = 0;
+    for (uint32_t database = range.first; database < range.end; database++) {
+        keys += keys_in(store, database, slot);
     }
-    return database;
+    return keys;
 }
 
 uint64_t store_whole_keys(const struct store *store) {

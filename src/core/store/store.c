@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/hash/expiring_value.h"
+#include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
 #include "core/store/slot_memory.h"
 #include "core/store/value.h"
@@ -289,8 +290,9 @@ void store_elements_expire(struct store *store, uint32_t database_index, uint16_
 
 uint64_t store_flush(struct store *store, uint32_t database_index) {
     struct database *database = store->databases[database_index];
-    store->flush_count +=
-        database_index < store->spread_databases || database_index >= store->database_count;
+    store->flush_count += database_index < store->spread_databases ||
+                          database_index >= store->database_count ||
+                          store_hides_whole(store, database_index);
     if (database == NULL) {
         return 0;
     }

@@ -273,6 +273,9 @@ static void follow_moves(struct cluster_seat *seat, bool may_write) {
     const struct cluster *face = &seat->face;
     struct slot_set strays = {.bits = {0}};
     moved_slots_follow(&seat->face, node, &strays);
+    if (may_write && slot_set_has(&strays, SLOT_ANCHOR)) {
+        moved_slots_empty_whole(node);
+    }
     if (may_write && !seat->has_sought_strays && face->map->moves_count > 0) {
         add_foreign_slots(face, &strays);
     }

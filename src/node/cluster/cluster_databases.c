@@ -30,10 +30,12 @@ static void follow_lost_anchor(const struct cluster_seat *seat) {
         tracking_role_lost(node);
     }
     const uint64_t keys = keyspace_whole_keys(node->keyspace);
-    if (keys > 0 && seat->face.is_primary) {
+    const bool is_moved = slot_set_has(&seat->face.map->moved, SLOT_ANCHOR);
+    if (keys > 0 && !is_moved && seat->face.is_primary) {
         log_warning(
             "Slot %u has left this shard, which has %llu keys in whole databases. They stay "
-            "here, and are served again if the slot comes back.",
+            "here, and are served again if the slot is assigned to this shard. The next atomic "
+            "move of the slot deletes them.",
             SLOT_ANCHOR, (unsigned long long)keys);
     }
 }

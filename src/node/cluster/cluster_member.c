@@ -439,7 +439,7 @@ static void databases_step(struct cluster_member *part) {
     atomic_store(&anchor->poorest_node, member_databases_poorest(part->member));
     atomic_store(&anchor->least_databases, member_databases(part->member).least);
     uint32_t filled;
-    if (databases_take_filled(anchor, part->seat->server->node.keyspace->store_count, &filled)) {
+    if (databases_read_filled(anchor, part->seat->server->node.keyspace->store_count, &filled)) {
         member_databases_tell(part->member, filled, now_ms(part));
     }
 }

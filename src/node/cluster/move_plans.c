@@ -192,8 +192,7 @@ void plan_migrate_slots(struct cluster_plan *plan, const struct span *args, uint
             return;
         }
         uint16_t target = read_target(&reader);
-        if (target == MAP_NOBODY ||
-            (slot_set_has(&reader.group, SLOT_ANCHOR) && !plan_free_anchor(plan))) {
+        if (target == MAP_NOBODY) {
             return;
         }
         plan_change(plan, begin_new(plan, plan->myself, target, &reader.group));

@@ -28,9 +28,7 @@ static void add_slot(void *context, uint16_t slot) {
         found->kind = DESTINATION_SHARDS;
         found->error = CLUSTER_CROSSES_SHARDS;
     }
-    /* The first write to a whole database may be refused while a move is to take the anchor. */
-    found->is_at_rest &= slot_set_has(&cluster->plain, slot) &&
-                         (slot != SLOT_ANCHOR || slot_set_has(&cluster->staying, slot));
+    found->is_at_rest &= slot_set_has(&cluster->plain, slot);
 }
 
 /* Notes that the request needs all keys of spread databases. */

@@ -21,6 +21,8 @@ struct mark {
 struct batch_feed {
     struct moves *moves;
     struct slot_set batch;
+    struct slot_set stored; /* the slots under which its keys are stored */
+    bool has_whole_databases;
     uint64_t memory_bytes; /* that the batch takes here */
     enum stage stage;
     uint64_t began_position; /* no image is older */
@@ -81,10 +83,13 @@ void batch_feed_digest(struct batch_feed *feed) {
     struct buffer payload = BUFFER_EMPTY;
     feed->seed = random_seed_draw();
     move_payload_begin_with(&payload, MOVE_PAYLOAD_DIGEST, feed->seed);
-    for (uint32_t slot = 0; (slot = slot_set_next(&feed->batch, slot)) < SLOTS; slot++) {
+    for (uint32_t slot = 0; (slot = slot_set_next(&feed->stored, slot)) < SLOTS; slot++) {
         move_payload_add_slot(&payload, (uint16_t)slot);
     }
     feed->digesting = moves_begin_work(feed->moves, &feed->batch);
+    if (feed->has_whole_databases) {
+        move_work_expect_all_digests(feed->digesting);
+    }
     move_work_add(feed->digesting, buffer_span(&payload));
     buffer_free(&payload);
     feed->stage = STAGE_DIGESTING;
@@ -111,8 +116,8 @@ static void collect_digests(struct batch_feed *feed) {
         return;
     }
     feed->digest = progress.digest;
-    feed->marks = memory_alloc(slot_set_count(&feed->batch) * sizeof(*feed->marks));
-    for (uint32_t slot = 0; (slot = slot_set_next(&feed->batch, slot)) < SLOTS; slot++) {
+    feed->marks = memory_alloc(slot_set_count(&feed->stored) * sizeof(*feed->marks));
+    for (uint32_t slot = 0; (slot = slot_set_next(&feed->stored, slot)) < SLOTS; slot++) {
         feed->marks[feed->marks_count++] = (struct mark){
             .position = move_work_digest_position(feed->digesting, (uint16_t)slot),
             .slot = (uint16_t)slot,
@@ -168,7 +173,9 @@ bool batch_feed_next(struct batch_feed *feed, struct buffer *payload) {
         collect_digests(feed);
     }
     if (feed->stage == STAGE_EMPTYING) {
-        move_payload_begin_with(payload, MOVE_PAYLOAD_EMPTY, feed->memory_bytes);
+        move_payload_begin_with(
+            payload, feed->has_whole_databases ? MOVE_PAYLOAD_ANCHOR : MOVE_PAYLOAD_EMPTY,
+            feed->memory_bytes);
         feed->stage = STAGE_IMAGES;
         has_payload = true;
     } else if (feed->stage == STAGE_IMAGES) {
@@ -218,19 +225,24 @@ void batch_feed_leave_log(struct batch_feed *feed) {
 }
 
 struct batch_feed *batch_feed_new(struct moves *moves, const struct slot_set *batch,
-                                  uint64_t memory_bytes) {
+                                  uint64_t memory_bytes, bool has_whole_databases) {
     struct replicator *replicator = moves->replicator;
     struct batch_feed *feed = memory_alloc_zeroed(sizeof(*feed));
     feed->moves = moves;
     feed->batch = *batch;
+    feed->stored = *batch;
+    if (has_whole_databases) {
+        slot_set_fill(&feed->stored);
+    }
+    feed->has_whole_databases = has_whole_databases;
     feed->memory_bytes = memory_bytes;
     /* This keeps the log until the replicator next tells what it needs. */
     replication_log_start(replicator->server->replication, moves->log.log);
     feed->began_position = oplog_end_position(moves->log.log);
-    batch_log_init(&feed->log, moves->log.folder, moves->view.map->spread_databases);
+    batch_log_init(&feed->log, moves->log.folder, &feed->batch, moves->view.map->spread_databases);
     image_queue_init(&feed->images, replica_links_cutter(replicator->replica_links));
-    feed->images.is_for_move = true;
-    image_queue_begin(&feed->images, batch);
+    feed->images.batch = &feed->batch;
+    image_queue_begin(&feed->images, &feed->stored);
     moves->has_more = true;
     return feed;
 }

@@ -7,6 +7,9 @@
  *   3. Once, the digests. The workers take each at a position of its own, and the log is not read
  *      meanwhile. Then each slot is named in the stream where the log reaches its position.
  *
+ * The keys of whole databases are stored under all slots. So a batch that carries these databases
+ * has an image and a digest for each of the 16384 slots.
+ *
  * Memory: the images that wait are bounded by the cutter. Effects wait in the log.
  *
  * Lifecycle: batch_feed_new() while the node has a log, batch_feed_free(). Thread: the
@@ -19,8 +22,9 @@
 
 struct batch_feed;
 
+/* has_whole_databases: the batch has SLOT_ANCHOR, and whole databases may have keys. */
 struct batch_feed *batch_feed_new(struct moves *moves, const struct slot_set *batch,
-                                  uint64_t memory_bytes);
+                                  uint64_t memory_bytes, bool has_whole_databases);
 void batch_feed_free(struct batch_feed *feed);
 
 /* Appends the next payload to the empty buffer. False: there is none for now. */

@@ -51,7 +51,7 @@ static void take_libraries(struct batch_intake *intake) {
 void batch_intake_take(struct batch_intake *intake, struct span payload) {
     const int kind = payload.length == 0 ? 0 : (unsigned char)payload.bytes[0];
     if (kind != MOVE_PAYLOAD_LIBRARIES) {
-        intake->lacks_sync |= kind == MOVE_PAYLOAD_IMAGE || kind == MOVE_PAYLOAD_EMPTY;
+        intake->lacks_sync |= kind != MOVE_PAYLOAD_EFFECTS && kind != MOVE_PAYLOAD_DIGEST;
         move_work_add(intake->work, payload);
         return;
     }

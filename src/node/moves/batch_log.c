@@ -2,10 +2,12 @@
 
 #include "core/commands/effect_codec.h"
 
-void batch_log_init(struct batch_log *log, const struct disk *folder, uint32_t spread_databases) {
+void batch_log_init(struct batch_log *log, const struct disk *folder, const struct slot_set *batch,
+                    uint32_t spread_databases) {
     memset(log, 0, sizeof(*log));
     memset(log->images, UINT8_MAX, sizeof(log->images));
     log->folder = folder;
+    log->batch = batch;
     log->spread_databases = spread_databases;
     log->position = UINT64_MAX;
 }
@@ -34,9 +36,12 @@ static bool read_frame(struct batch_log *log, uint64_t end) {
     return oplog_reader_next(log->reader, &log->frame) == OPLOG_READ_FRAME;
 }
 
-/* Whether an effect on all slots, such as a flush or a swap, may change a spread database. */
-static bool changes_spread_database(const struct batch_log *log, const struct effect *effect) {
+/* Whether an effect on all slots, such as a flush or a swap, may change keys of the batch. */
+static bool changes_batch(const struct batch_log *log, const struct effect *effect) {
     const uint64_t number = (uint64_t)effect->number;
+    if (slot_set_has(log->batch, SLOT_ANCHOR)) {
+        return true;
+    }
     if (effect->kind == EFFECT_DATABASE_SWAP) {
         return number >> 32 < log->spread_databases || (uint32_t)number < log->spread_databases;
     }
@@ -56,10 +61,10 @@ static enum batch_log_status take_effect(struct batch_log *log, struct buffer *e
         return BATCH_LOG_HAS_MORE;
     }
     if (record.slot == EFFECT_NODE_SLOT) {
-        return changes_spread_database(log, &record.effect) ? BATCH_LOG_FLUSHED
-                                                            : BATCH_LOG_HAS_MORE;
+        return changes_batch(log, &record.effect) ? BATCH_LOG_FLUSHED : BATCH_LOG_HAS_MORE;
     }
-    if (record.database < log->spread_databases && log->images[record.slot] <= log->position) {
+    const uint16_t owning = record.database < log->spread_databases ? record.slot : SLOT_ANCHOR;
+    if (slot_set_has(log->batch, owning) && log->images[record.slot] <= log->position) {
         buffer_append(entries, entry, (size_t)(rest->bytes - entry));
     }
     return BATCH_LOG_HAS_MORE;

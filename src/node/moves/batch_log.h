@@ -19,7 +19,8 @@
 
 struct batch_log {
     const struct disk *folder;
-    uint32_t spread_databases; /* effects in other databases are left out */
+    const struct slot_set *batch; /* outlives the log */
+    uint32_t spread_databases;    /* the other databases go with SLOT_ANCHOR */
     struct oplog_reader *reader;
     uint64_t position; /* the log before it has been read; UINT64_MAX: there is no image yet */
     struct oplog_frame frame; /* the one at that position, with what is left of its content */
@@ -30,11 +31,12 @@ struct batch_log {
 enum batch_log_status {
     BATCH_LOG_AT_END,
     BATCH_LOG_HAS_MORE,
-    BATCH_LOG_FLUSHED, /* a spread database was flushed or swapped */
+    BATCH_LOG_FLUSHED, /* a database of the batch was flushed or swapped */
     BATCH_LOG_FAILED,  /* the report says why */
 };
 
-void batch_log_init(struct batch_log *log, const struct disk *folder, uint32_t spread_databases);
+void batch_log_init(struct batch_log *log, const struct disk *folder, const struct slot_set *batch,
+                    uint32_t spread_databases);
 void batch_log_destroy(struct batch_log *log);
 
 /* The slot's image has what the log has before this position. */

@@ -2,8 +2,6 @@
  * core/moves/move_source.h. */
 #include "base/logger.h"
 #include "base/memory.h"
-#include "core/cluster/map/map_databases.h"
-#include "core/store/spread_keys.h"
 #include "node/moves/batch_feed.h"
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
@@ -24,8 +22,8 @@ struct outgoing {
     uint64_t libraries_version; /* that the batch has sent */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
     uint64_t weights[SLOTS];    /* bytes of memory, as last weighed */
-    bool has_whole_keys;        /* as last weighed: so the anchor must not go */
-    bool must_keep_anchor;      /* and the batch has it */
+    bool has_whole_keys;        /* as last weighed */
+    bool lacks_whole_databases; /* the batch has SLOT_ANCHOR, but not these */
     bool is_paused;             /* by moves_pause_at() */
 };
 
@@ -44,7 +42,7 @@ static void weigh_slots(void *context) {
     weighing->has_whole_keys = keyspace_whole_keys(weighing->keyspace) > 0;
     for (uint32_t i = 0; (i = slot_set_next(weighing->slots, i)) < SLOTS; i++) {
         const uint16_t slot = (uint16_t)i;
-        weighing->bytes[slot] = store_spread_bytes(keyspace_store(weighing->keyspace, slot), slot);
+        weighing->bytes[slot] = keyspace_owned_bytes(weighing->keyspace, slot);
     }
 }
 
@@ -58,6 +56,12 @@ static void data_weigh(void *context, const struct slot_set *slots, uint64_t byt
     memcpy(bytes, outgoing->weights, sizeof(outgoing->weights));
 }
 
+/* Whether whole databases may have keys. Until then the target may be of an earlier version. */
+static bool uses_whole_databases(const struct outgoing *outgoing) {
+    return outgoing->has_whole_keys ||
+           atomic_load(&outgoing->side.moves->node->features.allowed) >= FEATURES_ONE_SERVER;
+}
+
 /* Begins a batch once there is a log, and no replica reads its slots under a lease any more. */
 static bool data_begin(void *context, const struct slot_set *batch) {
     struct outgoing *outgoing = context;
@@ -69,9 +73,11 @@ static bool data_begin(void *context, const struct slot_set *batch) {
     for (uint32_t slot = 0; (slot = slot_set_next(batch, slot)) < SLOTS; slot++) {
         memory_bytes += outgoing->weights[slot];
     }
-    outgoing->feed = batch_feed_new(moves, batch, memory_bytes);
+    const bool has_anchor = slot_set_has(batch, SLOT_ANCHOR);
+    const bool has_whole_databases = has_anchor && uses_whole_databases(outgoing);
+    outgoing->feed = batch_feed_new(moves, batch, memory_bytes, has_whole_databases);
     outgoing->libraries_version = 0;
-    outgoing->must_keep_anchor = outgoing->has_whole_keys && slot_set_has(batch, SLOT_ANCHOR);
+    outgoing->lacks_whole_databases = has_anchor && !has_whole_databases;
     return true;
 }
 
@@ -112,8 +118,8 @@ static void data_digest(void *context) {
 static void data_progress(void *context, struct move_source_progress *progress) {
     const struct outgoing *outgoing = context;
     const struct move_side *side = &outgoing->side;
-    if (outgoing->must_keep_anchor) {
-        progress->failure = (struct move_failure){.error = MAP_ANCHOR_STAYS, .is_final = true};
+    if (outgoing->lacks_whole_databases && uses_whole_databases(outgoing)) {
+        progress->failure.error = "The cluster has begun to use whole databases";
         return;
     }
     batch_feed_progress(outgoing->feed,

@@ -33,8 +33,8 @@ static void round_begin(struct image_cutter *cutter, struct image_queue *queue) 
         .slots = &queue->wanted,
         .bytes_max = bytes > PART_BYTES_MIN ? bytes : PART_BYTES_MIN,
         .has_access = cutter->node->store_options->maxmemory != 0,
-        .spares_writers = queue->is_for_move,
-        .is_for_move = queue->is_for_move,
+        .spares_writers = queue->batch != NULL,
+        .batch = queue->batch,
         .ready = cutter->ready,
         .context = cutter->context,
     });

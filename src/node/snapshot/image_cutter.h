@@ -34,11 +34,11 @@ struct image_cutter {
 struct image_queue {
     struct list link;
     struct image_cutter *cutter;
-    bool is_on;             /* between begin and end */
-    bool is_for_move;       /* it spares writers, and leaves out whole databases: cutting_plan */
-    struct slot_set wanted; /* and not done */
-    struct list items;      /* chunks, and which slots are whole with those before */
-    size_t bytes;           /* of the chunks */
+    bool is_on;                   /* between begin and end */
+    const struct slot_set *batch; /* of a move, which also spares writers: cutting_plan; or NULL */
+    struct slot_set wanted;       /* and not done */
+    struct list items;            /* chunks, and which slots are whole with those before */
+    size_t bytes;                 /* of the chunks */
 };
 
 void image_cutter_init(struct image_cutter *cutter, struct node *node, void (*ready)(void *context),

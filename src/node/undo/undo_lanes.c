@@ -128,7 +128,7 @@ static enum difference_permit permit_write(void *context, const struct differenc
         return wait_for(lane, obstacle);
     }
     if (keyspace_keeps_whole(worker->node->keyspace, write->database) &&
-        databases_ask_to_fill(worker->node->cluster, write->database) != DATABASES_MAY_FILL) {
+        !databases_are_open(worker->node->cluster)) {
         return wait_for(lane, "slot 16383 is being moved");
     }
     if (key_holds_any(worker->node) && key_holds_has_key(worker->node, write->key)) {

@@ -15,7 +15,6 @@
 
 #define ANCHOR_IS_MARKED                                                                           \
     "TRYAGAIN Whole databases take no writes while CLUSTER SETSLOT has marked slot 16383"
-#define ANCHOR_IS_LEAVING "TRYAGAIN The nodes are agreeing on the shard of the whole databases"
 #define MOVES_DURING_REHASHING "TRYAGAIN Multiple keys request during rehashing of slot"
 
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
@@ -84,7 +83,7 @@ struct inquiry {
     uint32_t database;             /* of the name that is looked at */
     bool has_spread_key;           /* a key is in a spread database */
     bool has_whole_key;            /* a key is in a whole database */
-    uint32_t filled_database;      /* the highest whole one that may get a new key, or 0 */
+    bool fills_whole;              /* a whole database may get a new key */
     bool changes_database;         /* MOVE or COPY takes a key to another database */
     bool has_waited;               /* it was admitted before, and is blocked since */
     uint32_t names;                /* keys and sharded channels */
@@ -196,9 +195,7 @@ static void look_at_key(struct inquiry *inquiry, struct span key) {
 
 /* Notes that a command may add a key to the database. */
 static void note_filling(struct inquiry *inquiry, uint32_t database) {
-    if (cluster_keeps_whole(inquiry->cluster, database) && database > inquiry->filled_database) {
-        inquiry->filled_database = database;
-    }
+    inquiry->fills_whole |= cluster_keeps_whole(inquiry->cluster, database);
 }
 
 /* Channels of sharded publish/subscribe have slots, too. */
@@ -294,6 +291,13 @@ static bool may_add_key(const struct worker *worker, const struct queued_command
     return writes && (flags & COMMAND_BLOCKING) == 0;
 }
 
+/* Whether the command is about all keys of the selected database, as DBSIZE and FLUSHDB are. */
+static bool uses_all_keys(const struct command *command) {
+    return command->keys[0].flags == 0 && command->databases.first == 0 &&
+           (command->categories & CATEGORY_KEYSPACE) != 0 &&
+           (command->rules & RULE_FLUSHES_ALL) == 0;
+}
+
 /* Looks at all that one command uses, in the inquiry's database and in those that it names. */
 static void look_at_command(struct inquiry *inquiry, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
@@ -317,6 +321,10 @@ static void look_at_command(struct inquiry *inquiry, const struct queued_command
     }
     if (inquiry->names != names && may_add_key(inquiry->worker, queued)) {
         note_filling(inquiry, inquiry->database);
+    }
+    /* A front with an old map must not get an answer from the shard that the anchor has left. */
+    if (uses_all_keys(command) && connection_sees_one_server(inquiry->connection)) {
+        look_at_anchor(inquiry, span_of_string(""));
     }
 }
 
@@ -515,26 +523,10 @@ static bool transfers_while_moving(const struct inquiry *inquiry, const struct c
                           (inquiry->connection->flags & CONNECTION_ASKING) != 0);
 }
 
-/* Whether a request that this node serves may fill its whole databases now. */
-static enum databases_filling ask_to_fill(const struct inquiry *inquiry) {
-    struct cluster *cluster = inquiry->worker->node->cluster;
-    return LIKELY(inquiry->filled_database == 0) || inquiry->is_queued || !cluster->is_primary
-               ? DATABASES_MAY_FILL
-               : databases_ask_to_fill(cluster, inquiry->filled_database);
-}
-
-/* The last step of admission. Only the group can end a wait for the anchor. */
-static enum cluster_admission admit_filling(const struct inquiry *inquiry, struct buffer *error) {
-    const enum databases_filling filling = ask_to_fill(inquiry);
-    if (LIKELY(filling == DATABASES_MAY_FILL)) {
-        return CLUSTER_SERVED;
-    }
-    if (filling == DATABASES_MUST_WAIT && !inquiry->cluster->state.lacks_leader) {
-        return CLUSTER_HELD;
-    }
-    buffer_append_string(error,
-                         filling == DATABASES_MUST_WAIT ? ANCHOR_IS_LEAVING : ANCHOR_IS_MARKED);
-    return CLUSTER_REFUSED;
+/* Whether a request that this node serves would add a key to a whole database that takes none. */
+static bool fills_closed_database(const struct inquiry *inquiry) {
+    return UNLIKELY(inquiry->fills_whole) && !inquiry->is_queued && inquiry->cluster->is_primary &&
+           !databases_are_open(inquiry->cluster);
 }
 
 /* ---- requests ---- */
@@ -585,8 +577,12 @@ enum cluster_admission cluster_admit(struct worker *worker, const struct connect
         kind = REDIRECT_MOVED;
         target = map_slot_owner(cluster->map, inquiry.slot);
     }
+    if (kind == REDIRECT_NONE && fills_closed_database(&inquiry)) {
+        buffer_append_string(error, ANCHOR_IS_MARKED);
+        return CLUSTER_REFUSED;
+    }
     if (LIKELY(kind == REDIRECT_NONE)) {
-        return admit_filling(&inquiry, error);
+        return CLUSTER_SERVED;
     }
     struct map_view view = cluster_view(cluster, NULL, transport_is_tls(&connection->transport));
     redirect_format(&view, kind, inquiry.slot, target, error);
@@ -702,9 +698,8 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     default:
         return not_local_error(connection);
     }
-    const enum databases_filling filling = ask_to_fill(&inquiry);
-    if (filling != DATABASES_MAY_FILL) {
-        return filling == DATABASES_MUST_WAIT ? ANCHOR_IS_LEAVING : ANCHOR_IS_MARKED;
+    if (fills_closed_database(&inquiry)) {
+        return ANCHOR_IS_MARKED;
     }
     /* The slot of the script's declared keys was admitted under the lease already. */
     if (*slot != inquiry.slot && needs_read_lease(&inquiry, cluster) &&

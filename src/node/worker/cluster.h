@@ -137,7 +137,7 @@ void cluster_each_slot(const struct queued_command *command,
 
 /* Calls `visit` with each slot whose owner the command needs, if the connection runs it in that
  * database: cluster_owning_slot(). It follows MOVE, COPY and SWAPDB to their other database. A
- * script in a whole database needs SLOT_ANCHOR, also without keys. */
+ * script in a whole database needs SLOT_ANCHOR, also without keys. So do DBSIZE and its like. */
 void cluster_each_owning_slot(const struct connection *connection, uint32_t database,
                               const struct queued_command *command,
                               void (*visit)(void *context, uint16_t slot), void *context);
@@ -151,7 +151,7 @@ enum cluster_admission {
     CLUSTER_SERVED,           /* here, or it has no keys */
     CLUSTER_REFUSED,          /* the error is appended */
     CLUSTER_REFUSED_FOR_KEYS, /* the same, and the error tells which keys are here */
-    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves, or the map does not allow its write to a whole database yet */
+    CLUSTER_HELD, /* ask again: replicas with a read lease do not know yet that its slot moves */
 };
 
 /* The request of a connection, whose arguments fit. If the answer depends on a store that the

@@ -78,21 +78,9 @@ bool databases_is_lacking(const struct cluster *cluster, uint32_t database, stru
 
 bool databases_are_open(const struct cluster *cluster) {
     const struct map *map = cluster->map;
-    const bool stays = slot_set_has(&cluster->staying, SLOT_ANCHOR) &&
-                       map->slots[SLOT_ANCHOR].importer == MAP_NOBODY;
-    return map->is_anchored || stays;
-}
-
-enum databases_filling databases_ask_to_fill(struct cluster *cluster, uint32_t database) {
-    const struct map_slot *anchor = &cluster->map->slots[SLOT_ANCHOR];
-    if (databases_are_open(cluster)) {
-        return DATABASES_MAY_FILL;
-    }
-    if (anchor->migrating_to != MAP_NOBODY || anchor->importer != MAP_NOBODY) {
-        return DATABASES_ARE_BARRED;
-    }
-    atomic_store(&cluster->anchor.wanted_databases, database + 1);
-    return DATABASES_MUST_WAIT;
+    const struct map_slot *anchor = &map->slots[SLOT_ANCHOR];
+    return map->is_anchored ||
+           (anchor->migrating_to == MAP_NOBODY && anchor->importer == MAP_NOBODY);
 }
 
 void databases_look(struct worker *worker) {
@@ -106,8 +94,8 @@ void databases_look(struct worker *worker) {
                  node_has_flag(worker->node, NODE_IS_LOADING) ? 0 : filled);
 }
 
-bool databases_take_filled(struct anchor *anchor, uint32_t store_count, uint32_t *filled) {
-    *filled = atomic_exchange(&anchor->wanted_databases, 0);
+bool databases_read_filled(const struct anchor *anchor, uint32_t store_count, uint32_t *filled) {
+    *filled = 0;
     for (uint32_t i = 0; i < store_count; i++) {
         const uint32_t count = atomic_load(&anchor->filled_databases[i]);
         if (count == 0) {

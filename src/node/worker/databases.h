@@ -3,13 +3,11 @@
  *
  *   workers --struct anchor--> cluster's thread --a change of the map--> workers
  *
- * A key must never come into a whole database of a shard that is giving SLOT_ANCHOR away.
+ * An atomic move of SLOT_ANCHOR carries the whole databases. A move key by key does not, so:
  *
- *  1. While the anchor stays, a write runs at once. The map learns of the keys a moment later.
- *  2. While a move is to take the anchor, a write waits, and asks for the map to be anchored. That
- *     change ends the move. If the move commits first, the write goes to the new owner.
- *  3. A source never sends the anchor while it has keys of whole databases (node/moves/outgoing.c).
- *     So a write that ran just before the move began is safe, too.
+ *  1. The anchor's primary refuses CLUSTER SETSLOT and DELSLOTS while it has such keys. Other nodes
+ *     go by the map, which learns of the keys a moment after the first write.
+ *  2. While CLUSTER SETSLOT has marked the anchor, whole databases take no new keys.
  *
  * Thread: a worker's.
  */
@@ -27,7 +25,6 @@ struct worker;
 
 /* What workers and the cluster's thread tell each other. */
 struct anchor {
-    atomic_uint wanted_databases; /* a write waits for an anchored map with so many; or 0 */
     /* By store: the databases up to the highest whole one with keys, at least 1. 0: the store's
      * worker has not looked yet. */
     atomic_uint filled_databases[KEYSPACE_STORES_MAX];
@@ -54,15 +51,7 @@ uint32_t databases_highest_named(const struct connection *connection,
  * appended. */
 bool databases_is_lacking(const struct cluster *cluster, uint32_t database, struct buffer *error);
 
-enum databases_filling {
-    DATABASES_MAY_FILL,
-    DATABASES_MUST_WAIT,  /* the cluster's thread has been asked for the change of the map */
-    DATABASES_ARE_BARRED, /* CLUSTER SETSLOT has marked the anchor */
-};
-
-/* Whether the anchor's primary may add keys to this whole database now. */
-enum databases_filling databases_ask_to_fill(struct cluster *cluster, uint32_t database);
-/* Whether the map lets the anchor's primary add keys to whole databases at once. */
+/* Whether the map lets the anchor's primary add keys to whole databases. */
 bool databases_are_open(const struct cluster *cluster);
 
 /* Notes whether the worker's store has keys of whole databases. Each period, in a cluster. The
@@ -70,6 +59,6 @@ bool databases_are_open(const struct cluster *cluster);
 void databases_look(struct worker *worker);
 /* For the cluster's thread: finds the argument of member_databases_tell(). False: a worker has not
  * looked at its store yet. */
-bool databases_take_filled(struct anchor *anchor, uint32_t store_count, uint32_t *filled);
+bool databases_read_filled(const struct anchor *anchor, uint32_t store_count, uint32_t *filled);
 
 #endif

@@ -847,9 +847,11 @@ static bool apply_move_commit(struct application *apply) {
         return false;
     }
     uint16_t target = map_move_target(map, map_move_find(map, apply->change->move.id));
+    const bool is_anchored = map->is_anchored;
     for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
         set_owner(map, (uint16_t)slot, target);
     }
+    map->is_anchored = is_anchored; /* The whole databases have gone with their slot. */
     slot_set_add_all(&map->moved, slots);
     reserves_end(map, target); /* They lack these slots. */
     set_epoch(map, &map->shards[target], map->current_epoch + 1);

@@ -82,6 +82,11 @@ bool map_databases_spread(struct map *map, uint64_t count, struct buffer *report
         return refuse(report, "ERR cluster-databases can be lowered only after the shards without "
                               "slots have been removed");
     }
+    /* Other shards may have hidden copies of whole databases, which must stay hidden when these
+     * become spread. */
+    if (map->shards_count > 1 && slot_set_has(&map->moved, SLOT_ANCHOR)) {
+        map_add_slots(map, map->slots[SLOT_ANCHOR].owner, &map->moved);
+    }
     /* Until the anchor's primary has looked, the databases that become whole may have keys. */
     map->is_anchored |=
         count < map->spread_databases && map->slots[SLOT_ANCHOR].owner != MAP_NOBODY;

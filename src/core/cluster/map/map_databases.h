@@ -6,7 +6,7 @@
  *
  * Invariants
  *  1. spread_databases changes only while no key of another shard can be affected.
- *  2. In an anchored map no move carries the anchor, and its owner changes only if it has failed.
+ *  2. In an anchored map the anchor gets another owner only by a move, or if its owner has failed.
  *  3. used_databases is at least spread_databases, and no database from there on has keys for long.
  *
  * All this needs the level FEATURES_ONE_SERVER. It is not in the map's bytes; the group's state has
@@ -19,10 +19,10 @@
 
 /* Why the anchor is not given away: a sentence without a full stop. */
 #define MAP_ANCHOR_STAYS                                                                           \
-    "Slot 16383 cannot leave its shard while whole databases (those from cluster-databases on) "   \
-    "have keys"
+    "Slot 16383 can leave its shard only by an atomic move (CLUSTER MIGRATION) while whole "       \
+    "databases have keys"
 
-/* Whether the slot has to stay with its shard. */
+/* Whether only a move may take the slot from its shard. */
 static inline bool map_keeps_slot(const struct map *map, uint16_t slot) {
     return map->is_anchored && slot == SLOT_ANCHOR;
 }
@@ -51,8 +51,7 @@ bool map_databases_read(struct map *map, struct span *bytes);
 
 /* Sets the number of spread databases. */
 bool map_databases_spread(struct map *map, uint64_t count, struct buffer *report);
-/* Notes that whole databases below `count` have keys. A move of the anchor fails when the map is
- * settled next (map_moves_settle()). */
+/* Notes that whole databases below `count` have keys. */
 bool map_databases_anchor(struct map *map, uint64_t count, struct buffer *report);
 /* Sets the databases of `merged`, which has the shards of two maps. A cluster without slots takes
  * the other one's number. Two clusters with slots must agree. */

@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/cluster/map/map_change.h"
-#include "core/cluster/map/map_databases.h"
 
 #include <stdio.h>
 
@@ -115,9 +114,6 @@ static const char *find_obstacle(const struct map *map, const struct map_move *m
     if (map_move_target(map, move) == MAP_NOBODY) {
         return "The target shard has left the cluster";
     }
-    if (map->is_anchored && slot_set_has(&move->left, SLOT_ANCHOR)) {
-        return MAP_ANCHOR_STAYS;
-    }
     return first_foreign_slot(map, source, &move->left) < SLOTS
                ? "The source no longer owns all of the slots"
                : NULL;
@@ -190,9 +186,6 @@ static bool can_leave(const struct map *map, uint16_t shard, const struct slot_s
         const struct map_slot *place = &map->slots[slot];
         if (place->owner != shard) {
             return refuse(report, "ERR Slot %u is not served by the source node", slot);
-        }
-        if (map_keeps_slot(map, (uint16_t)slot)) {
-            return refuse(report, "ERR " MAP_ANCHOR_STAYS);
         }
         if (slot_set_has(&busy, (uint16_t)slot)) {
             return refuse(report, "ERR Slot %u is being migrated already", slot);

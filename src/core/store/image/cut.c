@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/slot_memory.h"
+#include "core/store/spread_keys.h"
 #include "core/store/value.h"
 
 #define WORD_BITS 64
@@ -420,8 +421,9 @@ static void slot_begin(struct cut *cut) {
     cut->table_next = 0;
     cut->is_inside = true;
     cut->has_slot_record = false;
-    const uint32_t count = cut->plan.is_for_move ? store->spread_databases : store->database_count;
-    for (uint32_t i = 0; i < count; i++) {
+    const struct database_range range =
+        store_batch_databases(store, cut->plan.batch, (uint16_t)cut->slot);
+    for (uint32_t i = range.first; i < range.end; i++) {
         struct table *table = store_table(store, i, (uint16_t)cut->slot);
         if (table != NULL && table->element_count > 0) {
             table_add(cut, i, store->databases[i], table);
@@ -430,7 +432,7 @@ static void slot_begin(struct cut *cut) {
     if (UNLIKELY(cut->slot == 0)) {
         write_libraries(cut);
     }
-    if (!cut->plan.is_for_move) {
+    if (cut->plan.batch == NULL) {
         write_transaction_records(cut);
     }
 }

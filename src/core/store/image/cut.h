@@ -58,12 +58,14 @@ struct cut_plan {
     uint32_t slot_first; /* of the store's */
     uint32_t slot_count;
     const struct slot_set *slots; /* only these of them; NULL: all. Outlives the cut */
+    /* For a move: only the keys that move with these slots (spread_keys.h), and no records of
+     * transactions. NULL: everything. Outlives the cut. */
+    const struct slot_set *batch;
     /* Ends behind the slot with which it has so many bytes, as if there were no more; 0: no
      * limit. */
     size_t bytes_max;
     size_t step_bytes; /* CUT_STEP_BYTES, less in tests; cut_set_step() changes it */
     bool has_access;   /* keep access data: maxmemory-policy looks at them */
-    bool is_for_move;  /* only the spread databases (spread_keys.h), and no records */
     bool has_no_packs; /* each collection as its elements, for who looks at them */
 };
 

@@ -65,11 +65,11 @@ static void entry_visit(void *element, void *context) {
     slot->sum += digest_entry(slot->database, element, slot->seed);
 }
 
-/* Returns the digest of the slot's keys in the databases below `databases`. */
-static uint64_t digest_below(const struct store *store, uint32_t databases, uint16_t slot,
-                             uint64_t seed) {
-    struct slot_sum sum = {.seed = seed};
-    for (; sum.database < databases; sum.database++) {
+uint64_t digest_batch_slot(const struct store *store, const struct slot_set *batch, uint16_t slot,
+                           uint64_t seed) {
+    const struct database_range range = store_batch_databases(store, batch, slot);
+    struct slot_sum sum = {.seed = seed, .database = range.first};
+    for (; sum.database < range.end; sum.database++) {
         const struct table *table = store_table(store, sum.database, slot);
         for (uint32_t i = 0; table != NULL && i < table->bucket_count; i++) {
             table_visit_bucket(table, i, entry_visit, &sum);
@@ -79,9 +79,5 @@ static uint64_t digest_below(const struct store *store, uint32_t databases, uint
 }
 
 uint64_t digest_slot(const struct store *store, uint16_t slot, uint64_t seed) {
-    return digest_below(store, store->database_count, slot, seed);
-}
-
-uint64_t digest_spread_slot(const struct store *store, uint16_t slot, uint64_t seed) {
-    return digest_below(store, store->spread_databases, slot, seed);
+    return digest_batch_slot(store, NULL, slot, seed);
 }

@@ -8,7 +8,7 @@
 #ifndef TARN_STORE_DIGEST_H
 #define TARN_STORE_DIGEST_H
 
-#include "core/store/store.h"
+#include "core/store/spread_keys.h"
 #include "core/store/value.h"
 
 #define DIGEST_PIECE_BYTES ((size_t)64 * 1024)
@@ -34,7 +34,8 @@ uint64_t digest_string(struct span part, uint64_t offset, uint64_t owner_seed);
 uint64_t digest_entry(uint32_t database, const struct entry *entry, uint64_t seed);
 /* Of all databases' keys in one slot, in one go. */
 uint64_t digest_slot(const struct store *store, uint16_t slot, uint64_t seed);
-/* The same without the whole databases of a cluster: what a move carries. */
-uint64_t digest_spread_slot(const struct store *store, uint16_t slot, uint64_t seed);
+/* Of the slot's keys that move with a batch of slots (core/store/spread_keys.h). */
+uint64_t digest_batch_slot(const struct store *store, const struct slot_set *batch, uint16_t slot,
+                           uint64_t seed);
 
 #endif

@@ -114,7 +114,7 @@ struct slot_digest *slot_digest_new(const struct slot_digest_plan *plan) {
         .slot_first = plan->slot,
         .slot_count = 1,
         .step_bytes = plan->step_bytes,
-        .is_for_move = plan->is_for_move,
+        .batch = plan->batch,
         .has_no_packs = true,
     });
     struct cut *other = plan->store->open_cut;

@@ -23,8 +23,8 @@ struct slot_digest_plan {
     uint64_t seed;
     size_t step_bytes; /* CUT_STEP_BYTES, less in tests */
     uint16_t slot;
-    bool is_for_move; /* only the spread databases, as digest_spread_slot() */
-    bool has_keys;    /* of each key, too */
+    const struct slot_set *batch; /* as in struct cut_plan */
+    bool has_keys;                /* of each key, too */
 };
 
 struct slot_digest_result {

@@ -1,6 +1,7 @@
 #include "node/server/info/tally.h"
 
 #include "base/memory.h"
+#include "core/store/hidden_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
@@ -153,12 +154,12 @@ static void add_connection(struct tally *tally, const struct connection *connect
     tally->output_max = larger(tally->output_max, connection_output_bytes(connection));
 }
 
-/* Adds a row for the database, if the worker's store has keys of it. Returns the number of keys
- * that it has sampled. */
+/* Adds a row for the database, if the worker's store has keys of it. A move's copy of a whole
+ * database gets no row. Returns the number of keys that it has sampled. */
 static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_t number) {
     const struct store *store = worker_store(worker);
     struct tally_database row = {.number = number, .keys = store_keys(store, number)};
-    if (row.keys == 0) {
+    if (row.keys == 0 || store_hides_whole(store, number)) {
         return 0;
     }
     row.volatile_keys = store->databases[number]->volatile_keys;

@@ -332,6 +332,10 @@ static struct cutting *cutting_new(const struct cutting_plan *plan) {
         cutting->slots_wanted = *plan->slots;
         cutting->plan.slots = &cutting->slots_wanted;
     }
+    if (plan->batch != NULL) {
+        cutting->batch = *plan->batch;
+        cutting->plan.batch = &cutting->batch;
+    }
     list_init(&cutting->chunks);
     mutex_init(&cutting->mutex, MUTEX_CUTTING);
     pthread_cond_init(&cutting->changed, NULL);
@@ -358,7 +362,7 @@ static void begin_part(struct cutting *cutting, struct worker *worker) {
         .bytes_max = cutting->plan.bytes_max,
         .step_bytes = CUT_STEP_BYTES,
         .has_access = cutting->plan.has_access,
-        .is_for_move = cutting->plan.is_for_move,
+        .batch = cutting->plan.batch,
     });
 }
 

@@ -49,7 +49,7 @@ struct cutting_plan {
     /* Steps pause at CUTTING_QUEUE_BYTES_MAX inside a slot, too. So the room up to
      * CUTTING_HOLD_BYTES is left for the slot's writers, even if the taker is the slower side. */
     bool spares_writers;
-    bool is_for_move; /* as in struct cut_plan */
+    const struct slot_set *batch; /* as in struct cut_plan, but copied */
     /* A chunk came, or a worker is done: tells who does not wait in cutting_take(). By any worker,
      * must not wait; or NULL. */
     void (*ready)(void *context);
@@ -60,6 +60,7 @@ struct cutting {
     struct cutting_plan plan;
     struct node *node;
     struct slot_set slots_wanted; /* what the plan's slots are */
+    struct slot_set batch;        /* what the plan's batch is */
     struct cutting_post *posts;   /* of cutting_start() */
     struct mutex mutex;
     pthread_cond_t changed;

@@ -6,18 +6,18 @@
 #include "node/worker/slots/digesting.h"
 
 /* An upper bound for the work of the slot's digest, in bytes. */
-static size_t weight_of(struct store *store, uint16_t slot) {
-    const uint64_t keys = store_spread_keys(store, slot);
+static size_t weight_of(struct store *store, const struct slot_set *batch, uint16_t slot) {
+    const uint64_t keys = store_batch_keys(store, batch, slot);
     return keys == 0 ? 0 : store_slot_bytes(store, slot) + keys * MOVE_DIGEST_KEY_BYTES;
 }
 
-bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16_t slot,
-                       uint64_t seed) {
+bool move_digest_begin(struct move_digest *digest, struct worker *worker,
+                       const struct slot_set *batch, uint16_t slot, uint64_t seed) {
     struct store *store = worker_store(worker);
-    const size_t weight = weight_of(store, slot);
+    const size_t weight = weight_of(store, batch, slot);
     if (weight <= MOVE_DIGEST_AT_ONCE_BYTES) {
-        *digest =
-            (struct move_digest){.sum = digest_spread_slot(store, slot, seed), .bytes = weight};
+        *digest = (struct move_digest){.sum = digest_batch_slot(store, batch, slot, seed),
+                                       .bytes = weight};
         return true;
     }
     worker_store_state(worker)->wants_cut_gap = store->open_cut != NULL;
@@ -29,7 +29,7 @@ bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16
                                                              .seed = seed,
                                                              .step_bytes = DIGESTING_STEP_BYTES,
                                                              .slot = slot,
-                                                             .is_for_move = true}),
+                                                             .batch = batch}),
         .bytes = DIGESTING_STEP_BYTES,
     };
     return true;

@@ -21,10 +21,11 @@ struct move_digest {
     size_t bytes; /* of work that the last call did */
 };
 
-/* False: not now, because another cut of the store is inside a slot. That cut pauses at the end of
+/* Begins the digest of the slot's keys that move with the batch. The batch must outlive the digest.
+ * False: not now, because another cut of the store is inside a slot. That cut pauses at the end of
  * its slot. */
-bool move_digest_begin(struct move_digest *digest, struct worker *worker, uint16_t slot,
-                       uint64_t seed);
+bool move_digest_begin(struct move_digest *digest, struct worker *worker,
+                       const struct slot_set *batch, uint16_t slot, uint64_t seed);
 /* True: the sum is complete. */
 bool move_digest_step(struct move_digest *digest);
 void move_digest_end(struct move_digest *digest, struct worker *worker);

@@ -8,8 +8,11 @@
  *   3     effects    entries of core/commands/effect_codec.h, each on a key of the batch
  *   4     digest     a seed (8 bytes), then slots (2 bytes each) whose digests are due here
  *   5     libraries  entries of the kind library_put: all libraries of the source
+ *   6     anchor     as "empty", for a batch that carries the whole databases. Their keys are
+ *                    stored under all slots, so the digests of all slots will be due
  *
- * The numbers are permanent, and belong to FEATURES_MOVES.
+ * The numbers are permanent. Kind 6 belongs to FEATURES_ONE_SERVER, and the others to
+ * FEATURES_MOVES.
  */
 #ifndef TARN_WORKER_MOVE_PAYLOAD_H
 #define TARN_WORKER_MOVE_PAYLOAD_H
@@ -23,13 +26,14 @@ enum move_payload_kind {
     MOVE_PAYLOAD_EFFECTS = 3,
     MOVE_PAYLOAD_DIGEST = 4,
     MOVE_PAYLOAD_LIBRARIES = 5,
+    MOVE_PAYLOAD_ANCHOR = 6,
 };
 
 static inline void move_payload_begin(struct buffer *payload, enum move_payload_kind kind) {
     buffer_append_byte(payload, (char)kind);
 }
 
-/* Begins a payload of the kind empty or digest. */
+/* Begins a payload of the kind empty, anchor or digest. */
 static inline void move_payload_begin_with(struct buffer *payload, enum move_payload_kind kind,
                                            uint64_t number) {
     move_payload_begin(payload, kind);

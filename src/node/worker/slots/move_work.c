@@ -54,7 +54,7 @@ struct lane {
 struct move_work {
     struct move_work_plan plan;
     struct slot_set slots;
-    uint32_t slots_count;
+    struct slot_set stored; /* the slots under which the batch's keys can be stored */
     struct lane *lanes;
     uint32_t lanes_count;
     atomic_bool is_over;       /* stopped or failed */
@@ -64,6 +64,7 @@ struct move_work {
     struct part *first;
     struct part *last;
     uint32_t digests_count;
+    uint32_t digests_expected;
     uint32_t checks_count; /* that wait */
     struct move_work_progress progress;
 };
@@ -100,23 +101,25 @@ static bool has_budget(const struct lane *lane) {
     return lane->spent_bytes + lane->call.changes * MOVE_WORK_EFFECT_BYTES < MOVE_WORK_STEP_BYTES;
 }
 
-/* Fails the work unless the slot is of the batch, and is not this shard's own. */
-static bool may_change(const struct lane *lane, uint32_t slot) {
+/* Fails the work unless the keys of this database and slot are of the batch, and are not this
+ * shard's own. */
+static bool may_change(const struct lane *lane, uint32_t database, uint32_t slot) {
     const struct cluster *cluster = lane->work->plan.node->cluster;
-    if (slot >= SLOTS || !slot_set_has(&lane->work->slots, (uint16_t)slot)) {
+    const struct store *store = worker_store(lane->task.worker);
+    if (slot >= SLOTS || !slot_set_has(&lane->work->stored, (uint16_t)slot)) {
         fail_as_damaged(lane->work);
         return false;
     }
-    if (cluster->map->slots[slot].owner == cluster->map->nodes[cluster->myself].shard) {
+    const uint16_t owning = store_owning_slot(store, database, (uint16_t)slot);
+    if (database >= store->database_count || !slot_set_has(&lane->work->slots, owning)) {
+        fail_to_apply(lane->work, EFFECT_REPLAY_WRONG_DATABASE);
+        return false;
+    }
+    if (cluster->map->slots[owning].owner == cluster->map->nodes[cluster->myself].shard) {
         fail(lane->work, false, "owns the slots already", "");
         return false;
     }
     return true;
-}
-
-/* Whether a move may bring keys of this database. */
-static bool is_spread(const struct lane *lane, uint32_t database) {
-    return database < worker_store(lane->task.worker)->spread_databases;
 }
 
 /* ---- emptying ---- */
@@ -148,22 +151,35 @@ static void delete_one(struct lane *lane, uint32_t database) {
     ASSERT(status == EFFECT_REPLAY_DONE);
 }
 
-/* Deletes the keys that the batch's slots have in spread databases, as far as the budget goes. */
+/* Finds the first database in which the lane's slot has keys of the batch. False: there is none. */
+static bool find_filled_database(const struct lane *lane, uint32_t *database) {
+    const struct store *store = worker_store(lane->task.worker);
+    const uint16_t slot = (uint16_t)lane->slot;
+    const struct database_range range = store_batch_databases(store, &lane->work->slots, slot);
+    for (*database = range.first; *database < range.end; ++*database) {
+        const struct table *table = store_table(store, *database, slot);
+        if (table != NULL && table->element_count > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Deletes this node's keys of the batch, as far as the budget goes. */
 static enum outcome empty_slots(struct lane *lane) {
     const struct store *store = worker_store(lane->task.worker);
     for (; has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
-        lane->slot = slot_set_next(&lane->work->slots, lane->slot);
+        uint32_t database = 0;
+        lane->slot = slot_set_next(&lane->work->stored, lane->slot);
         if (lane->slot >= store->slot_first + store->slot_count) {
             return PART_DONE;
         }
-        if (!may_change(lane, lane->slot)) {
-            return PART_RESTS;
-        }
-        const uint32_t database = store_first_spread_database(store, (uint16_t)lane->slot);
-        if (database == store->spread_databases) {
+        if (!find_filled_database(lane, &database)) {
             lane->slot++;
-        } else {
+        } else if (may_change(lane, database, lane->slot)) {
             delete_one(lane, database);
+        } else {
+            return PART_RESTS;
         }
     }
     return PART_GOES_ON;
@@ -179,7 +195,7 @@ static enum outcome load_image(struct lane *lane) {
         if (status != IMAGE_DONE) {
             return status == IMAGE_END ? PART_DONE : fail_as_damaged(lane->work);
         }
-        if (!may_change(lane, record.slot)) {
+        if (!may_change(lane, record.database, record.slot)) {
             return PART_RESTS;
         }
         if (!store_owns(worker_store(worker), record.slot)) {
@@ -188,9 +204,7 @@ static enum outcome load_image(struct lane *lane) {
         }
         lane->spent_bytes += record.key.key.length + record.value.length;
         gate_begin_group(worker);
-        const enum effect_replay_status loaded = is_spread(lane, record.database)
-                                                     ? image_effects_load(&lane->call, &record)
-                                                     : EFFECT_REPLAY_WRONG_DATABASE;
+        const enum effect_replay_status loaded = image_effects_load(&lane->call, &record);
         if (loaded != EFFECT_REPLAY_DONE) {
             return fail_to_apply(lane->work, loaded);
         }
@@ -206,7 +220,7 @@ static enum outcome replay_effects(struct lane *lane) {
         if (status != EFFECT_READ_DONE) {
             return status == EFFECT_READ_END ? PART_DONE : fail_as_damaged(lane->work);
         }
-        if (!may_change(lane, record.slot)) {
+        if (!may_change(lane, record.database, record.slot)) {
             return PART_RESTS;
         }
         if (!store_owns(worker_store(worker), record.slot) ||
@@ -216,9 +230,7 @@ static enum outcome replay_effects(struct lane *lane) {
         }
         lane->spent_bytes += record.key.length + record.effect.value.length;
         gate_begin_group(worker);
-        const enum effect_replay_status replayed = is_spread(lane, record.database)
-                                                       ? image_effects_replay(&lane->call, &record)
-                                                       : EFFECT_REPLAY_WRONG_DATABASE;
+        const enum effect_replay_status replayed = image_effects_replay(&lane->call, &record);
         if (replayed != EFFECT_REPLAY_DONE) {
             return fail_to_apply(lane->work, replayed);
         }
@@ -234,7 +246,7 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
     if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node)) {
         return PART_RESTS;
     }
-    if (kind == MOVE_PAYLOAD_EMPTY) {
+    if (kind == MOVE_PAYLOAD_EMPTY || kind == MOVE_PAYLOAD_ANCHOR) {
         /* Otherwise the target would evict all of its own keys in vain. */
         return limit != 0 && part->number > limit
                    ? fail(lane->work, true, "has less maxmemory than the slots take", "")
@@ -260,13 +272,13 @@ static bool begin_digest(struct lane *lane, uint16_t slot, uint64_t seed) {
     const struct oplog *log = node_state(worker->node)->log;
     gate_append(worker);
     lane->work->positions[slot] = log == NULL ? 0 : oplog_end_position(log);
-    return move_digest_begin(&lane->digest, worker, slot, seed);
+    return move_digest_begin(&lane->digest, worker, &lane->work->slots, slot, seed);
 }
 
 static void add_digest(struct move_work *work, uint64_t sum) {
     mutex_lock(&work->mutex);
     work->progress.digest += sum;
-    work->progress.has_digest = ++work->digests_count == work->slots_count;
+    work->progress.has_digest = ++work->digests_count == work->digests_expected;
     mutex_unlock(&work->mutex);
 }
 
@@ -275,7 +287,7 @@ static enum outcome take_digests(struct lane *lane, uint64_t seed) {
     struct worker *worker = lane->task.worker;
     for (; lane->rest.length > 0 && has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
         const uint16_t slot = bytes_load_u16(lane->rest.bytes);
-        if (slot >= SLOTS || !slot_set_has(&lane->work->slots, slot)) {
+        if (slot >= SLOTS || !slot_set_has(&lane->work->stored, slot)) {
             return fail_as_damaged(lane->work);
         }
         if (store_owns(worker_store(worker), slot)) {
@@ -387,12 +399,17 @@ struct move_work *move_work_new(const struct move_work_plan *plan) {
     struct move_work *work = memory_alloc_zeroed(sizeof(*work));
     work->plan = *plan;
     work->slots = *plan->slots;
-    work->slots_count = slot_set_count(plan->slots);
+    work->stored = *plan->slots;
+    if (slot_set_has(plan->slots, SLOT_ANCHOR)) {
+        slot_set_fill(&work->stored);
+    }
+    work->digests_expected = slot_set_count(plan->slots);
     work->lanes = memory_alloc_zeroed(node->worker_count * sizeof(*work->lanes));
     mutex_init(&work->mutex, MUTEX_MOVE_WORK);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         const struct store *store = node->keyspace->stores[i]; /* Its slots are constant. */
-        if (slot_set_next(plan->slots, store->slot_first) < store->slot_first + store->slot_count) {
+        if (slot_set_next(&work->stored, store->slot_first) <
+            store->slot_first + store->slot_count) {
             struct lane *lane = &work->lanes[work->lanes_count++];
             lane->work = work;
             store_task_init(&lane->task, node->workers[i], lane_step);
@@ -405,6 +422,12 @@ void move_work_wake(struct move_work *work) {
     for (uint32_t i = 0; i < work->lanes_count; i++) {
         store_task_wake(&work->lanes[i].task);
     }
+}
+
+void move_work_expect_all_digests(struct move_work *work) {
+    mutex_lock(&work->mutex);
+    work->digests_expected = SLOTS;
+    mutex_unlock(&work->mutex);
 }
 
 /* Takes the part over. */
@@ -430,6 +453,7 @@ static void add_part(struct move_work *work, struct part *part) {
 static bool is_payload(struct span payload) {
     switch (payload.length == 0 ? 0 : payload.bytes[0]) {
     case MOVE_PAYLOAD_EMPTY:
+    case MOVE_PAYLOAD_ANCHOR:
         return payload.length == 1 + sizeof(uint64_t);
     case MOVE_PAYLOAD_IMAGE:
     case MOVE_PAYLOAD_EFFECTS:
@@ -446,8 +470,11 @@ void move_work_add(struct move_work *work, struct span payload) {
         fail_as_damaged(work);
         return;
     }
+    if (payload.bytes[0] == MOVE_PAYLOAD_ANCHOR) {
+        move_work_expect_all_digests(work);
+    }
     const bool has_number =
-        payload.bytes[0] == MOVE_PAYLOAD_DIGEST || payload.bytes[0] == MOVE_PAYLOAD_EMPTY;
+        payload.bytes[0] != MOVE_PAYLOAD_IMAGE && payload.bytes[0] != MOVE_PAYLOAD_EFFECTS;
     const size_t head_bytes = has_number ? 1 + sizeof(uint64_t) : 1;
     struct part *part = memory_alloc(sizeof(*part) + payload.length);
     *part = (struct part){

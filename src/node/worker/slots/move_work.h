@@ -2,13 +2,15 @@
  * target they empty the slots, and turn images and effects into effects of their own log. At the
  * source they only compute digests.
  *
- *   move_work_add() -> a lane for each store with slots of the batch -> a step per tick
+ *   move_work_add() -> a lane for each store with keys of the batch -> a step per tick
+ *
+ * A batch with SLOT_ANCHOR has the whole databases, too, and so keys in all stores.
  *
  * Invariants
  *  1. Each lane takes all payloads in their order, and skips what belongs to other stores.
  *  2. A step is bounded by MOVE_WORK_STEP_BYTES, plus one record or effect. Its effects are in the
  *     log when it ends.
- *  3. No slot is changed that the node's shard owns, and none on a node that is no primary.
+ *  3. No key is changed that the node's shard owns, and none on a node that is no primary.
  *  4. After a failure or move_work_stop(), no further step changes anything.
  *
  * A flush of the database is a failure. The lanes rest while writes are paused or the log has no
@@ -42,6 +44,9 @@ struct move_work *move_work_new(const struct move_work_plan *plan);
 
 /* Copies the payload, which comes from outside: anything wrong in it is a failure. */
 void move_work_add(struct move_work *work, struct span payload);
+/* The digest is complete only with all slots, not just the batch's: see MOVE_PAYLOAD_ANCHOR. To be
+ * called before the first digest is added. */
+void move_work_expect_all_digests(struct move_work *work);
 /* Makes every lane look for a flush, behind the payloads so far: see has_checked. */
 void move_work_check(struct move_work *work);
 /* Lets lanes that rest try again. To be called now and then. */

@@ -3,6 +3,7 @@
 #include "base/units.h"
 #include "core/cluster/map/map_moves.h"
 #include "core/store/hidden_slots.h"
+#include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/removal.h"
@@ -50,32 +51,36 @@ void moved_slots_follow(struct cluster *cluster, const struct node *node, struct
     }
 }
 
-/* Deletes up to `keys_max` keys of the slot in spread databases. Returns how many it has tried. */
-static uint64_t delete_keys(struct worker *worker, uint16_t slot, uint64_t keys_max) {
+/* Deletes up to `keys_max` keys of one database and slot. Returns how many it has tried. */
+static uint64_t delete_keys(struct worker *worker, uint32_t database, uint16_t slot,
+                            uint64_t keys_max) {
     struct store *store = keyspace_store(worker->node->keyspace, slot);
+    const struct table *table = store_table(store, database, slot);
     uint64_t count = 0;
-    for (uint32_t database = 0; database < store->spread_databases; database++) {
-        const struct table *table = store_table(store, database, slot);
-        for (; table != NULL && table->element_count > 0 && count < keys_max; count++) {
-            removal_delete(worker, database, slot, table_random(table, &store->random));
-        }
+    for (; table != NULL && table->element_count > 0 && count < keys_max; count++) {
+        removal_delete(worker, database, slot, table_random(table, &store->random));
     }
     return count;
 }
 
-/* Returns the first hidden slot at or behind `slot` that has keys in any database, or SLOTS. */
-static uint32_t next_hidden_slot(const struct store *store, uint32_t slot) {
-    uint32_t first = SLOTS;
-    for (uint32_t database = 0; database < store->spread_databases; database++) {
-        const uint32_t found = store_next_hidden_slot(store, database, slot);
-        first = found < first ? found : first;
+void moved_slots_empty(struct node *node, uint16_t slot) {
+    uint64_t count = 0;
+    for (uint32_t database = 0; database < node->keyspace->spread_databases; database++) {
+        count += delete_keys(node->workers[0], database, slot, UINT64_MAX);
     }
-    return first;
+    if (count > 0) {
+        gate_append(node->workers[0]);
+    }
 }
 
-void moved_slots_empty(struct node *node, uint16_t slot) {
-    if (delete_keys(node->workers[0], slot, UINT64_MAX) > 0) {
-        gate_append(node->workers[0]);
+void moved_slots_empty_whole(struct node *node) {
+    const struct keyspace *keyspace = node->keyspace;
+    for (uint32_t i = keyspace->spread_databases; i < keyspace->database_count; i++) {
+        for (uint16_t slot = 0; slot < SLOTS; slot++) {
+            if (delete_keys(node->workers[0], i, slot, UINT64_MAX) > 0) {
+                gate_append(node->workers[0]);
+            }
+        }
     }
 }
 
@@ -90,28 +95,53 @@ bool moved_slots_will_free_memory(const struct worker *worker) {
     return false;
 }
 
-void moved_slots_step(struct worker *worker) {
+/* What one step may still do, and what it leaves for later. */
+struct deletion {
+    uint64_t keys_left;
+    uint64_t next_ms; /* when the next slot is due; 0: none is waiting */
+};
+
+/* Whether the keys that belong to this slot are to be deleted now. Notes a later time. */
+static bool is_due(const struct worker *worker, uint16_t slot, struct deletion *deletion) {
     const struct cluster *cluster = worker->node->cluster;
+    const uint64_t due_ms = (uint64_t)cluster->stale_seconds[slot] * MS_PER_SECOND;
+    if (!slot_set_has(&cluster->stale, slot)) {
+        return false;
+    }
+    if (worker->boot_ms < due_ms && (deletion->next_ms == 0 || due_ms < deletion->next_ms)) {
+        deletion->next_ms = due_ms;
+    }
+    return worker->boot_ms >= due_ms;
+}
+
+/* Deletes hidden keys of one database that are due, as far as the step goes. */
+static void delete_due_keys(struct worker *worker, uint32_t database, struct deletion *deletion) {
+    const struct store *store = worker_store(worker);
+    if (store_hides_whole(store, database) && !is_due(worker, SLOT_ANCHOR, deletion)) {
+        return;
+    }
+    for (uint32_t slot = 0;
+         deletion->keys_left > 0 && (slot = store_next_hidden_slot(store, database, slot)) < SLOTS;
+         slot++) {
+        if (is_due(worker, store_owning_slot(store, database, (uint16_t)slot), deletion)) {
+            deletion->keys_left -=
+                delete_keys(worker, database, (uint16_t)slot, deletion->keys_left);
+        }
+    }
+}
+
+void moved_slots_step(struct worker *worker) {
     if (worker->boot_ms < worker->drop_due_ms || node_is_led(worker->node) || worker->lacks_lease ||
         worker->is_paused) {
         return;
     }
-    uint64_t left = MOVED_SLOTS_STEP_KEYS;
-    uint64_t next_ms = 0;
-    for (uint32_t slot = 0; (slot = next_hidden_slot(worker_store(worker), slot)) < SLOTS; slot++) {
-        uint64_t due_ms = (uint64_t)cluster->stale_seconds[slot] * MS_PER_SECOND;
-        if (!slot_set_has(&cluster->stale, (uint16_t)slot)) {
-            continue;
-        }
-        if (worker->boot_ms < due_ms) {
-            next_ms = next_ms == 0 || due_ms < next_ms ? due_ms : next_ms;
-            continue;
-        }
-        left -= delete_keys(worker, (uint16_t)slot, left);
-        if (left == 0) {
+    struct deletion deletion = {.keys_left = MOVED_SLOTS_STEP_KEYS};
+    for (uint32_t database = 0; database < worker_store(worker)->database_count; database++) {
+        delete_due_keys(worker, database, &deletion);
+        if (deletion.keys_left == 0) {
             atomic_store(&worker->has_chores, true);
             return;
         }
     }
-    worker->drop_due_ms = next_ms;
+    worker->drop_due_ms = deletion.next_ms;
 }

@@ -6,6 +6,8 @@
  *  3. The map alone says which slots these are (map.moved). So a restart or a new primary goes on
  *     with the work.
  *
+ * The keys of whole databases count as keys of SLOT_ANCHOR.
+ *
  * Thread: moved_slots_follow() under a stop of all workers; the step on a store's own worker.
  */
 #ifndef TARN_WORKER_MOVED_SLOTS_H
@@ -22,8 +24,10 @@
 /* Follows a new map or role. Adds to `strays` the slots that were hidden and no longer are, though
  * no move has made them this shard's. They may still have keys. */
 void moved_slots_follow(struct cluster *cluster, const struct node *node, struct slot_set *strays);
-/* Deletes all keys of the slot at once. */
+/* Deletes the slot's keys in all spread databases at once. */
 void moved_slots_empty(struct node *node, uint16_t slot);
+/* Deletes the keys of all whole databases at once. */
+void moved_slots_empty_whole(struct node *node);
 
 /* Deletes some keys, and asks for another tick if more are due. */
 void moved_slots_step(struct worker *worker);

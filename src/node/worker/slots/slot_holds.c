@@ -122,11 +122,12 @@ bool slot_holds_delay(struct worker *worker, const struct connection *connection
 bool slot_holds_keep_blocked(const struct worker *worker, uint32_t database,
                              const struct queued_command *command) {
     const struct cluster *cluster = worker->node->cluster;
-    if (cluster_keeps_whole(cluster, database)) {
-        return false; /* The key is ready, so the anchor is not being handed over. */
-    }
     struct search search = {.holds = &cluster->holds};
-    cluster_each_slot(command, look_at_slot, &search);
+    if (cluster_keeps_whole(cluster, database)) {
+        look_at_slot(&search, SLOT_ANCHOR);
+    } else {
+        cluster_each_slot(command, look_at_slot, &search);
+    }
     const bool writes = (command->command->command->flags & COMMAND_WRITE) != 0;
     return search.strongest >= (writes ? SLOT_HOLD_WRITES : SLOT_HOLD_ALL);
 }

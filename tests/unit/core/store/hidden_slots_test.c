@@ -92,18 +92,45 @@ START_TEST(keys_of_whole_databases_in_a_hidden_slot_show_and_expire) {
     const uint16_t slot = slot_of_key(span_of_string("a"));
     store->spread_databases = 2;
     store_fixture_put(&fixture, 1, "{a}", fixture.now_ms + LIFE_MS);
-    const uint64_t digest = digest_spread_slot(store, slot, 1);
+    const uint64_t digest = digest_slot(store, slot, 1);
     store_fixture_put(&fixture, 2, "{a}", fixture.now_ms + LIFE_MS);
     ck_assert_uint_eq(store_visible_keys(store, 1), 0);
     ck_assert_uint_eq(store_visible_keys(store, 2), 1);
     ck_assert_uint_eq(store_next_visible_slot(store, 2, 0), slot);
     ck_assert_uint_eq(store_spread_keys(store, slot), HIDDEN_KEYS + 1);
     ck_assert_uint_eq(store_whole_keys(store), 1);
-    ck_assert_uint_eq(digest_spread_slot(store, slot, 1), digest);
+    struct slot_set batch = {.bits = {0}};
+    slot_set_add(&batch, slot);
+    ck_assert_uint_eq(digest_batch_slot(store, &batch, slot, 1), digest);
     ck_assert_uint_ne(digest_slot(store, slot, 1), digest);
     expire_for_a_while(&fixture);
     ck_assert_uint_eq(store_keys(store, 1), 1);
     ck_assert_uint_eq(store_keys(store, 2), 0);
+    store_fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(the_anchor_hides_the_whole_databases_in_all_slots) {
+    struct store_fixture fixture;
+    struct slot_set anchor = {.bits = {0}};
+    store_fixture_open(&fixture);
+    struct store *store = fixture.store;
+    const uint16_t slot = slot_of_key(span_of_string("a"));
+    store->spread_databases = 1;
+    store_fixture_put(&fixture, 1, "a", fixture.now_ms + LIFE_MS);
+    const uint64_t digest = digest_slot(store, slot, 1);
+    store_fixture_put(&fixture, 0, "a", fixture.now_ms + LIFE_MS);
+    slot_set_add(&anchor, SLOT_ANCHOR);
+    store_hide_slots(store, &anchor);
+    ck_assert_uint_eq(digest_batch_slot(store, &anchor, slot, 1), digest);
+    ck_assert_uint_eq(store_visible_keys(store, 0), 1);
+    ck_assert_uint_eq(store_visible_keys(store, 1), 0);
+    ck_assert_uint_eq(store_visible_volatile_keys(store, 1), 0);
+    ck_assert_uint_eq(store_next_visible_slot(store, 1, 0), SLOTS);
+    ck_assert_uint_eq(store_next_hidden_slot(store, 1, 0), slot);
+    expire_for_a_while(&fixture);
+    ck_assert_uint_eq(store_keys(store, 0), 0);
+    ck_assert_uint_eq(store_keys(store, 1), 1);
     store_fixture_close(&fixture);
 }
 END_TEST
@@ -114,6 +141,7 @@ int main(void) {
         hidden_keys_are_not_evicted,
         hidden_keys_expire_only_once_they_are_shown,
         keys_of_whole_databases_in_a_hidden_slot_show_and_expire,
+        the_anchor_hides_the_whole_databases_in_all_slots,
     };
     return unit_run(unit_suite("hidden_slots", tests, UNIT_COUNT(tests)));
 }

@@ -10,6 +10,7 @@ struct fixture {
     struct disk disk;
     struct oplog *oplog;
     struct oplog_batch frame;
+    struct slot_set batch;
     struct batch_log log;
     struct buffer keys; /* of the entries that the last read has kept, then a zero */
 };
@@ -29,7 +30,9 @@ static struct fixture *open_fixture(void) {
                                                      .is_stepwise = true},
                                 &error);
     ck_assert_ptr_nonnull(fixture->oplog);
-    batch_log_init(&fixture->log, &fixture->disk, 2);
+    slot_set_add(&fixture->batch, 1);
+    slot_set_add(&fixture->batch, 2);
+    batch_log_init(&fixture->log, &fixture->disk, &fixture->batch, 2);
     return fixture;
 }
 
@@ -125,6 +128,23 @@ START_TEST(changes_of_whole_databases_are_left_out) {
 }
 END_TEST
 
+START_TEST(the_anchor_takes_the_changes_of_whole_databases_in_all_slots) {
+    struct fixture *fixture = open_fixture();
+    slot_set_add(&fixture->batch, SLOT_ANCHOR);
+    batch_log_add_image(&fixture->log, 7, 0);
+    for (uint32_t database = 0; database < 4; database++) {
+        effect_write(&fixture->frame.bytes,
+                     &(struct effect_record){.effect = {.kind = EFFECT_KEY_DELETE},
+                                             .key = span_of(&"abcd"[database], 1),
+                                             .database = database,
+                                             .slot = 7});
+    }
+    ck_assert_int_eq(read_behind(fixture, EFFECT_DATABASE_FLUSH, 2), BATCH_LOG_FLUSHED);
+    ck_assert_str_eq(fixture->keys.bytes, "cd");
+    close_fixture(fixture);
+}
+END_TEST
+
 START_TEST(large_frame_is_read_in_bounded_pieces) {
     const size_t count = BATCH_LOG_SEEN_BYTES / 4;
     struct fixture *fixture = open_fixture();
@@ -155,6 +175,7 @@ int main(void) {
     const TTest *tests[] = {
         only_changes_of_the_batch_behind_each_image_are_kept,
         changes_of_whole_databases_are_left_out,
+        the_anchor_takes_the_changes_of_whole_databases_in_all_slots,
         large_frame_is_read_in_bounded_pieces,
     };
     return unit_run(unit_suite("batch_log", tests, UNIT_COUNT(tests)));

@@ -106,7 +106,7 @@ void balance_gauge_state(const struct balance_gauge *gauge, const struct map *ma
         problem->slots[slot] = (struct balance_slot){
             .holder = place->owner,
             .is_fixed = place->migrating_to != MAP_NOBODY || place->importer != MAP_NOBODY ||
-                        map_keeps_slot(map, slot),
+                        (map_keeps_slot(map, slot) && problem->holders[place->owner].weight > 0),
             .bytes = known->bytes,
             .amounts = {[BALANCE_SIZE] = known->bytes + filling,
                         [BALANCE_LOAD] = is_mean ? known->mean_load : known->last_load},

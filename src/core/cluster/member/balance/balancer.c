@@ -1,7 +1,6 @@
 #include "core/cluster/member/balance/balancer.h"
 
 #include "base/memory.h"
-#include "core/cluster/map/map_databases.h"
 #include "core/cluster/member/balance/balance_gauge.h"
 #include "core/cluster/member/balance/balance_schedule.h"
 
@@ -153,20 +152,6 @@ static bool has_weight(const struct balance_problem *problem) {
     return has;
 }
 
-/* Whether the anchor keeps a shard of the weight 0 from being emptied. */
-static bool anchor_resists_drain(const struct balancer *balancer, const struct map *map) {
-    return map->is_anchored && balancer->problem.holders[map->slots[SLOT_ANCHOR].owner].weight == 0;
-}
-
-/* Says that nothing is left to do, but perhaps for the anchor. */
-static void enter_even(struct balancer *balancer, const struct map *map) {
-    if (anchor_resists_drain(balancer, map)) {
-        enter(balancer, BALANCE_IS_UNEVEN, MAP_ANCHOR_STAYS);
-    } else {
-        enter(balancer, BALANCE_IS_EVEN, "All shards are near their shares");
-    }
-}
-
 /* Whether the cluster is uneven goes by the loads of the last period. So a burst is over with its
  * period, while the mean loads would show it for some more. */
 static void judge(struct balancer *balancer, const struct map *map) {
@@ -179,7 +164,7 @@ static void judge(struct balancer *balancer, const struct map *map) {
         balancer_wait(balancer, "All primaries have the weight 0");
     } else if (!balance_is_uneven(&balancer->problem)) {
         balancer->uneven_periods = 0;
-        enter_even(balancer, map);
+        enter(balancer, BALANCE_IS_EVEN, "All shards are near their shares");
     } else if (++balancer->uneven_periods >= BALANCER_UNEVEN_PERIODS) {
         plan(balancer, map);
     } else if (balancer->state == BALANCE_IS_EVEN || balancer->state == BALANCE_IS_WAITING) {

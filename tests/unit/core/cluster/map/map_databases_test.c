@@ -30,12 +30,11 @@ static struct map_change move_of(enum map_change_kind kind, uint16_t first) {
     return change;
 }
 
-START_TEST(an_anchored_map_refuses_each_way_to_take_the_anchor) {
+START_TEST(an_anchored_map_refuses_each_other_way_to_take_the_anchor) {
     maps_fill();
     maps_expect_error(anchor_of('a', 5), "ERR I'm not the owner of hash slot 16383");
     maps_expect_error(anchor_of('b', 1), "ERR No such database is whole");
     ck_assert(maps_apply(anchor_of('b', 5)));
-    maps_expect_error(move_of(MAP_MOVE_BEGIN, SLOT_ANCHOR - 3), STAYS);
     maps_expect_error(maps_slots(MAP_SLOTS_DELETE, 'b', SLOT_ANCHOR, SLOT_ANCHOR), STAYS);
     maps_expect_error(maps_pair(MAP_MIGRATING, 'b', 'a', SLOT_ANCHOR), STAYS);
     maps_expect_error(maps_pair(MAP_IMPORTING, 'a', 'b', SLOT_ANCHOR), STAYS);
@@ -57,13 +56,25 @@ START_TEST(the_anchor_of_a_failed_shard_can_be_taken) {
 }
 END_TEST
 
-START_TEST(anchoring_first_fences_the_commit_of_the_anchor) {
+START_TEST(a_move_takes_the_anchor_and_leaves_the_map_anchored) {
     maps_fill();
-    ck_assert(maps_apply(move_of(MAP_MOVE_BEGIN, SLOT_ANCHOR - 3)));
     ck_assert(maps_apply(anchor_of('b', 2)));
-    ck_assert_int_eq(maps.map->moves[0].state, MAP_MOVE_FAILED);
-    ck_assert_str_eq(maps.map->moves[0].error, MAP_ANCHOR_STAYS);
-    maps_expect_error(move_of(MAP_MOVE_COMMIT, SLOT_ANCHOR), "ERR The migration has ended");
+    ck_assert(maps_apply(move_of(MAP_MOVE_BEGIN, SLOT_ANCHOR - 3)));
+    ck_assert(maps_apply(move_of(MAP_MOVE_COMMIT, SLOT_ANCHOR)));
+    ck_assert(maps.map->is_anchored);
+    maps_expect_error(maps_pair(MAP_SLOT_OWNER, 'b', 'b', SLOT_ANCHOR), STAYS);
+}
+END_TEST
+
+START_TEST(copies_of_whole_databases_stay_hidden_when_these_become_spread) {
+    maps_fill();
+    struct slot_set slots = {.bits = {0}};
+    map_add_slots(maps.map, maps.map->slots[SLOT_ANCHOR].owner, &slots);
+    const uint16_t first = (uint16_t)slot_set_next(&slots, 0);
+    ck_assert(maps_apply(move_of(MAP_MOVE_BEGIN, first)));
+    ck_assert(maps_apply(move_of(MAP_MOVE_COMMIT, first)));
+    ck_assert(maps_apply(spread_of(2)));
+    ck_assert_uint_eq(slot_set_count(&maps.map->moved), SLOTS);
 }
 END_TEST
 
@@ -162,9 +173,10 @@ END_TEST
 
 int main(void) {
     const TTest *tests[] = {
-        an_anchored_map_refuses_each_way_to_take_the_anchor,
+        an_anchored_map_refuses_each_other_way_to_take_the_anchor,
         the_anchor_of_a_failed_shard_can_be_taken,
-        anchoring_first_fences_the_commit_of_the_anchor,
+        a_move_takes_the_anchor_and_leaves_the_map_anchored,
+        copies_of_whole_databases_stay_hidden_when_these_become_spread,
         committing_first_fences_the_anchoring_by_the_source,
         the_number_changes_only_while_one_shard_has_all_keys,
         a_cluster_without_slots_takes_the_number_of_the_other,
