@@ -8,8 +8,9 @@
 
 #include <sysexits.h>
 
-/* The tags {b}, {c} and {a} have the slots 3300, 7365 and 15495; {d} has 11298. With two shards the
- * first one owns {b} and {c}, and the second one {a}, {d} and the anchor. */
+/* The tags {b}, {c} and {a} have the slots 3300, 7365 and 15495; {d} has 11298, and {6ZJ} the
+ * anchor. With two shards the first one owns {b} and {c}, and the second one {a}, {d} and the
+ * anchor. */
 #define A_SLOT "15495"
 #define ANCHOR "16383"
 #define STAYS "Slot 16383 can leave its shard only by an atomic move"
@@ -62,15 +63,22 @@ static void expect_part(struct reply_text got, const char *part) {
     ck_assert_msg(strstr(got.bytes, part) != NULL, "got '%s', without '%s'", got.bytes, part);
 }
 
-/* Begins a move, and returns once its source stands still behind the images. */
-static struct reply_text move_and_pause(const struct server *source, const struct server *target,
-                                        const char *range) {
+/* Begins a move, and returns once its source stands still at that stage. */
+static struct reply_text move_and_pause_at(const struct server *source, const struct server *target,
+                                           const char *range, const char *stage) {
     char text[96];
-    expect_part(node_ask(source, "DEBUG PAUSE-MOVES catching-up"), "+OK");
+    snprintf(text, sizeof(text), "DEBUG PAUSE-MOVES %s", stage);
+    expect_part(node_ask(source, text), "+OK");
     const struct reply_text id = move_begin(target, range);
     snprintf(text, sizeof(text), "has stopped migration %.40s", id.bytes);
     server_expect_log(source, text);
     return id;
+}
+
+/* Begins a move, and returns once its source stands still behind the images. */
+static struct reply_text move_and_pause(const struct server *source, const struct server *target,
+                                        const char *range) {
+    return move_and_pause_at(source, target, range, "catching-up");
 }
 
 /* ---- admission ---- */
@@ -319,6 +327,52 @@ START_TEST(two_shards_serve_spread_and_whole_databases_through_moves) {
 }
 END_TEST
 
+/* The cluster's first key of a whole database comes behind the images, through another node. */
+static void check_first_key_during_move(const struct server nodes[2]) {
+    const struct reply_text id = move_and_pause(&nodes[1], &nodes[0], ANCHOR " " ANCHOR);
+    redisContext *client = select_database(standalone_connect(&nodes[0]), 2);
+    EXPECT(client, "+OK", "SET first 1");
+    expect_part(node_ask(&nodes[1], "DEBUG PAUSE-MOVES off"), "+OK");
+    move_expect_end(&nodes[0], &id, "completed");
+    EXPECT(client, "1", "GET first");
+    redisFree(client);
+}
+
+/* A forwarded FLUSHDB waits at the source for the hand-over, and then runs at the target. */
+static void check_flush_during_hold(const struct server nodes[2]) {
+    redisContext *client = select_database(standalone_connect(&nodes[1]), 2);
+    const struct reply_text id =
+        move_and_pause_at(&nodes[0], &nodes[1], ANCHOR " " ANCHOR, "ending");
+    client_send(client, "FLUSHDB");
+    node_expect_soon(&nodes[0], " db=2 ", "CLIENT LIST");
+    expect_part(node_ask(&nodes[0], "DEBUG PAUSE-MOVES off"), "+OK");
+    EXPECT_NEXT(client, "+OK");
+    move_expect_end(&nodes[1], &id, "completed");
+    expect_in(&nodes[1], 2, "nil", "GET first");
+    redisFree(client);
+}
+
+/* The anchor is given back by hand before its copy is deleted. The copy must not show again. */
+static void check_return_by_hand(const struct server nodes[2]) {
+    expect_in(&nodes[1], 2, "+OK", "SET old 1");
+    const struct reply_text id = move_begin(&nodes[0], ANCHOR " " ANCHOR);
+    move_expect_end(&nodes[0], &id, "completed");
+    expect_in(&nodes[0], 2, ":1", "DEL old");
+    expect_part(ask_about(&nodes[0], "CLUSTER SETSLOT " ANCHOR " NODE", &nodes[1]), "+OK");
+    node_expect_soon(&nodes[1], "nil", "GET {6ZJ}");
+    expect_in(&nodes[1], 2, "nil", "GET old");
+}
+
+START_TEST(requests_that_race_with_a_move_of_the_anchor_are_not_lost) {
+    struct server nodes[2];
+    start_two(nodes, "--workers 3");
+    check_first_key_during_move(nodes);
+    check_flush_during_hold(nodes);
+    check_return_by_hand(nodes);
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 /* ---- the number of databases ---- */
 
 /* Starts a server without a cluster that has keys in databases 0 and 9, and restarts it as a
@@ -398,6 +452,10 @@ END_TEST
 int main(void) {
     const TTest *shared[] = {two_shards_serve_spread_and_whole_databases_through_moves};
     Suite *suite = server_suite("cluster_databases", shared, UNIT_COUNT(shared));
+    TCase *races = tcase_create("races");
+    tcase_set_timeout(races, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(races, requests_that_race_with_a_move_of_the_anchor_are_not_lost);
+    suite_add_tcase(suite, races);
     TCase *numbers = tcase_create("numbers");
     tcase_set_timeout(numbers, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(numbers,

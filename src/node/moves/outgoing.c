@@ -22,7 +22,7 @@ struct outgoing {
     uint64_t libraries_version; /* that the batch has sent */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
     uint64_t weights[SLOTS];    /* bytes of memory, as last weighed */
-    bool has_whole_keys;        /* as last weighed */
+    bool has_whole_keys;        /* at some look since the side began */
     bool lacks_whole_databases; /* the batch has SLOT_ANCHOR, but not these */
     bool is_paused;             /* by moves_pause_at() */
 };
@@ -33,13 +33,11 @@ struct weighing {
     const struct keyspace *keyspace;
     const struct slot_set *slots;
     uint64_t *bytes;
-    bool has_whole_keys;
 };
 
 /* Under a stop. */
 static void weigh_slots(void *context) {
     struct weighing *weighing = context;
-    weighing->has_whole_keys = keyspace_whole_keys(weighing->keyspace) > 0;
     for (uint32_t i = 0; (i = slot_set_next(weighing->slots, i)) < SLOTS; i++) {
         const uint16_t slot = (uint16_t)i;
         weighing->bytes[slot] = keyspace_owned_bytes(weighing->keyspace, slot);
@@ -52,14 +50,30 @@ static void data_weigh(void *context, const struct slot_set *slots, uint64_t byt
     struct weighing weighing = {
         .keyspace = node->keyspace, .slots = slots, .bytes = outgoing->weights};
     stop_visit(node, weigh_slots, &weighing);
-    outgoing->has_whole_keys = weighing.has_whole_keys;
     memcpy(bytes, outgoing->weights, sizeof(outgoing->weights));
 }
 
-/* Whether whole databases may have keys. Until then the target may be of an earlier version. */
+/* Whether the cluster has used whole databases. Until then the target may be of an earlier
+ * version. */
 static bool uses_whole_databases(const struct outgoing *outgoing) {
-    return outgoing->has_whole_keys ||
-           atomic_load(&outgoing->side.moves->node->features.allowed) >= FEATURES_ONE_SERVER;
+    const struct map *map = outgoing->side.moves->view.map;
+    return outgoing->has_whole_keys || map->used_databases > map->spread_databases;
+}
+
+/* Notes whether whole databases have keys. Under a stop. */
+static void look_for_whole_keys(void *context) {
+    struct outgoing *outgoing = context;
+    outgoing->has_whole_keys |= keyspace_whole_keys(outgoing->side.moves->node->keyspace) > 0;
+}
+
+/* Replaces the hold on the batch. The map learns of the first key in a whole database only after a
+ * while. So a batch without these databases looks for such keys once no more can come. */
+static void hold_batch(void *context, const struct slot_set *slots, enum move_hold hold) {
+    struct outgoing *outgoing = context;
+    move_side_hold(&outgoing->side, slots, hold);
+    if (hold == MOVE_HOLD_WRITES && outgoing->lacks_whole_databases) {
+        stop_visit(outgoing->side.moves->node, look_for_whole_keys, outgoing);
+    }
 }
 
 /* Begins a batch once there is a log, and no replica reads its slots under a lease any more. */
@@ -244,7 +258,7 @@ struct move_side *outgoing_new(struct moves *moves, const unsigned char id[MAP_I
     struct outgoing *outgoing = memory_alloc_zeroed(sizeof(*outgoing));
     struct move_source_plan plan = {
         .outlet = {.context = outgoing,
-                   .hold = move_side_hold,
+                   .hold = hold_batch,
                    .propose = move_side_propose,
                    .hang_up = hang_up},
         .data = {.weigh = data_weigh,
