@@ -79,11 +79,13 @@ include tests/unit/core/cluster/raft/tests.am
 include tests/unit/core/cluster/map/tests.am
 include tests/unit/core/cluster/member/tests.am
 include tests/unit/core/moves/tests.am
+include tests/unit/core/forwarding/tests.am
 include tests/unit/tools/tests.am
 include tests/unit/node/worker/tests.am
 include tests/unit/node/scripts/tests.am
 include tests/unit/node/config/tests.am
 include tests/unit/node/snapshot/tests.am
+include tests/unit/node/dial/tests.am
 include tests/unit/node/moves/tests.am
 include tests/unit/node/replication/tests.am
 include tests/unit/node/cluster/tests.am
