@@ -37,8 +37,9 @@ static struct buffer ends_of(struct span stream, size_t piece_bytes) {
         status = reply_reader_take(&reader, &piece, &whole);
         at = (size_t)(piece.bytes - stream.bytes);
         if (status == REPLY_READER_WHOLE) {
-            ASSERT(whole.blocks_count != 0 || span_equal(buffer_span(&whole.buffer),
-                                                         span_of(stream.bytes + begin, at - begin)));
+            ASSERT(
+                whole.blocks_count != 0 ||
+                span_equal(buffer_span(&whole.buffer), span_of(stream.bytes + begin, at - begin)));
             buffer_format(&ends, "%zu ", at);
             begin = at;
         }

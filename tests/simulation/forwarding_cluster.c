@@ -1,4 +1,5 @@
-/* The cluster of forwarding_simulation.c: maps that reach each node late, links, faults and moves. */
+/* The cluster of forwarding_simulation.c: maps that reach each node late, links, faults and
+ * moves. */
 #include "core/cluster/map/map_change.h"
 #include "tests/simulation/forwarding_world.h"
 
@@ -58,7 +59,8 @@ void cluster_begin(struct world *world) {
 
 /* Gives the node the next map, at some time. A new map ends the outages that the node has seen. */
 static void follow_maps(struct world *world, struct node *node) {
-    if (node->map < world->last_map && world->now_ms >= node->maps_from_ms && below(world, 3) == 0) {
+    if (node->map < world->last_map && world->now_ms >= node->maps_from_ms &&
+        below(world, 3) == 0) {
         node->map++;
         memset(node->outages, 0, sizeof(node->outages));
     }
@@ -186,7 +188,8 @@ struct move {
 static struct move move_of(const struct world *world, uint32_t slot) {
     const struct map *map = world->maps[world->last_map];
     const uint16_t source = map_slot_owner(map, (uint16_t)slot);
-    return (struct move){(uint16_t)slot, source, map_primary_of(map, (uint16_t)((source + 1) % NODES))};
+    return (struct move){(uint16_t)slot, source,
+                         map_primary_of(map, (uint16_t)((source + 1) % NODES))};
 }
 
 /* Moves the first key of the slot that the source has. Returns false if it has none. */
@@ -204,8 +207,8 @@ static bool move_key(struct world *world, struct move move) {
     return false;
 }
 
-/* Moves the slot's remaining keys, and gives the slot to the target. The source serves nothing until
- * it knows that. */
+/* Moves the slot's remaining keys, and gives the slot to the target. The source serves nothing
+ * until it knows that. */
 static void hand_over(struct world *world, struct move move) {
     while (move_key(world, move)) {
     }

@@ -17,7 +17,8 @@ void front_close(struct client *client) {
     for (size_t node = 0; node < NODES; node++) {
         inlet_close(&client->inlets[node]);
     }
-    *client = (struct client){.world = client->world, .front = (uint16_t)below(client->world, NODES)};
+    *client =
+        (struct client){.world = client->world, .front = (uint16_t)below(client->world, NODES)};
 }
 
 /* Gives the client a new pipeline. Most requests have the key of the one before. */
@@ -148,7 +149,8 @@ static void depart(struct client *client) {
 /* With WEAKNESS_MIXES_SHARDS: runs the client's last request at the front, beside a flight. */
 static void run_ahead(struct client *client) {
     struct request *last = &client->world->requests[client->end - 1];
-    if (client->end - client->next > PIPELINE_MAX / 2 && last->runs == 0 && runs_here(client, last)) {
+    if (client->end - client->next > PIPELINE_MAX / 2 && last->runs == 0 &&
+        runs_here(client, last)) {
         owner_run(client->world, client->front, last);
     }
 }

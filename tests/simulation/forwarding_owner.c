@@ -108,7 +108,8 @@ static void parse(struct outlet *outlet) {
         outlet->is_refusing = false;
         outlet->is_asking = whole.buffer.bytes[1] == '1';
     } else if (status == REPLY_READER_WHOLE) {
-        outlet->request = &world->requests[strtoul(whole.buffer.bytes + strlen("*2\r\n:"), NULL, 10)];
+        outlet->request =
+            &world->requests[strtoul(whole.buffer.bytes + strlen("*2\r\n:"), NULL, 10)];
         outlet->due_ms = world->now_ms + POP_TIMEOUT_MS;
     }
     buffer_consume(&outlet->input, outlet->input.length - input.length);

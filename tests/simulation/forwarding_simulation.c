@@ -8,8 +8,8 @@
  * Checks
  *  1. The history is that of one server. Each run sees the list that one server would have, and a
  *     client's replies come from runs in the order of its requests.
- *  2. No write runs twice, after its error, or before an earlier write of its pipeline. Nothing runs
- *     on a tunnel between "not run" and "go on". Only an unknown write closes a client.
+ *  2. No write runs twice, after its error, or before an earlier write of its pipeline. Nothing
+ *     runs on a tunnel between "not run" and "go on". Only an unknown write closes a client.
  *  3. When the faults end, each request and move ends, and no request gets an error. A pop that
  *     waits for ever delays no other tunnel.
  *  4. At rest, each key is at its slot's owner. Each pushed element is in its list, or was popped

@@ -1,0 +1,251 @@
+/* The links between a front and an owner: who may open one, TLS, and peers that are old, break off
+ * or send nonsense. */
+#include "node/forwarding/tunnel_words.h"
+#include "tests/integration/tls.h"
+#include "tests/integration/tunnels.h"
+
+#define LARGE_BYTES ((size_t)2 * 1024 * 1024)
+
+/* The key "a" is on the owner's shard. */
+enum { FRONT, OWNER, NODES };
+
+/* Starts two nodes with a shard each. */
+static void pair_start(struct server nodes[NODES], const char *option) {
+    faces_start(nodes, NODES, option);
+    faces_form(nodes, NODES, NODES);
+}
+
+/* Asks at the node's standalone port until the answer has the part. */
+static void front_expect_soon(const struct server *node, const char *part, const char *command) {
+    const struct server face = standalone_of(node);
+    node_expect_soon(&face, part, command);
+}
+
+START_TEST(a_link_needs_a_user_with_all_rights) {
+    struct server nodes[NODES];
+    pair_start(nodes, server_worker_options[_i]);
+    redisContext *admin = server_connect(&nodes[OWNER]);
+    redisContext *client = standalone_connect(&nodes[FRONT]);
+    EXPECT(admin, "+OK", "ACL SETUSER node on >secret +psync +replconf");
+    EXPECT(admin, "+OK", "CONFIG SET requirepass other");
+    EXPECT_PART(client, "the node refuses the link. Set cluster-secret", "SET a 1");
+    node_do(&nodes[FRONT], "CONFIG SET masteruser node masterauth secret");
+    front_expect_soon(&nodes[FRONT], "only a user with all rights", "SET a 1");
+    EXPECT(admin, "nil", "GET a");
+    EXPECT(admin, "+OK", "ACL SETUSER node ~* &* +@all");
+    expect_soon(client, "+OK", "SET a 1");
+
+    EXPECT(admin, "+OK", "ACL SETUSER node -flushall");
+    for (int i = 0; strstr(client_ask(client, "GET a").bytes, "all rights may") == NULL; i++) {
+        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+        server_sleep_ms(10);
+    }
+    redisFree(admin);
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+START_TEST(with_a_secret_and_tls_only_nodes_open_links) {
+    struct certificates all = certificates_make();
+    struct server nodes[NODES];
+    struct tls_server face = {.certificates = &all};
+    for (size_t i = NODES; i-- > 0;) {
+        face.port = server_free_port();
+        nodes[i] = face_start(
+            text_of("%s %s --cluster-standalone-tls-port %d --tls-replication yes "
+                    "--tls-expected-peer-name other.test --cluster-secret 0123456789abcdef0123",
+                    server_worker_options[_i], tls_arguments(&all, server_free_port(), "good").text,
+                    face.port)
+                .bytes);
+    }
+    faces_form(nodes, NODES, NODES);
+    redisContext *admin = server_connect(&nodes[OWNER]);
+    EXPECT_PART(admin, "-NOPERM only a node that knows cluster-secret", "REPLCONF tarn-forward 1");
+    EXPECT(admin, "+OK", "CONFIG SET requirepass other");
+    struct tls_client *client = tls_connect(&face, "good");
+    /* The front expects another certificate at first. */
+    node_do(&nodes[FRONT], "CONFIG SET cluster-forward-timeout 100");
+    front_expect_soon(&nodes[FRONT], "-CLUSTERDOWN The request has not run", "GET a");
+    node_do(&nodes[FRONT], "CONFIG SET cluster-forward-timeout 100000");
+    node_do(&nodes[FRONT], "CONFIG SET tls-expected-peer-name localhost");
+    expect_soon(client->redis, "nil", "GET a");
+    ck_assert_str_eq(client_ask_with(client->redis, "SET a", LARGE_BYTES).bytes, "+OK");
+    redisReply *reply = redisCommand(client->redis, "GET a");
+    ck_assert_uint_eq(strspn(reply->str, "x"), LARGE_BYTES);
+    freeReplyObject(reply);
+    tls_disconnect(client);
+    redisFree(admin);
+
+    nodes_stop(nodes, NODES);
+    certificates_remove(&all);
+}
+END_TEST
+
+/* Returns the word `client`, with one of its numbers changed. */
+static struct reply_text client_word(enum client_word changed, const char *value) {
+    struct reply_text word = text_of("\"\" client default peer name");
+    for (uint32_t i = CLIENT_WORD_DATABASE; i < CLIENT_WORDS; i++) {
+        word = text_of("%s %s", word.bytes, i == changed ? value : "0");
+    }
+    return text_of("%s\n", word.bytes);
+}
+
+/* Each bad word closes its tunnel, and nothing behind the word runs. */
+static void check_bad_words(const redisContext *link) {
+    const struct reply_text words[] = {
+        text_of("\"\" unknown\n"),
+        text_of("\"\" client default\n"),
+        text_of("\"\" go\n"),
+        text_of("\"\" go x\n"),
+        text_of("\"\" multi 1\n"),
+        text_of("\"\" resume -1 note\n"),
+        client_word(CLIENT_WORD_DATABASE, "16"),
+        client_word(CLIENT_WORD_DATABASE, "-1"),
+        client_word(CLIENT_WORD_PROTOCOL, "x"),
+        client_word(CLIENT_WORD_MEMBERS, "100000"),
+        client_word(CLIENT_WORD_TIMEOUT, "-2"),
+        text_of("*1\r\n$x\r\n"),
+    };
+    for (size_t i = 0; i < UNIT_COUNT(words); i++) {
+        struct reply_text text = {.length = 0};
+        uint32_t tunnel = 0;
+        frame_send(link, MUX_OPEN, 0, "");
+        frame_send(
+            link, MUX_DATA, 0,
+            text_of("%s%sSET a bad\n", client_word(CLIENT_WORDS, "").bytes, words[i].bytes).bytes);
+        while (frame_read(link, &tunnel, &text) != MUX_CLOSE) {
+            ck_assert_msg(strstr(text.bytes, "+OK") == NULL, "%s is taken", words[i].bytes);
+        }
+        frame_send(link, MUX_CLOSE, 0, "");
+    }
+}
+
+START_TEST(an_owner_refuses_until_the_front_says_go_and_survives_nonsense) {
+    struct server nodes[NODES];
+    struct reply_text text;
+    pair_start(nodes, server_worker_options[_i]);
+    redisContext *link = link_dial(&nodes[OWNER]);
+    check_bad_words(link);
+    frame_send(link, MUX_OPEN, 0, "");
+    frame_send(link, MUX_DATA, 0, "SET a nobody\n");
+    frames_expect_text(link, "has no user ''");
+    frame_send(link, MUX_DATA, 0, client_word(CLIENT_WORDS, "").bytes);
+    frame_send(link, MUX_DATA, 0, "INCR a\nINCR b\nINCR a\n");
+    frames_read_until(link, "?F\r\n", &text);
+    ck_assert_str_eq(text.bytes, ":1\r\n?H\r\n?F\r\n");
+    frame_send(link, MUX_DATA, 0, "\"\" go 0\nINCR a\n");
+    frames_expect_text(link, ":2\r\n");
+    /* The rest of an earlier wait replaces the request's own timeout. A note of the wrong size is
+     * left aside. */
+    frame_send(link, MUX_DATA, 0, "\"\" resume 1 odd\nXREAD BLOCK 0 STREAMS {a}stream $\n");
+    frames_expect_text(link, "*-1\r\n");
+    frame_send(link, MUX_FRAMES, 0, "");
+    expect_closed(link);
+    redisFree(link);
+
+    redisContext *client = standalone_connect(&nodes[OWNER]);
+    EXPECT_PART(client, "-ERR", "REPLCONF tarn-forward 1");
+    pipeline_send(client, "SELECT 0\n\"\" go 0\nGET b\nGET a\n");
+    EXPECT_NEXT(client, "+OK");
+    expect_next_part(client, "-ERR unknown command");
+    EXPECT_NEXT(client, "nil");
+    EXPECT_NEXT(client, "2");
+    redisFree(client);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+/* A blocked request takes its note and the rest of its timeout to its next try. */
+static void check_resumption(redisContext *client, const redisContext *link) {
+    struct reply_text text;
+    client_send(client, "BLPOP a 0");
+    const uint32_t tunnel = frames_expect_text(link, "BLPOP");
+    frame_send(link, MUX_DATA, tunnel, TUNNEL_WAITS ":900000\r\n$4\r\nnote\r\n?H\r\n");
+    frames_read_until(link, "BLPOP", &text);
+    const char *word = strstr(text.bytes, "resume\r\n$6\r\n");
+    ck_assert_msg(word != NULL && strstr(word, "\r\nnote\r\n") != NULL, "%s", text.bytes);
+    ck_assert_int_le(strtol(word + strlen("resume\r\n$6\r\n"), NULL, 10), 900000);
+    frame_send(link, MUX_DATA, tunnel, "*-1\r\n");
+    EXPECT_NEXT(client, "nil");
+}
+
+/* A reply that makes no sense closes its client. */
+static void check_bad_replies(const struct server *front, const struct false_owner *owner) {
+    static const char *const replies[] = {"$x\r\n", "+OK\r\n+OK\r\n",
+                                          TUNNEL_WAITS "\r\r\n+note\r\n"};
+    for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
+        redisContext *client = standalone_connect(front);
+        client_send(client, "GET a");
+        redisContext *link = false_owner_accept(owner, "+OK\r\n");
+        frame_send(link, MUX_DATA, frames_expect_text(link, "GET"), replies[i]);
+        expect_closed(client);
+        frame_send(link, MUX_OPEN, 0, ""); /* No owner may send this frame. */
+        expect_closed(link);
+        redisFree(link);
+        redisFree(client);
+    }
+}
+
+START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
+    struct server nodes[NODES];
+    pair_start(nodes, server_worker_options[_i]);
+    const struct false_owner owner = false_owner_begin(&nodes[OWNER], &nodes[FRONT]);
+    redisContext *client = standalone_connect(&nodes[FRONT]);
+    client_send(client, "SET a 1");
+    redisFree(false_owner_accept(&owner, "-ERR Unrecognized REPLCONF option: tarn-forward\r\n"));
+    EXPECT_NEXT(client, text_of("-ERR The request has not run, because 127.0.0.1:%d does not serve "
+                                "its keys: the node runs an earlier version of Tarn, which takes "
+                                "no forwarded requests. Upgrade the node",
+                                owner.port)
+                            .bytes);
+
+    /* The front rests before it dials that node again. */
+    struct pollfd ready[] = {{.fd = owner.listener, .events = POLLIN},
+                             {.fd = client->fd, .events = POLLIN}};
+    for (client_send(client, "INCR a"); poll(ready, 2, -1) > 0 && ready[0].revents == 0;
+         client_send(client, "INCR a")) {
+        expect_next_part(client, "earlier version");
+        server_sleep_ms(10);
+    }
+    redisFree(false_owner_accept(&owner, "-LOADING\r\n"));
+    redisContext *link = false_owner_accept(&owner, "+OK\r\n");
+    frame_send(link, MUX_DATA, frames_expect_text(link, "INCR"), ":1\r\n");
+    EXPECT_NEXT(client, ":1");
+    check_resumption(client, link);
+
+    pipeline_send(client, "WATCH a\nINCR a\nGET a\n");
+    frame_send(link, MUX_DATA, frames_expect_text(link, "GET"), "+OK\r\n:2\r\n$5\r\nha");
+    redisFree(link);
+    link = false_owner_accept(&owner, "+OK\r\n");
+    struct reply_text text;
+    frame_send(link, MUX_DATA, frames_read_until(link, "GET", &text), "$5\r\nwhole\r\n");
+    ck_assert_ptr_null(strstr(text.bytes, "INCR"));
+    EXPECT_NEXT(client, "+OK");
+    EXPECT_NEXT(client, ":2");
+    EXPECT_NEXT(client, "whole");
+    pipeline_expect(client, "MULTI\nINCR a\nEXEC\n", "+OK +QUEUED nil");
+
+    pipeline_send(client, "GET a\nEVAL \"return 1\" 1 a\nSET b behind\n");
+    frame_send(link, MUX_DATA, frames_expect_text(link, "EVAL"), "$1\r\n2\r\n");
+    redisFree(link);
+    EXPECT_NEXT(client, "2");
+    expect_closed(client);
+    redisFree(client);
+    ck_assert_str_eq(node_ask(&nodes[FRONT], "GET b").bytes, "nil");
+
+    check_bad_replies(&nodes[FRONT], &owner);
+    close(owner.listener);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        a_link_needs_a_user_with_all_rights,
+        with_a_secret_and_tls_only_nodes_open_links,
+        an_owner_refuses_until_the_front_says_go_and_survives_nonsense,
+        a_front_repeats_only_what_cannot_have_changed_anything,
+    };
+    return unit_run(server_suite("forwarding_links", tests, UNIT_COUNT(tests)));
+}
