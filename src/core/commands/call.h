@@ -107,6 +107,7 @@ struct call {
     bool is_in_script;
     bool is_confined;        /* its user may not read keys that no argument names: SORT */
     bool sees_all_databases; /* in a cluster: its client may name whole databases, too */
+    bool sees_one_server;    /* in a cluster: its client takes the cluster for one server */
     /* Client tracking. */
     bool has_changed_all;  /* observer.changed has been told so */
     uint64_t changed_hash; /* of the key that it was told of last */

@@ -137,16 +137,28 @@ static void pieces_send(struct cluster_publications *publications,
     }
 }
 
-/* Sends the next message of `rest` to each other node of the map, or of the shard. */
+/* Returns the shard that owns the slot of a message's channel, or MAP_NOBODY. */
+static uint16_t owner_of(const struct map *map, struct span whole) {
+    struct bus_publication publication;
+    const bool is_read = bus_publication_read(whole, &publication);
+    ASSERT(is_read);
+    return map->slots[slot_of_key(publication.channel)].owner;
+}
+
+/* Sends the next message of `rest` to each other node of the map. A message of a shard channel goes
+ * to this shard, to the channel's, and to each node with a standalone port. */
 static void message_send(struct cluster_publications *publications,
                          const struct receivers *receivers, struct span *rest) {
     const struct map *map = receivers->map;
     struct bus_relayed message = {.number = ++publications->number};
     message.whole = message_take(rest, &message.is_sharded);
+    const uint16_t owner = message.is_sharded ? owner_of(map, message.whole) : MAP_NOBODY;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
+        const struct map_node *node = &map->nodes[i];
         struct raft_id id;
         if (i != receivers->myself &&
-            (!message.is_sharded || map->nodes[i].shard == map->nodes[receivers->myself].shard)) {
+            (!message.is_sharded || node->shard == map->nodes[receivers->myself].shard ||
+             node->shard == owner || (node->ports.standalone | node->ports.standalone_tls) != 0)) {
             memcpy(id.bytes, map->nodes[i].id, MAP_ID_BYTES);
             pieces_send(publications, receivers, &id, message);
         }

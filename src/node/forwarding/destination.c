@@ -1,8 +1,12 @@
 #include "node/forwarding/destination.h"
 
+#include "base/hash/hash.h"
+#include "node/forwarding/command_reach.h"
 #include "node/worker/databases.h"
 #include "node/worker/tracking/tracking_commands.h"
 
+#define SPANS_NODES                                                                                \
+    "ERR A command of this transaction must run on several nodes. Send it outside of MULTI"
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
     "send "                                                                                        \
@@ -53,8 +57,8 @@ static bool is_about_data(const struct command *row) {
 
 /* Whether the command is about all keys of the selected database, as DBSIZE is. */
 static bool is_about_database(const struct command *row) {
-    return (row->keys[0].flags == 0 || (row->keys[0].flags & KEY_NOT_KEY) != 0) &&
-           row->databases.first == 0 && (row->session == NULL || (row->flags & COMMAND_WRITE) == 0);
+    return row->keys[0].flags == 0 && row->databases.first == 0 &&
+           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0;
 }
 
 /* Notes what one command about data needs if it runs in this database. A command whose keys cannot
@@ -70,6 +74,67 @@ static void add_command(struct search *search, uint32_t database,
     } else {
         add_all_slots(search);
     }
+}
+
+/* Notes the keys behind the subcommand of DEBUG. Only DIGEST-VALUE has more than one. */
+static void add_debug_keys(struct search *search, uint32_t database,
+                           const struct queued_command *command) {
+    const uint32_t end = span_is(command->args[1], "digest-value") ? UINT32_MAX : 3;
+    for (uint32_t i = 2; i < command->args_count && i < end; i++) {
+        add_slot(search,
+                 cluster_owning_slot(search->cluster, database, slot_of_key(command->args[i])));
+    }
+}
+
+/* Whether a command with this reach needs more than one node by the map. */
+static bool needs_several(const struct cluster *cluster, uint32_t database, enum reach reach) {
+    const struct map *map = cluster->map;
+    const uint16_t anchor = map->slots[SLOT_ANCHOR].owner;
+    const uint32_t anchor_slots = anchor == MAP_NOBODY ? 0 : map->shards[anchor].slots;
+    switch (reach) {
+    case REACH_DATABASE:
+        return !cluster_keeps_whole(cluster, database) && anchor_slots != map->slots_owned;
+    case REACH_ALL_DATA:
+        return anchor_slots != map->slots_owned;
+    case REACH_KEYSPACE:
+        return !cluster->is_primary ||
+               map->shards[map->nodes[cluster->myself].shard].slots != map->slots_owned;
+    case REACH_PRIMARIES:
+        return map->shards_count > 1;
+    case REACH_NODES:
+    case REACH_WRITTEN:
+        return map->nodes_count > 1;
+    default:
+        return false;
+    }
+}
+
+/* Notes what any one command needs, alone or in the queue of EXEC. Returns whether the command must
+ * run on a primary, also if it has named no slot. */
+static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
+                    bool is_queued) {
+    const struct command_reach *row = command_reach_of(command);
+    if (row->reach == REACH_OWN) {
+        const bool needs_shard = is_about_data(command->command->command);
+        if (needs_shard) {
+            add_command(search, database, command);
+        }
+        return needs_shard;
+    }
+    const bool is_of_data = row->reach == REACH_DATABASE || row->reach == REACH_ALL_DATA;
+    if (needs_several(search->cluster, database, row->reach) &&
+        !(is_queued && row->is_queued_anywhere)) {
+        search->found = (struct destination){
+            .kind = is_queued || row->fanout == NULL ? DESTINATION_SHARDS : DESTINATION_FANOUT,
+            .error = is_of_data ? SPANS_SHARDS : SPANS_NODES,
+            .fanout = row->fanout,
+        };
+    } else if (row->reach == REACH_KEYS) {
+        add_debug_keys(search, database, command);
+    } else if (is_of_data) {
+        add_slot(search, SLOT_ANCHOR);
+    }
+    return row->reach != REACH_NODES && row->reach != REACH_KEYSPACE;
 }
 
 /* Notes the shard on which the client watches keys, if there is one. */
@@ -99,10 +164,7 @@ static bool add_transaction(struct search *search) {
     uint32_t database = connection->database;
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
         const struct queued_command *queued = &transaction->commands[i];
-        if (is_about_data(queued->command->command)) {
-            needs_shard = true;
-            add_command(search, database, queued);
-        }
+        needs_shard |= add_any(search, database, queued, true);
         database = databases_behind(connection, queued, database);
     }
     add_watched(search);
@@ -120,22 +182,29 @@ struct destination destination_of(const struct worker *worker, const struct conn
         return search.found;
     }
     const struct queued_command command = destination_command(connection, request);
-    bool needs_shard = is_about_data(row);
+    bool needs_shard = false;
     if ((row->rules & RULE_RUNS_QUEUE) != 0) {
         needs_shard = add_transaction(&search);
     } else if (destination_is_watch(request->command)) {
-        needs_shard = false;
         if (!connection_in_multi(connection)) { /* Else the front refuses it. */
             add_command(&search, database, &command);
             add_watched(&search);
         }
-    } else if (needs_shard) {
-        add_command(&search, database, &command);
+    } else {
+        needs_shard = add_any(&search, database, &command, false);
     }
     if (needs_shard && search.found.kind == DESTINATION_FRONT) {
         add_slot(&search, SLOT_ANCHOR);
     }
     return search.found;
+}
+
+int64_t destination_shard_digest(const struct map *map, uint16_t shard) {
+    struct slot_set slots = {.bits = {0}};
+    map_add_slots(map, shard, &slots);
+    return (
+        int64_t)(hash_bytes(span_of(slots.bits, sizeof(slots.bits)), map->shards[shard].epoch) >>
+                 1);
 }
 
 enum queued_place destination_of_queued(const struct command_entry *entry) {

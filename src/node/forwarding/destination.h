@@ -6,7 +6,9 @@
  *   with keys                                    the shard of its keys
  *   about data, without keys, such as EVAL       the shard of SLOT_ANCHOR
  *   about a whole database, such as DBSIZE       the same
- *   about a spread database                      the only shard, if there is just one
+ *   about a spread database                      the only shard, or else a fanout
+ *   SCAN                                         the shard of its cursor's slot
+ *   about all nodes or primaries                 the only one, or else a fanout: command_reach.h
  *   EXEC                                         the shard of its queue and of its watched keys
  *
  * Thread: the worker that has the connection. Nothing is changed.
@@ -16,9 +18,12 @@
 
 #include "node/worker/cluster.h"
 
+struct fanout_kind;
+
 enum destination_kind {
     DESTINATION_FRONT,
     DESTINATION_SHARD,
+    DESTINATION_FANOUT, /* several nodes are asked: fanout.h */
     DESTINATION_SHARDS, /* several, so the request is refused */
 };
 
@@ -28,12 +33,16 @@ struct destination {
     uint16_t shard;    /* of SHARD: that slot's owner, or MAP_NOBODY */
     bool is_at_rest;   /* of SHARD: this node is the primary, and no mark or move is in the way */
     const char *error; /* of SHARDS */
+    const struct fanout_kind *fanout; /* of FANOUT */
 };
 
 /* The request's command is known, and its arguments fit. A request that MULTI is going to queue
  * gets the destination that it would have alone. */
 struct destination destination_of(const struct worker *worker, const struct connection *connection,
                                   const struct request *request);
+
+/* A number that differs between two maps if the shard's epoch or its slots do. */
+int64_t destination_shard_digest(const struct map *map, uint16_t shard);
 
 /* Where a command of a forwarded transaction runs. */
 enum queued_place {

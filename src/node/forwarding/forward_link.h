@@ -67,8 +67,9 @@ struct forward_link {
     struct replica_identity identity; /* borrowed from the options for each step of the dial */
     int64_t rests_until_ms;           /* monotonic: no dial before then */
     struct outage outage;
-    bool was_up;    /* since the last dial */
-    bool is_denied; /* the last dial was refused, and waiting does not help */
+    uint64_t awaited_bytes; /* prompt fanouts leave the node out until so many are received */
+    bool was_up;            /* since the last dial */
+    bool is_denied;         /* the last dial was refused, and waiting does not help */
     char trouble[FORWARD_LINK_TROUBLE_BYTES]; /* why the link is down, or "" */
     struct forward_link_figures figures;
 };

@@ -112,7 +112,11 @@ static bool take_exec(struct inlet *inlet, const struct reply *reply) {
     const bool has_run = text.bytes[0] == '*' && text.bytes[1] != '-';
     inlet->has_watches = false;
     for (uint32_t i = 0; has_run && i < transaction->commands_count; i++) {
-        node->script_texts->note_run(node, &transaction->commands[i]);
+        const struct queued_command *queued = &transaction->commands[i];
+        node->script_texts->note_run(node, queued);
+        if (strcmp(queued->command->full_name, "script|load") == 0) {
+            node->script_texts->keep(node, queued->args[2]);
+        }
     }
     if (has_run && transaction->commands_count > 0 && !transaction_all(connection, runs_at_owner)) {
         keep_answers(connection, reply);

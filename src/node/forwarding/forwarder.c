@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
+#include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
@@ -60,6 +61,8 @@ void forwarder_free(struct connection *connection) {
         return;
     }
     end_attempt(connection);
+    fanout_free(connection);
+    written_shards_free(&forwarder->written);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
@@ -80,7 +83,8 @@ void forwarder_sweep(struct connection *connection) {
     if (forwarder->blocked_at != NULL) {
         connection_shrink_input(connection);
     } else if (list_is_empty(&forwarder->inlets) && connection->requests == NULL &&
-               connection->transaction == NULL && forwarder->standing == NULL) {
+               connection->transaction == NULL && forwarder->standing == NULL &&
+               written_shards_is_empty(&forwarder->written)) {
         forwarder_free(connection);
     }
 }
@@ -131,6 +135,11 @@ static enum forwarding_outcome keep(struct connection *connection, struct reques
 
 enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
                                        struct request *request) {
+    if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
+        connection->forwarder != NULL && connection->forwarder->fanout != NULL) {
+        list_push_back(&worker->forwarding->departing, &connection->run_link);
+        return FORWARDING_TAKEN;
+    }
     if (!admission_lets_leave(worker, connection, request)) {
         request->is_for_node = false;
         return FORWARDING_RUNS_HERE; /* Admission refuses the request, or suspends it. */
@@ -324,6 +333,20 @@ void forwarder_unblock(struct connection *connection, bool is_error) {
     loop_wake(connection->home->loop);
 }
 
+/* ---- for fanouts ---- */
+
+void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
+    take_wait(inlet, timeout_ms, note);
+}
+
+void forwarder_end_wait(struct connection *connection) {
+    set_blocked(connection, NULL);
+}
+
+void forwarder_end_attempt(struct connection *connection) {
+    end_attempt(connection);
+}
+
 /* ---- flights ---- */
 
 /* Whether the client's replies so far have passed this node's gates. Only then may a later request
@@ -437,6 +460,10 @@ void forwarder_depart(struct connection *connection) {
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
     const struct destination destination = destination_of(worker, connection, request);
+    if (UNLIKELY(destination.kind == DESTINATION_FANOUT || connection->forwarder->fanout != NULL)) {
+        fanout_depart(connection, destination.fanout);
+        return;
+    }
     if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {
         forwarder_go_on(connection); /* A stop of this tick has changed the map. */
         return;

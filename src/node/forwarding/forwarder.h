@@ -21,7 +21,9 @@
 #define TARN_FORWARDING_FORWARDER_H
 
 #include "node/forwarding/forwarding.h"
+#include "node/forwarding/written_shards.h"
 
+struct fanout;
 struct inlet;
 struct standing;
 
@@ -45,6 +47,8 @@ struct forwarder {
     struct attempt attempt;
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
+    struct fanout *fanout;     /* of the next request, or NULL */
+    struct written_shards written;
 };
 
 /* Makes the forwarder of a client that has none. */
@@ -64,6 +68,12 @@ void forwarder_go_on(struct connection *connection);
 static inline bool connection_has_exec_answers(const struct connection *connection) {
     return connection->transaction != NULL && connection->transaction->answers != NULL;
 }
+
+/* For fanouts. The client counts as blocked from the first call to the second one. The third one
+ * follows the request's end. */
+void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note);
+void forwarder_end_wait(struct connection *connection);
+void forwarder_end_attempt(struct connection *connection);
 
 /* Whether the client's request has blocked at another node. */
 static inline bool forwarder_is_blocked(const struct connection *connection) {

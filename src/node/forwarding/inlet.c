@@ -221,6 +221,10 @@ static bool take_whole(struct inlet *inlet, const struct reply *reply) {
     }
     const enum flight_refusal refusal =
         text[0] == FLIGHT_REFUSAL_TYPE ? (enum flight_refusal)text[1] : FLIGHT_NOT_REFUSED;
+    if ((inlet->flight.writes & 1) != 0 && inlet->flight.preludes == 0 &&
+        refusal == FLIGHT_NOT_REFUSED) {
+        written_shards_note(inlet);
+    }
     const enum flight_reply kind = flight_take(&inlet->flight, refusal);
     if (LIKELY(kind == FLIGHT_ANSWERS)) {
         inlet->to->figures.requests++;

@@ -160,6 +160,7 @@ static struct tunnel *open_outlet(struct mux *mux) {
     connection->outlet = outlet;
     connection->is_diverted = true;
     login_as(connection, connection->user);
+    outlet_assume_write(connection);
     list_push_back(&worker->connections, &connection->link);
     worker->connections_count++;
     connection_watch(connection);

@@ -17,6 +17,7 @@
 
 #include "core/forwarding/mux.h"
 #include "node/forwarding/forwarding.h"
+#include "node/forwarding/tunnel_words.h"
 
 struct call_waiting;
 
@@ -32,7 +33,8 @@ struct outlet {
     uint64_t counted;    /* of the connection's commands, those in forwarding_figures.served */
 
     /* What travels with the connection. */
-    unsigned mode; /* enum tunnel_mode */
+    unsigned mode;           /* enum tunnel_mode */
+    int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
     char *missing_user; /* that the front has named, or NULL */
     bool resumes;       /* the next request has waited before: tunnel_words.h */
@@ -49,6 +51,13 @@ struct word {
 };
 
 extern const struct mux_functions outlet_functions;
+
+/* Whether the connection is a tunnel whose front only counts. */
+static inline bool outlet_only_counts(const struct connection *connection) {
+    return connection->outlet != NULL && (connection->outlet->mode & TUNNEL_COUNTS) != 0;
+}
+/* The client may have written before, outside of this tunnel. So WAIT needs the whole log. */
+void outlet_assume_write(struct connection *connection);
 
 /* Tells the connections of all outlets with input that they can read. */
 void outlets_tell(struct forwarding *forwarding);

@@ -132,12 +132,28 @@ static bool take_script(const struct word *word) {
     return true;
 }
 
+static bool take_expect(const struct word *word) {
+    return number_parse(word->args[0], &word->connection->outlet->expected_digest);
+}
+
+void outlet_assume_write(struct connection *connection) {
+    const struct oplog *log = node_state(connection->home->node)->log;
+    connection->last_change = log == NULL ? 0 : oplog_end_position(log);
+}
+
+static bool take_wrote(const struct word *word) {
+    outlet_assume_write(word->connection);
+    return true;
+}
+
 static const struct {
     const char *name;
     uint32_t args_count;
     bool (*take)(const struct word *word);
 } words[] = {
     {TUNNEL_CLIENT, CLIENT_WORDS, take_client},
+    {TUNNEL_EXPECT, 1, take_expect},
+    {TUNNEL_WROTE, 0, take_wrote},
     {TUNNEL_GO, 1, take_go},
     {TUNNEL_MULTI, 0, take_multi},
     {TUNNEL_UNWATCH, 0, take_unwatch},
@@ -232,6 +248,11 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
     }
     if (!forwarding_is_fit(worker)) {
         return false;
+    }
+    if (UNLIKELY((mode & TUNNEL_EXPECTS) != 0)) {
+        const struct cluster *own = worker->node->cluster;
+        return connection->outlet->expected_digest ==
+               destination_shard_digest(own->map, own->map->nodes[own->myself].shard);
     }
     /* Admission redirects a request with keys. A queued command is judged with its EXEC. */
     if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request_has_one_key(request) ||

@@ -12,6 +12,8 @@
  *   caching                      CLIENT CACHING holds for the next request
  *   resume    milliseconds note  the next request has waited before: the rest of its timeout, 0 for
  *                                none, and its call_waiting.note
+ *   expect    number             destination_shard_digest() for TUNNEL_EXPECTS
+ *   wrote                        the client has written in another way: WAIT needs the log's end
  *   script    text               a script that the owner has said it lacks
  *   stand     enum stand_word    the client's tracking options and MONITOR. The prefixes of BCAST
  *                                follow
@@ -38,6 +40,8 @@
 #define TUNNEL_UNWATCH "unwatch"
 #define TUNNEL_CACHING "caching"
 #define TUNNEL_RESUME "resume"
+#define TUNNEL_EXPECT "expect"
+#define TUNNEL_WROTE "wrote"
 #define TUNNEL_SCRIPT "script"
 #define TUNNEL_STAND "stand"
 #define TUNNEL_LISTEN "listen"
@@ -86,6 +90,10 @@ enum tunnel_mode {
     TUNNEL_NO_SCRIPT = 1 << 1,   /* the front lacks a script, too: EVALSHA answers NOSCRIPT */
     TUNNEL_ANY_PRIMARY = 1 << 2, /* requests are about this shard, whatever slots it has */
     TUNNEL_ANY_NODE = 1 << 3,    /* requests are about this node, whatever its role is */
+    TUNNEL_EXPECTS = 1 << 8,     /* the shard must have the epoch and slots of `expect` */
+    /* The front only counts. PUBLISH delivers nothing, PUBSUB NUMPAT lists the patterns, and
+     * monitors see nothing. */
+    TUNNEL_COUNTS = 1 << 9,
 };
 
 #endif

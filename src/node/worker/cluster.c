@@ -228,6 +228,22 @@ static void look_at_cursor(struct inquiry *inquiry, struct span text) {
     }
 }
 
+/* The same for SCAN of a client that sees one server. */
+static void look_at_scan(struct inquiry *inquiry, struct span text) {
+    struct cluster_cursor cursor;
+    if (!scan_cursor_parse_spread(text, &cursor)) {
+        return;
+    }
+    if (is_in_whole_database(inquiry)) {
+        look_at_anchor(inquiry, text);
+    } else if (inquiry->is_counting) {
+        inquiry->keys.missing += cursor.is_at_importer;
+    } else {
+        inquiry->has_spread_key = true;
+        look_at_slot(inquiry, text, cursor.slot);
+    }
+}
+
 /* Looks at the keys, channels or cursor in the arguments. */
 static void look_at_names(struct inquiry *inquiry, const struct command *command,
                           const struct span *args, uint32_t args_count) {
@@ -235,8 +251,16 @@ static void look_at_names(struct inquiry *inquiry, const struct command *command
         look_at_cursor(inquiry, args[1]);
         return;
     }
+    const bool sees_one_server =
+        inquiry->connection != NULL && connection_sees_one_server(inquiry->connection);
+    if (sees_one_server && (command->flags & COMMAND_BY_CURSOR) != 0) {
+        look_at_scan(inquiry, args[1]);
+        return;
+    }
     if ((command->keys[0].flags & KEY_NOT_KEY) != 0) {
-        look_at_channels(inquiry, &command->keys[0], args, args_count);
+        if (!sees_one_server) { /* One server has every shard channel. */
+            look_at_channels(inquiry, &command->keys[0], args, args_count);
+        }
         return;
     }
     uint32_t at_once[KEYS_AT_ONCE];
@@ -631,11 +655,26 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
 /* ---- commands of scripts ---- */
 
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
+#define SCRIPT_SPANS_SHARDS                                                                        \
+    "CROSSSLOT A script cannot use the keys of all shards. Run it in a whole database"
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */
 static const char *not_local_error(const struct connection *connection) {
     return connection_sees_one_server(connection) ? CLUSTER_CROSSES_SHARDS : SCRIPT_IS_NOT_LOCAL;
+}
+
+/* Whether a client that sees one server asks about all keys of a database, of which this shard has
+ * only a part. */
+static bool spans_shards(const struct inquiry *inquiry) {
+    const struct command *row = inquiry->command->command->command;
+    const struct cluster *cluster = inquiry->cluster;
+    const struct map *map = cluster->map;
+    return row->keys[0].flags == 0 && (row->categories & CATEGORY_KEYSPACE) != 0 &&
+           connection_sees_one_server(inquiry->connection) &&
+           (!is_in_whole_database(inquiry) || (row->rules & RULE_FLUSHES_ALL) != 0) &&
+           row->databases.first == 0 &&
+           map->shards[map->nodes[cluster->myself].shard].slots != map->slots_owned;
 }
 
 bool cluster_moves_script(const struct connection *connection, uint16_t slot,
@@ -662,6 +701,9 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
                                    int32_t *slot, struct buffer *text) {
     struct inquiry inquiry = inquiry_of(worker, connection, command);
     look_at_all(&inquiry);
+    if (UNLIKELY(spans_shards(&inquiry))) {
+        return SCRIPT_SPANS_SHARDS;
+    }
     if (inquiry.names == 0) {
         return NULL;
     }

@@ -36,6 +36,7 @@ call_of(struct worker *worker, struct connection *connection,
         .now_ms = worker->now_ms,
         .no_touch = (connection->flags & CONNECTION_NO_TOUCH) != 0,
         .is_in_script = (connection->flags & CONNECTION_IN_SCRIPT) != 0,
+        .sees_one_server = connection_sees_one_server(connection),
         .sees_all_databases = connection_sees_all_databases(connection),
         .keeps_expired = worker_keeps_expired(worker, command->command->command),
         .reader = tracking_reader(connection, command->command->command),
@@ -51,7 +52,8 @@ static void tell_monitors(struct worker *worker, const struct connection *connec
                           const struct queued_command *command) {
     if (atomic_load(&worker->node->counters.monitors) == 0) {
         worker_configure_notes(worker); /* The last monitor may have gone. */
-    } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
+    } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0 &&
+               !outlet_only_counts(connection)) {
         monitor_feed(worker, connection, command, redacted_of(worker, command));
     }
 }
@@ -587,6 +589,8 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     gate_begin_group(worker);
     if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0)) {
         note_queue_reply(worker, connection);
+    } else if (UNLIKELY(request->is_for_node) && (flags & COMMAND_PUBSUB) != 0) {
+        connection->flags |= CONNECTION_FOLLOWS; /* A shard channel needs no lease here. */
     } else {
         note_reply(worker, connection, request->command->command);
     }

@@ -91,7 +91,8 @@ struct walk {
     uint32_t end;      /* behind the last slot; slot == end: all has been walked */
     uint64_t count_wanted;
     uint64_t buckets_left;
-    struct entry **entries; /* met so far; they belong to the stores */
+    bool takes_whole_buckets; /* so that positions have few bits */
+    struct entry **entries;   /* met so far; they belong to the stores */
     size_t count;
     size_t capacity;
 };
@@ -141,8 +142,10 @@ static void walk_in_store(struct walk *walk, const struct call *call) {
     while (wants_more(walk) && walk->slot < end_of_store(store)) {
         const struct table *table = store_table(store, call->database, (uint16_t)walk->slot);
         /* Without a table, the database was flushed since. */
-        walk->position =
-            table == NULL ? 0 : table_scan_piece(table, walk->position, &elements, add_entry, walk);
+        walk->position = table == NULL ? 0
+                         : walk->takes_whole_buckets
+                             ? table_scan(table, walk->position, add_entry, walk)
+                             : table_scan_piece(table, walk->position, &elements, add_entry, walk);
         walk->buckets_left--;
         if (walk->position == 0) {
             enter_slot(walk, store, call->database, walk->slot + 1);
@@ -234,6 +237,8 @@ bool scan_cursor_parse(struct span text, uint64_t *cursor) {
     return true;
 }
 
+static void scan_as_one_server(struct call *call, const struct scan_options *options);
+
 static void scan(struct call *call) {
     struct scan_options options;
     uint64_t cursor;
@@ -242,6 +247,10 @@ static void scan(struct call *call) {
         return;
     }
     if (!parse_options(call, false, &options)) {
+        return;
+    }
+    if (call->sees_one_server) {
+        scan_as_one_server(call, &options);
         return;
     }
     struct walk walk = {
@@ -451,6 +460,54 @@ static void clusterscan(struct call *call) {
     reply_array(call->reply, 2);
     reply_next_cursor(call, &cursor, &options, &walk);
     reply_entries(call, &options, &walk);
+}
+
+/* ---- SCAN of a client that sees one server ---- */
+
+#define IMPORTER_BIT SCAN_SLOT_BITS
+#define FINGERPRINT_SHIFT (IMPORTER_BIT + 1)
+#define FINGERPRINT_BITS 14
+#define FINGERPRINT_MASK ((UINT32_C(1) << FINGERPRINT_BITS) - 1)
+#define PLACE_SHIFT (FINGERPRINT_SHIFT + FINGERPRINT_BITS)
+
+bool scan_cursor_parse_spread(struct span text, struct cluster_cursor *cursor) {
+    uint64_t number = 0;
+    const bool is_number = scan_cursor_parse(text, &number);
+    *cursor = (struct cluster_cursor){
+        .slot = number & (SLOTS - 1),
+        .is_at_importer = (number >> IMPORTER_BIT & 1) != 0,
+        .fingerprint = (uint32_t)(number >> FINGERPRINT_SHIFT) & FINGERPRINT_MASK,
+        .place = number >> PLACE_SHIFT,
+    };
+    return is_number;
+}
+
+/* Walks as CLUSTERSCAN does, with a cursor that is a number. A whole database is all here. */
+static void scan_as_one_server(struct call *call, const struct scan_options *options) {
+    struct cluster_cursor cursor;
+    scan_cursor_parse_spread(call->args[1], &cursor);
+    const bool is_spread = call->database < call->environment->keyspace->spread_databases;
+    const uint64_t own = fingerprint(call) >> 1 & FINGERPRINT_MASK;
+    struct walk walk = {
+        .slot = cursor.slot,
+        .position = cursor.fingerprint == own ? reverse_place(cursor.place) : 0,
+        .end = is_spread ? end_of_run(call, &cursor, options) : SLOTS,
+        .takes_whole_buckets = true,
+    };
+    walk_on(&walk, call, options->count);
+    uint64_t next = walk.slot % SLOTS;
+    if (walk.slot < walk.end) {
+        next |= (uint64_t)(is_spread && cursor.is_at_importer) << IMPORTER_BIT;
+        next |= walk.position == 0
+                    ? 0
+                    : own << FINGERPRINT_SHIFT | reverse_place(walk.position) << PLACE_SHIFT;
+    } else if (is_spread && goes_to_importer(call, &cursor)) {
+        next = cursor.slot | UINT64_C(1) << IMPORTER_BIT;
+    }
+    char text[NUMBER_TEXT_BYTES_MAX];
+    reply_array(call->reply, 2);
+    reply_bulk(call->reply, span_of(text, number_format_unsigned(text, next)));
+    reply_entries(call, options, &walk);
 }
 
 /* ---- rows ---- */

@@ -24,6 +24,14 @@
  * Keys of a slot that is on its way are at two nodes. They are scanned at the owner first and then
  * at the importer, to which the owner redirects (node/worker/cluster.c). A key that moves meanwhile
  * was at the owner all the time, or has reached the importer before its turn.
+ *
+ * For a client that sees one server, SCAN walks as CLUSTERSCAN does. Its cursor stays below 2^53
+ * for tables of up to 2^24 buckets:
+ *
+ *   bits 0-13   slot
+ *   bit  14     the scan is at the slot's importer
+ *   bits 15-28  tell nodes apart
+ *   bits 29-63  place, as above
  */
 #ifndef TARN_COMMANDS_KEYSPACE_SCAN_H
 #define TARN_COMMANDS_KEYSPACE_SCAN_H
@@ -55,6 +63,9 @@ struct cluster_cursor {
 
 /* A cursor of CLUSTERSCAN from a client. False: it is none. */
 bool cluster_cursor_parse(struct span text, struct cluster_cursor *cursor);
+
+/* The same for SCAN of a client that sees one server. */
+bool scan_cursor_parse_spread(struct span text, struct cluster_cursor *cursor);
 
 /* A request for SCAN or CLUSTERSCAN, whose arguments are not checked yet. */
 struct scan_request {

@@ -97,7 +97,7 @@ static void append_sections(struct buffer *info, const struct session *session) 
     struct server *server = session_server(session);
     const struct section *wanted[SECTIONS_COUNT];
     size_t count = 0;
-    unsigned parts = 0;
+    unsigned parts = connection_sees_one_server(session->connection) ? TALLY_VISIBLE : 0;
     for (size_t i = 0; i < SECTIONS_COUNT; i++) {
         if (is_there(&sections[i], server) &&
             is_wanted(&sections[i], session->args + 1, session->args_count - 1)) {

@@ -1,6 +1,7 @@
 #include "node/server/info/tally.h"
 
 #include "base/memory.h"
+#include "core/store/hidden_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
@@ -154,14 +155,19 @@ static void add_connection(struct tally *tally, const struct connection *connect
 }
 
 /* Adds a row for the database, if the worker's store has keys of it. Returns the number of keys
- * that it has sampled. */
-static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_t number) {
+ * that it has sampled. parts: enum tally_part. */
+static uint32_t add_database(struct tally *tally, struct worker *worker, uint32_t number,
+                             unsigned parts) {
     const struct store *store = worker_store(worker);
-    struct tally_database row = {.number = number, .keys = store_keys(store, number)};
+    const bool hides = (parts & TALLY_VISIBLE) != 0;
+    struct tally_database row = {.number = number,
+                                 .keys = hides ? store_visible_keys(store, number)
+                                               : store_keys(store, number)};
     if (row.keys == 0) {
         return 0;
     }
-    row.volatile_keys = store->databases[number]->volatile_keys;
+    row.volatile_keys = hides ? store_visible_volatile_keys(store, number)
+                              : store->databases[number]->volatile_keys;
     row.expiring_hashes = store->databases[number]->expiring_hashes;
     const uint32_t stores = worker->node->worker_count;
     const uint32_t samples = row.volatile_keys == 0 ? 0 : (KEYS_SAMPLED_FOR_TTL - 1) / stores + 1;
@@ -208,7 +214,7 @@ static void take_worker(struct tally *tally, struct worker *worker, unsigned par
     }
     const uint32_t databases = worker->node->keyspace->database_count;
     for (uint32_t i = 0; (parts & TALLY_DATABASES) != 0 && i < databases; i++) {
-        add_database(tally, worker, i);
+        add_database(tally, worker, i, parts);
     }
     for (uint32_t i = 0; (parts & TALLY_MEMORY) != 0 && i < databases; i++) {
         tally->sums.keys += store_keys(worker_store(worker), i);
@@ -279,7 +285,7 @@ static bool step_databases(struct tally *tally, struct worker *worker,
         }
         tally->sums.keys += store_keys(store, cursor->database);
         tally->sums.table_bytes += memory_figures_headers(store, cursor->database);
-        work += TABLES_PER_SAMPLE * add_database(tally, worker, cursor->database);
+        work += TABLES_PER_SAMPLE * add_database(tally, worker, cursor->database, 0);
         cursor->database++;
         cursor->slot = 0;
     }

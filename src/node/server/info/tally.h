@@ -35,6 +35,7 @@ enum tally_part {
     TALLY_TRACKING = 1 << 6,
     TALLY_SCRIPTS = 1 << 7, /* evicted_scripts */
     TALLY_FORWARDING = 1 << 8,
+    TALLY_VISIBLE = 1 << 9, /* databases leave out the keys that a move is bringing or has left */
 };
 
 /* Only uint64_t, so that tally_merge() can add them as an array. */

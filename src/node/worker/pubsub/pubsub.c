@@ -446,6 +446,21 @@ void pubsub_deliver_event(struct worker *worker, struct span channel, struct spa
             (struct message){.channel = channel, .text = text, .deaf_faces = deaf_faces});
 }
 
+size_t pubsub_receivers(const struct worker *worker, enum pubsub_kind kind, struct span channel) {
+    const struct pubsub *pubsub = worker->pubsub;
+    const struct topic *topic = topic_find(pubsub, kind, channel);
+    size_t receivers = topic == NULL ? 0 : topic->clients_count;
+    if (kind == PUBSUB_CHANNEL) {
+        LIST_FOR_EACH(link, &pubsub->lists[PUBSUB_PATTERN]) {
+            const struct topic *pattern = LIST_ENTRY(link, struct topic, link);
+            if (glob_match(span_of(pattern->name, pattern->length), channel)) {
+                receivers += pattern->clients_count;
+            }
+        }
+    }
+    return receivers;
+}
+
 /* A message is worth no room that writes are refused for. */
 static bool log_has_room(const struct node *node) {
     return !node_log_is_at_max(node) && oplog_error(node_state(node)->log) == 0;
@@ -537,12 +552,18 @@ static void push_left(struct connection *connection, const struct topic *topic) 
     connection_pushed(connection);
 }
 
+/* Ends the topic's subscriptions, but for those of clients that see one server. The last one to
+ * leave frees the topic. */
 static void leave_all(struct pubsub *pubsub, struct topic *topic) {
+    struct list *link = topic->subscriptions.next;
     for (uint32_t left = topic->subscriptions_count; left > 0; left--) {
         struct connection *connection =
-            LIST_ENTRY(topic->subscriptions.next, struct subscription, topic_link)->connection;
-        push_left(connection, topic);
-        leave(pubsub, topic, connection, subscription_cell(pubsub, topic, connection));
+            LIST_ENTRY(link, struct subscription, topic_link)->connection;
+        link = link->next;
+        if (!connection_sees_one_server(connection)) {
+            push_left(connection, topic);
+            leave(pubsub, topic, connection, subscription_cell(pubsub, topic, connection));
+        }
     }
 }
 

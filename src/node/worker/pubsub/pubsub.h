@@ -75,6 +75,8 @@ void pubsub_deliver_sentinel(struct worker *worker, bool is_tls, struct span cha
  * instead. */
 void pubsub_deliver_event(struct worker *worker, struct span channel, struct span text,
                           bool is_logged);
+/* Returns what pubsub_deliver() would, and delivers nothing. */
+size_t pubsub_receivers(const struct worker *worker, enum pubsub_kind kind, struct span channel);
 /* Has the log tell the replicas that follow it, if there are any: behind what this worker has
  * changed. Not on a node whose log is its primary's. Run on `worker`. */
 void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct span channel,

@@ -1,6 +1,7 @@
 #include "node/worker/pubsub/pubsub.h"
 
 #include "base/glob.h"
+#include "node/forwarding/outlet.h"
 
 /* ---- subscribing ---- */
 
@@ -106,6 +107,13 @@ static void sunsubscribe_command(struct session *session) {
 
 static void publish(struct session *session, enum pubsub_kind kind) {
     struct gather *gather = session->gather;
+    if (UNLIKELY(outlet_only_counts(session->connection))) {
+        gather->count += pubsub_receivers(session->worker, kind, session->args[1]);
+        if (gather_is_last(gather)) {
+            reply_integer(session->reply, (int64_t)gather->count);
+        }
+        return;
+    }
     gather->count += pubsub_deliver(session->worker, kind, session->args[1], session->args[2]);
     if (gather_is_last(gather)) {
         const struct node *node = session_node(session);
@@ -183,7 +191,12 @@ static void shardnumsub_command(struct session *session) {
     count_subscribers(session, PUBSUB_SHARD_CHANNEL);
 }
 
+/* A front that counts the patterns of all nodes needs their names. */
 static void numpat_command(struct session *session) {
+    if (outlet_only_counts(session->connection)) {
+        list_topics(session, PUBSUB_PATTERN);
+        return;
+    }
     reply_integer(session->reply, (int64_t)pubsub_topics(session_node(session), PUBSUB_PATTERN));
 }
 

@@ -1,0 +1,139 @@
+#include "node/forwarding/command_reach.h"
+
+#include "base/glob.h"
+#include "node/forwarding/fanout_kinds.h"
+
+#define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
+
+/* Patterns for the options about data and clients, with their aliases. Ports, addresses, files,
+ * logging and the node's part in its cluster are each node's own. */
+static const char *const shared_options[] = {
+    /* Memory, expiry and encodings. */
+    "maxmemory*", "lfu-*", "active-expire-effort", "*-max-listpack-*", "*-max-ziplist-*",
+    "set-max-intset-entries", "list-compress-depth", "hll-sparse-max-bytes", "stream-*",
+    "lazyfree-*",
+    /* Clients. */
+    "maxclients", "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-*-buffer-limit",
+    "tracking-table-max-keys", "notify-keyspace-events", "busy-reply-threshold", "lua-time-limit",
+    "cluster-forward-timeout",
+    /* Logins. Without cluster-secret, the nodes need the new password for each other, too. */
+    "requirepass", "masterauth", "masteruser", "primaryauth", "primaryuser", "acl-pubsub-default",
+    "acllog-max-len",
+    /* Durability. */
+    "appendonly", "appendfsync", "save", "stop-writes-on-bgsave-error", "auto-aof-rewrite-*",
+    "rdbcompression", "undo-window*", "write-quorum*", "min-replicas-*", "min-slaves-*",
+    /* Slow commands are noted where they run. */
+    "slowlog-*", "slow-wait-threshold", "commandlog-*", "latency-*"};
+
+bool command_reach_shares_option(struct span name) {
+    for (size_t i = 0; i < COUNT_OF(shared_options); i++) {
+        if (glob_match_nocase(span_of_string(shared_options[i]), name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether CONFIG SET names an option that all nodes share. */
+static bool sets_shared_option(const struct queued_command *command) {
+    for (uint32_t i = 2; i + 1 < command->args_count; i += 2) {
+        if (command_reach_shares_option(command->args[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether INFO is going to have the section "keyspace". */
+static bool shows_keyspace(const struct queued_command *command) {
+    for (uint32_t i = 1; i < command->args_count; i++) {
+        const struct span name = command->args[i];
+        if (span_is(name, "keyspace") || span_is(name, "default") || span_is(name, "all") ||
+            span_is(name, "everything")) {
+            return true;
+        }
+    }
+    return command->args_count == 1;
+}
+
+#define TO_NODES(kind) .reach = REACH_NODES, .fanout = &(kind)
+#define TO_PRIMARIES(kind) .reach = REACH_PRIMARIES, .fanout = &(kind)
+#define ANYWHERE .is_queued_anywhere = true
+
+static const struct command_reach rows[] = {
+    {.name = "acl|deluser", TO_NODES(fanout_acl_deluser)},
+    {.name = "acl|load", TO_NODES(fanout_to_nodes)},
+    {.name = "acl|save", TO_NODES(fanout_to_nodes)},
+    {.name = "acl|setuser", TO_NODES(fanout_to_nodes)},
+    {.name = "bgrewriteaof", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "bgsave", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "config|rewrite", TO_NODES(fanout_to_nodes)},
+    {.name = "config|set", .applies = sets_shared_option, TO_NODES(fanout_config_set)},
+    {.name = "dbsize", .reach = REACH_DATABASE, .fanout = &fanout_dbsize},
+    {.name = "debug", .subcommand = "digest", .reach = REACH_ALL_DATA},
+    {.name = "debug", .subcommand = "digest-value", .reach = REACH_KEYS},
+    {.name = "debug", .subcommand = "flip-bit", .reach = REACH_KEYS},
+    {.name = "debug", .subcommand = "htstats", .reach = REACH_ALL_DATA},
+    {.name = "debug", .subcommand = "htstats-key", .reach = REACH_KEYS},
+    {.name = "debug", .subcommand = "loadaof", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "debug", .subcommand = "object", .reach = REACH_KEYS},
+    {.name = "debug", .subcommand = "populate", .reach = REACH_DATABASE},
+    {.name = "debug", .subcommand = "probe", .reach = REACH_KEYS},
+    {.name = "debug", .subcommand = "reload", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "debug", .subcommand = "set-active-expire", TO_NODES(fanout_to_nodes), ANYWHERE},
+    {.name = "function|delete", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "function|dump", .reach = REACH_ANCHOR},
+    {.name = "function|flush", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "function|kill", TO_NODES(fanout_kill), ANYWHERE},
+    {.name = "function|list", .reach = REACH_ANCHOR},
+    {.name = "function|load", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "function|restore", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "function|stats", .reach = REACH_ANCHOR},
+    {.name = "info",
+     .applies = shows_keyspace,
+     .reach = REACH_KEYSPACE,
+     .fanout = &fanout_info,
+     ANYWHERE},
+    {.name = "keys", .reach = REACH_DATABASE, .fanout = &fanout_keys},
+    {.name = "lastsave", TO_PRIMARIES(fanout_lastsave), ANYWHERE},
+    {.name = "publish", TO_NODES(fanout_publish), ANYWHERE},
+    {.name = "pubsub|channels", TO_NODES(fanout_channels), ANYWHERE},
+    {.name = "pubsub|numpat", TO_NODES(fanout_numpat), ANYWHERE},
+    {.name = "pubsub|numsub", TO_NODES(fanout_numsub), ANYWHERE},
+    {.name = "pubsub|shardchannels", TO_NODES(fanout_channels), ANYWHERE},
+    {.name = "pubsub|shardnumsub", TO_NODES(fanout_numsub), ANYWHERE},
+    {.name = "randomkey", .reach = REACH_DATABASE, .fanout = &fanout_randomkey},
+    {.name = "save", TO_PRIMARIES(fanout_to_primaries)},
+    {.name = "script|flush", TO_NODES(fanout_to_nodes)},
+    {.name = "script|kill", TO_NODES(fanout_kill), ANYWHERE},
+    {.name = "script|load", TO_NODES(fanout_script_load), ANYWHERE},
+    {.name = "spublish", TO_NODES(fanout_publish), ANYWHERE},
+    {.name = "undo|apply", .reach = REACH_ALL_DATA},
+    {.name = "undo|cancel", .reach = REACH_ALL_DATA},
+    {.name = "undo|diff", .reach = REACH_ALL_DATA},
+    {.name = "undo|export", .reach = REACH_ALL_DATA},
+    {.name = "undo|find", .reach = REACH_ALL_DATA},
+    {.name = "undo|history", .reach = REACH_ALL_DATA},
+    {.name = "undo|read", .reach = REACH_ALL_DATA},
+    {.name = "undo|status", .reach = REACH_ALL_DATA},
+    {.name = "undo|write", .reach = REACH_ALL_DATA},
+    {.name = "wait", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
+    {.name = "waitaof", .reach = REACH_WRITTEN, .fanout = &fanout_wait, ANYWHERE},
+};
+
+const struct command_reach *command_reach_of(const struct queued_command *command) {
+    static const struct command_reach own = {.reach = REACH_OWN};
+    const struct command *row = command->command->command;
+    const char *name = command->command->full_name;
+    if (row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0) {
+        return &own;
+    }
+    for (const struct command_reach *at = rows; at < rows + COUNT_OF(rows); at++) {
+        if (at->name[0] == name[0] && strcmp(at->name, name) == 0 &&
+            (at->subcommand == NULL || span_is(command->args[1], at->subcommand)) &&
+            (at->applies == NULL || at->applies(command))) {
+            return at;
+        }
+    }
+    return &own;
+}

@@ -1,0 +1,42 @@
+/* Command reach: which nodes a command without keys needs at the standalone port. A table lists
+ * the commands that need more than the front. destination.c applies the reach to the map.
+ *
+ * Thread: any. Nothing is changed.
+ */
+#ifndef TARN_FORWARDING_COMMAND_REACH_H
+#define TARN_FORWARDING_COMMAND_REACH_H
+
+#include "core/execute/queued_command.h"
+
+struct fanout_kind;
+
+enum reach {
+    REACH_OWN,       /* the front, or the shard that the command's row names */
+    REACH_DATABASE,  /* each shard that has keys of the selected database */
+    REACH_ALL_DATA,  /* each shard with slots */
+    REACH_PRIMARIES, /* each primary, also one without slots */
+    REACH_NODES,     /* each node */
+    REACH_KEYSPACE,  /* the front, and each other node that is the primary of slots */
+    REACH_ANCHOR,    /* the primary that runs REACH_PRIMARIES first */
+    REACH_KEYS,      /* the shard of the keys behind the subcommand of DEBUG */
+    REACH_WRITTEN,   /* each shard that the client has written */
+};
+
+struct command_reach {
+    const char *name;       /* as command_entry.full_name */
+    const char *subcommand; /* of DEBUG, whose subcommands have no rows; else NULL */
+    /* What asks the nodes if there are several. NULL: the command is refused then. */
+    const struct fanout_kind *fanout;
+    /* Whether the row holds for these arguments. NULL: always. */
+    bool (*applies)(const struct queued_command *command);
+    enum reach reach;
+    bool is_queued_anywhere; /* inside MULTI, the one node that runs EXEC is enough */
+};
+
+/* The command's row of the table. A command without one gets a row with REACH_OWN. */
+const struct command_reach *command_reach_of(const struct queued_command *command);
+
+/* Whether CONFIG SET sets the option with this name on all nodes. */
+bool command_reach_shares_option(struct span name);
+
+#endif

@@ -1,0 +1,35 @@
+/* Fanout kinds: the commands that need several nodes. docs/one-server.md tells what each promises,
+ * and command_reach.c chooses the kind for a request.
+ */
+#ifndef TARN_FORWARDING_FANOUT_KINDS_H
+#define TARN_FORWARDING_FANOUT_KINDS_H
+
+#include "node/forwarding/fanout.h"
+
+/* fanout_keys.c: reads of all keys of a spread database. */
+extern const struct fanout_kind fanout_dbsize;
+extern const struct fanout_kind fanout_keys;
+extern const struct fanout_kind fanout_randomkey;
+
+/* fanout_info.c: INFO with the section "keyspace". */
+extern const struct fanout_kind fanout_info;
+
+/* fanout_pubsub.c */
+extern const struct fanout_kind fanout_publish;  /* and SPUBLISH */
+extern const struct fanout_kind fanout_channels; /* and SHARDCHANNELS */
+extern const struct fanout_kind fanout_numsub;   /* and SHARDNUMSUB */
+extern const struct fanout_kind fanout_numpat;
+
+/* fanout_changes.c: commands that every node, or every primary, is to run. */
+extern const struct fanout_kind fanout_to_nodes;
+extern const struct fanout_kind fanout_to_primaries;
+extern const struct fanout_kind fanout_config_set;
+extern const struct fanout_kind fanout_acl_deluser;
+extern const struct fanout_kind fanout_script_load;
+extern const struct fanout_kind fanout_kill; /* of SCRIPT and of FUNCTION */
+extern const struct fanout_kind fanout_lastsave;
+
+/* fanout_wait.c: WAIT and WAITAOF. */
+extern const struct fanout_kind fanout_wait;
+
+#endif

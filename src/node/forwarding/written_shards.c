@@ -1,0 +1,95 @@
+#include "node/forwarding/written_shards.h"
+
+#include "base/memory.h"
+#include "node/forwarding/forwarder.h"
+#include "node/forwarding/inlet.h"
+#include "node/worker/cluster.h"
+
+/* The entry of the shard with this id, or NULL. */
+static struct written_shard *find(const struct written_shards *written,
+                                  const unsigned char id[MAP_ID_BYTES]) {
+    for (uint16_t i = 0; i < written->count; i++) {
+        if (memcmp(written->items[i].id, id, MAP_ID_BYTES) == 0) {
+            return &written->items[i];
+        }
+    }
+    return NULL;
+}
+
+/* Notes a write that this node of the map has run. The node may have been replaced since. */
+static void note(struct written_shards *written, const struct map *map, uint16_t node) {
+    written_shards_follow(written, map);
+    if (node == MAP_NOBODY || !map_is_primary(map, node)) {
+        written->may_be_lost = true;
+    }
+    if (node == MAP_NOBODY) {
+        return;
+    }
+    const struct map_shard *shard = &map->shards[map->nodes[node].shard];
+    struct written_shard *entry = find(written, shard->id);
+    if (entry == NULL) {
+        written->items = memory_realloc(written->items, (written->count + 1U) * sizeof(*entry));
+        entry = &written->items[written->count++];
+        memcpy(entry->id, shard->id, MAP_ID_BYTES);
+    }
+    entry->is_confirmed = shard->quorum > 1;
+    entry->epoch = shard->epoch;
+}
+
+void written_shards_note(struct inlet *inlet) {
+    const struct map *map = inlet->to->forwarding->map;
+    if (UNLIKELY(inlet->written_index != map->index) && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
+        inlet->written_index = map->index;
+        note(&inlet->connection->forwarder->written, map, map_find(map, inlet->to->node));
+    }
+}
+
+void written_shards_note_front(struct connection *connection) {
+    struct written_shards *written = &connection->forwarder->written;
+    const struct cluster *cluster = connection->home->node->cluster;
+    if (connection->last_change != written->last_change && connection->last_change != 0) {
+        written->last_change = connection->last_change;
+        note(written, cluster->map, cluster->myself);
+    }
+}
+
+void written_shards_note_demotion(struct connection *connection) {
+    if (connection->last_change == 0 && (connection->flags & CONNECTION_WROTE) == 0) {
+        return;
+    }
+    forwarder_make(connection);
+    struct written_shards *written = &connection->forwarder->written;
+    const bool is_new = connection->last_change != written->last_change ||
+                        (connection->flags & CONNECTION_WROTE) != 0;
+    written->may_be_lost |= is_new && connection->home->node->cluster->quorum <= 1;
+    written->last_change = 0;
+    connection->last_change = 0;
+}
+
+void written_shards_follow(struct written_shards *written, const struct map *map) {
+    uint16_t kept = 0;
+    for (uint16_t i = 0; i < written->count; i++) {
+        struct written_shard entry = written->items[i];
+        const uint16_t shard = map_find_shard(map, entry.id);
+        if (shard != MAP_NOBODY) {
+            written->may_be_lost |= !entry.is_confirmed && entry.epoch != map->shards[shard].epoch;
+            entry.epoch = map->shards[shard].epoch;
+            written->items[kept++] = entry;
+        }
+    }
+    written->count = kept;
+}
+
+void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES]) {
+    struct written_shard *entry = find(&connection->forwarder->written, id);
+    if (entry != NULL) {
+        entry->is_confirmed = true;
+    }
+    LIST_FOR_EACH(link, &connection->forwarder->inlets) {
+        LIST_ENTRY(link, struct inlet, link)->written_index = 0;
+    }
+}
+
+void written_shards_free(struct written_shards *written) {
+    memory_free(written->items);
+}

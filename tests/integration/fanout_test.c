@@ -1,0 +1,384 @@
+/* Commands for all shards or all nodes at the standalone port. The cluster has three shards, with
+ * the keys "b", "c" and "a". Node 3 is a replica of the first shard, node 4 one of the second, and
+ * the third shard has none. All checks share the cluster, so their order matters. */
+#include "tests/integration/faces.h"
+
+#define NODES 5
+#define SHARDS 3
+#define KEYS 300
+#define ONE_SHA "e0e1f9fabfc9d4800c877a703b823ac0578ff8db" /* of "return 1" */
+
+/* Asserts that the reply has the part. */
+static void expect_part(struct reply_text got, const char *part) {
+    ck_assert_msg(strstr(got.bytes, part) != NULL, "got '%s', without '%s'", got.bytes, part);
+}
+
+/* Asks a node at its own port, with the id of another node behind the words. */
+static struct reply_text ask_about(const struct server *node, const char *words,
+                                   const struct server *other) {
+    char command[160];
+    snprintf(command, sizeof(command), "%s %.40s", words, node_id(other).bytes);
+    return node_ask(node, command);
+}
+
+/* Expects each node to answer with the part at its own port. */
+static void expect_everywhere(const struct server *nodes, const char *part, const char *command) {
+    for (size_t i = 0; i < NODES; i++) {
+        expect_part(node_ask(&nodes[i], command), part);
+    }
+}
+
+/* Sends a command with blanks in an argument, and asserts the type of its reply. */
+static void expect_type(redisContext *client, int type, const char *format, const char *argument) {
+    redisReply *reply = redisCommand(client, format, argument);
+    ck_assert_ptr_nonnull(reply);
+    ck_assert_msg(reply->type == type, "%s: got type %d, '%s'", format, reply->type,
+                  reply->str == NULL ? "" : reply->str);
+    freeReplyObject(reply);
+}
+
+/* ---- keys ---- */
+
+/* Sets KEYS keys whose names are the prefix and a number. */
+static void fill(redisContext *client, const char *prefix) {
+    for (int i = 0; i < KEYS; i++) {
+        redisAppendCommand(client, "SET %s:%d v", prefix, i);
+    }
+    for (int i = 0; i < KEYS; i++) {
+        void *reply = NULL;
+        ck_assert_int_eq(redisGetReply(client, &reply), REDIS_OK);
+        ck_assert_int_eq(((redisReply *)reply)->type, REDIS_REPLY_STATUS);
+        freeReplyObject(reply);
+    }
+}
+
+/* A run of SCAN over keys of fill(). */
+struct scan {
+    const char *prefix;
+    char cursor[24];
+    int seen[KEYS];
+};
+
+/* Counts the keys of an array. */
+static void note_keys(struct scan *scan, const redisReply *keys) {
+    ck_assert_int_eq(keys->type, REDIS_REPLY_ARRAY);
+    for (size_t i = 0; i < keys->elements; i++) {
+        scan->seen[strtol(strchr(keys->element[i]->str, ':') + 1, NULL, 10)]++;
+    }
+}
+
+/* Sends one SCAN. Returns whether the run goes on. */
+static bool scan_on(redisContext *client, struct scan *scan) {
+    redisReply *reply =
+        redisCommand(client, "SCAN %s MATCH %s:* COUNT 40 TYPE string", scan->cursor, scan->prefix);
+    ck_assert_ptr_nonnull(reply);
+    ck_assert_msg(reply->type == REDIS_REPLY_ARRAY, "SCAN: %s", reply->str);
+    snprintf(scan->cursor, sizeof(scan->cursor), "%s", reply->element[0]->str);
+    ck_assert_uint_lt(strtoull(scan->cursor, NULL, 10), UINT64_C(1) << 53);
+    note_keys(scan, reply->element[1]);
+    freeReplyObject(reply);
+    return strcmp(scan->cursor, "0") != 0;
+}
+
+/* Runs the scan to its end, and expects each key at least once, and at most so often. */
+static void finish_scan(redisContext *client, struct scan *scan, int most) {
+    while (scan_on(client, scan)) {
+    }
+    for (int i = 0; i < KEYS; i++) {
+        ck_assert_msg(scan->seen[i] >= 1 && scan->seen[i] <= most, "%s:%d came %d times",
+                      scan->prefix, i, scan->seen[i]);
+    }
+}
+
+/* DBSIZE, INFO, KEYS and SCAN each show every key "k:N" exactly once. */
+static void expect_all_keys(redisContext *client) {
+    EXPECT(client, ":300", "DBSIZE");
+    EXPECT_PART(client, "# Keyspace\r\ndb0:keys=300,expires=1,", "INFO keyspace");
+    struct scan listed = {.prefix = "k"};
+    redisReply *reply = redisCommand(client, "KEYS k:*");
+    note_keys(&listed, reply);
+    freeReplyObject(reply);
+    for (int i = 0; i < KEYS; i++) {
+        ck_assert_int_eq(listed.seen[i], 1);
+    }
+    finish_scan(client, &(struct scan){.prefix = "k", .cursor = "0"}, 1);
+}
+
+/* A primary and a replica as fronts see the keys of all shards. */
+static void check_keys(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[0]);
+    const struct reply_text nothing = client_ask(client, "GET b");
+    EXPECT(client, nothing.bytes, "RANDOMKEY");
+    EXPECT(client, "+OK", "SET c 1");
+    EXPECT(client, "c", "RANDOMKEY");
+    EXPECT(client, "+OK", "SET a 1");
+    expect_soon(client, "a", "RANDOMKEY");
+    expect_soon(client, "c", "RANDOMKEY");
+    EXPECT(client, ":1", "DEL a");
+    EXPECT(client, ":1", "DEL c");
+    fill(client, "k");
+    EXPECT(client, ":1", "EXPIRE k:7 9999");
+    expect_all_keys(client);
+    redisFree(client);
+
+    client = standalone_connect(&nodes[3]);
+    expect_all_keys(client);
+    EXPECT_PART(client, "encoding:", "DEBUG OBJECT k:7");
+    EXPECT_PART(client, "-CROSSSLOT", "FLUSHDB");
+    expect_type(client, REDIS_REPLY_ERROR, "EVAL %s 0", "return redis.call('dbsize')");
+    EXPECT(client, "+OK", "SELECT 3");
+    EXPECT(client, "+OK", "SET b 1");
+    EXPECT(client, "[0 [b]]", "SCAN 0");
+    EXPECT(client, ":1", "DBSIZE");
+    EXPECT_PART(client, "proto", "HELLO 3");
+    EXPECT_PART(client, "db3:keys=1,expires=0,", "INFO server keyspace");
+    EXPECT_PART(client, "redis_mode:standalone", "INFO server keyspace");
+    EXPECT(client, ":1", "DEL b");
+    redisFree(client);
+}
+
+/* Keys count once while both shards of a move have them, and a scan goes on behind the move. */
+static void check_move(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[4]);
+    redisContext *listener = standalone_connect(&nodes[0]);
+    struct scan scan = {.prefix = "k", .cursor = "0"};
+    EXPECT(listener, "[ssubscribe b :1]", "SSUBSCRIBE b");
+    ck_assert(scan_on(client, &scan));
+    expect_part(node_ask(&nodes[0], "DEBUG PAUSE-MOVES catching-up"), "+OK");
+    expect_part(ask_about(&nodes[0], "CLUSTER MIGRATESLOTS SLOTSRANGE 1000 4000 NODE", &nodes[1]),
+                "+OK");
+    server_expect_log(&nodes[0], "has stopped migration");
+    expect_all_keys(client);
+    expect_part(node_ask(&nodes[0], "DEBUG PAUSE-MOVES off"), "+OK");
+    while (strstr(node_ask(&nodes[0], "GET b").bytes, "-MOVED") == NULL) {
+        EXPECT(client, ":300", "DBSIZE");
+    }
+    finish_scan(client, &scan, 2);
+    expect_all_keys(client);
+    EXPECT(client, ":1", "SPUBLISH b moved");
+    EXPECT_NEXT(listener, "[smessage b moved]");
+    redisFree(listener);
+    redisFree(client);
+}
+
+/* ---- publish and subscribe ---- */
+
+/* Counts and names cover all nodes, and each subscriber gets each message once. */
+static void check_pubsub(const struct server *nodes) {
+    redisContext *listeners[NODES];
+    redisContext *client = standalone_connect(&nodes[3]);
+    for (size_t i = 0; i < NODES; i++) {
+        listeners[i] = standalone_connect(&nodes[i]);
+        EXPECT(listeners[i], "[subscribe news :1]", "SUBSCRIBE news");
+        EXPECT(listeners[i], "[psubscribe x* :2]", "PSUBSCRIBE x*");
+        EXPECT(listeners[i], "[ssubscribe a :1]", "SSUBSCRIBE a");
+    }
+    expect_soon(client, "[news :5 other :0]", "PUBSUB NUMSUB news other");
+    expect_soon(client, "[a :5]", "PUBSUB SHARDNUMSUB a");
+    EXPECT(client, "[news]", "PUBSUB CHANNELS");
+    EXPECT(client, "[a]", "PUBSUB SHARDCHANNELS");
+    EXPECT(client, ":1", "PUBSUB NUMPAT");
+    EXPECT(client, ":5", "PUBLISH news 1");
+    EXPECT(client, ":5", "SPUBLISH a 2");
+    EXPECT(client, ":5", "PUBLISH xy 3");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "EXISTS c");
+    EXPECT(client, "+QUEUED", "SPUBLISH a 4");
+    for (size_t i = 0; i < NODES; i++) {
+        EXPECT_NEXT(listeners[i], "[message news 1]");
+        EXPECT_NEXT(listeners[i], "[smessage a 2]");
+        EXPECT_NEXT(listeners[i], "[pmessage x* xy 3]");
+    }
+    EXPECT_PART(client, "[:0 :", "EXEC");
+    for (size_t i = 0; i < NODES; i++) {
+        EXPECT_NEXT(listeners[i], "[smessage a 4]");
+        redisFree(listeners[i]);
+    }
+    expect_soon(client, "[]", "PUBSUB SHARDCHANNELS");
+    redisFree(client);
+}
+
+/* ---- changes for all nodes ---- */
+
+/* Options about data reach all nodes, and the others stay with the front. */
+static void check_options(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[4]);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory-samples 7 hz 20");
+    expect_everywhere(nodes, "[maxmemory-samples 7]", "CONFIG GET maxmemory-samples");
+    expect_part(node_ask(&nodes[4], "CONFIG GET hz"), "[hz 20]");
+    expect_part(node_ask(&nodes[0], "CONFIG GET hz"), "[hz 10]");
+    EXPECT(client, node_ask(&nodes[4], "CONFIG SET maxmemory-samples 8 hz x").bytes,
+           "CONFIG SET maxmemory-samples 8 hz x");
+    expect_everywhere(nodes, "[maxmemory-samples 7]", "CONFIG GET maxmemory-samples");
+    redisFree(client);
+}
+
+/* A user exists on all nodes, and is checked for commands over all shards. */
+static void check_users(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[3]);
+    redisContext *limited = standalone_connect(&nodes[1]);
+    EXPECT(client, "+OK", "ACL SETUSER ann on >pw ~* +dbsize +acl");
+    expect_everywhere(nodes, "ann", "ACL USERS");
+    EXPECT(limited, "+OK", "AUTH ann pw");
+    EXPECT(limited, ":300", "DBSIZE");
+    EXPECT_PART(limited, "-NOPERM", "KEYS *");
+    EXPECT_PART(limited, "-NOPERM", "PUBLISH news 1");
+    expect_part(node_ask(&nodes[2], "ACL SETUSER ann -dbsize"), "+OK");
+    EXPECT_PART(limited, "-NOPERM", "DBSIZE");
+    client_send(limited, "ACL DELUSER ann");
+    expect_closed(limited);
+    expect_everywhere(nodes, "[default]", "ACL USERS");
+    EXPECT_PART(client, "cannot be removed", "ACL DELUSER default");
+    redisFree(limited);
+    redisFree(client);
+}
+
+/* Scripts reach all nodes, and functions all primaries. */
+static void check_scripts(const struct server *nodes) {
+    static const char library[] = "#!lua name=lib\nredis.register_function('f', function() "
+                                  "return 7 end)";
+    redisContext *client = standalone_connect(&nodes[3]);
+    expect_type(client, REDIS_REPLY_STRING, "SCRIPT LOAD %s", "return 1");
+    for (size_t i = 0; i < NODES; i++) {
+        node_expect_soon(&nodes[i], "[:1]", "SCRIPT EXISTS " ONE_SHA);
+    }
+    EXPECT(client, "+OK", "SCRIPT FLUSH");
+    expect_everywhere(nodes, "[:0]", "SCRIPT EXISTS " ONE_SHA);
+    EXPECT_PART(client, "-NOTBUSY", "SCRIPT KILL");
+
+    expect_type(client, REDIS_REPLY_STRING, "FUNCTION LOAD %s", library);
+    EXPECT_PART(client, "library_name lib", "FUNCTION LIST");
+    EXPECT(client, ":7", "FCALL f 1 a");
+    EXPECT(client, ":7", "FCALL f 1 b");
+    EXPECT(client, ":7", "FCALL f 1 c");
+    expect_part(node_ask(&nodes[2], "FUNCTION DELETE lib"), "+OK");
+    EXPECT(client, "+OK", "FUNCTION DELETE lib");
+    EXPECT_PART(client, "not found", "FCALL f 1 b");
+    EXPECT(client, "-ERR Library not found", "FUNCTION DELETE lib");
+
+    redisContext *runner = standalone_connect(&nodes[3]);
+    EXPECT(client, "+OK", "CONFIG SET busy-reply-threshold 10");
+    client_send(runner, "EVAL while(1)do\tend 1 a");
+    expect_soon(client, "+OK", "SCRIPT KILL");
+    expect_part(client_read(runner), "killed");
+    redisFree(runner);
+    redisFree(client);
+}
+
+/* ---- WAIT ---- */
+
+/* WAIT answers for the shard with the fewest replicas among those that the client has written. */
+static void check_wait(const struct server *nodes, size_t front) {
+    redisContext *client = standalone_connect(&nodes[front]);
+    redisContext *other = standalone_connect(&nodes[front]);
+    char unblock[64];
+    snprintf(unblock, sizeof(unblock), "CLIENT UNBLOCK %.20s",
+             client_ask(client, "CLIENT ID").bytes + 1);
+    EXPECT(client, "-ERR timeout is negative", "WAIT 1 -1");
+    EXPECT(client, ":1", "INCR b");
+    EXPECT(client, ":1", "WAIT 1 0");
+    EXPECT(client, ":1", "INCR c");
+    EXPECT(client, ":1", "WAIT 1 0");
+    EXPECT(client, ":1", "WAIT 2 20");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "DEL c");
+    EXPECT(client, "+QUEUED", "WAIT 2 0");
+    EXPECT(client, "[:1 :1]", "EXEC");
+
+    server_pause(&nodes[4]);
+    EXPECT(client, ":1", "INCR c");
+    EXPECT(client, ":0", "WAIT 1 20");
+    server_resume(&nodes[4]);
+    EXPECT(client, ":1", "WAIT 1 0");
+    EXPECT(client, ":1", "DEL c");
+    EXPECT(client, ":1", "DEL b");
+
+    EXPECT(client, ":0", "DEL a");
+    EXPECT(client, "+OK", "SET a 1");
+    EXPECT(client, ":1", "DEL a");
+    EXPECT_PART(client, " :0]", "WAITAOF 0 1 20");
+    client_send(client, "WAIT 1 0");
+    node_expect_soon(&nodes[front], "blocked_clients:1", "INFO clients");
+    expect_soon(other, ":1", unblock);
+    while (strstr(node_ask(&nodes[front], "INFO clients").bytes, "blocked_clients:0") == NULL) {
+        client_ask(other, unblock); /* The first one may have met the wait for another shard. */
+    }
+    EXPECT_NEXT(client, ":0");
+    redisFree(other);
+    redisFree(client);
+}
+
+/* After a failover, WAIT does not vouch for an unconfirmed write, and a scan misses no key. */
+static void check_failover(const struct server *nodes) {
+    redisContext *forwarded = standalone_connect(&nodes[0]);
+    redisContext *direct = standalone_connect(&nodes[1]);
+    redisContext *confirmed = standalone_connect(&nodes[0]);
+    struct scan scan = {.prefix = "{c}", .cursor = "7365"};
+    fill(forwarded, "{c}");
+    EXPECT(direct, "+OK", "SET {c}:1 v");
+    EXPECT(confirmed, "+OK", "SET {c}:1 v");
+    EXPECT(confirmed, ":1", "WAIT 1 0");
+    ck_assert(scan_on(confirmed, &scan) && scan_on(confirmed, &scan));
+
+    node_expect_soon(&nodes[4], "+OK", "CLUSTER FAILOVER");
+    node_expect_soon(&nodes[1], "master_link_status:up", "INFO replication");
+    EXPECT(confirmed, ":1", "WAIT 1 0");
+    finish_scan(confirmed, &scan, 2);
+    EXPECT(forwarded, "+OK", "SET {c}:1 v");
+    EXPECT(forwarded, ":0", "WAIT 1 0");
+    EXPECT(forwarded, ":1", "WAIT 1 0");
+    EXPECT(direct, ":0", "WAIT 1 0");
+    redisFree(confirmed);
+    redisFree(direct);
+    redisFree(forwarded);
+}
+
+/* ---- a node is down ---- */
+
+/* Health checks and messages go on without the node. Other commands name the node. */
+static void check_outage(struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[3]);
+    char address[32];
+    snprintf(address, sizeof(address), "127.0.0.1:%d", nodes[2].port);
+    EXPECT(client, "+OK", "CONFIG SET cluster-forward-timeout 1000");
+    server_pause(&nodes[2]);
+    EXPECT(client, ":0", "PUBLISH news 1");
+    EXPECT_PART(client, "1 of 3 shards are missing", "INFO keyspace");
+    server_kill(&nodes[2]);
+    expect_type(client, REDIS_REPLY_STRING, "SCRIPT LOAD %s", "return 1");
+    const struct reply_text size = client_ask(client, "DBSIZE");
+    expect_part(size, "-CLUSTERDOWN");
+    expect_part(size, address);
+    const struct reply_text change = client_ask(client, "ACL SETUSER bob");
+    expect_part(change, "has run on 4 of 5 nodes");
+    expect_part(change, address);
+    expect_part(node_ask(&nodes[0], "ACL USERS"), "bob");
+    redisFree(client);
+}
+
+START_TEST(commands_for_all_shards_answer_as_one_server) {
+    struct server nodes[NODES];
+    char options[128];
+    snprintf(options, sizeof(options), "--enable-debug-command yes %s", server_worker_options[_i]);
+    faces_start(nodes, NODES, options);
+    faces_form(nodes, NODES, SHARDS);
+    check_keys(nodes);
+    check_pubsub(nodes);
+    check_options(nodes);
+    check_users(nodes);
+    check_scripts(nodes);
+    check_wait(nodes, 0);
+    check_wait(nodes, 3);
+    check_move(nodes);
+    check_failover(nodes);
+    check_outage(nodes);
+    server_remove_folder(nodes[2].folder);
+    nodes[2] = nodes[NODES - 1];
+    nodes_stop(nodes, NODES - 1);
+}
+END_TEST
+
+int main(void) {
+    const TTest *const tests[] = {commands_for_all_shards_answer_as_one_server};
+    return unit_run(server_suite("fanout", tests, UNIT_COUNT(tests)));
+}
