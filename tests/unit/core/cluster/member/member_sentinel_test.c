@@ -1,0 +1,142 @@
+/* What a group does for Sentinel ports: the ports in its map, and a hand-over that any node asks
+ * for. */
+#include "core/cluster/member/member_state.h"
+#include "core/store/features.h"
+#include "tests/unit/core/cluster/member/members.h"
+
+#define OUTSIDER 3 /* the node that is in no shard with slots */
+
+static const struct map_ports ports = {1, 2, 3, 4, 5, 6};
+
+/* Starts four nodes that do not know each other. The first one knows this level. */
+static void begin_nodes(uint16_t first_features) {
+    world = world_new(2, NODES);
+    world->network.keeps_order = true;
+    world->quorum = 1;
+    world->voters = 3;
+    for (size_t i = 0; i < NODES; i++) {
+        world->nodes[i].features = i == 0 ? first_features : FEATURES_KNOWN;
+        world_start(&world->nodes[i]);
+    }
+}
+
+/* Gives the anchor to node 0, with so many replicas in sync. */
+static void form_anchor_shard(size_t replicas) {
+    meet_all();
+    ck_assert_str_eq(give_slot(&world->nodes[0], SLOT_ANCHOR), "");
+    for (size_t i = 1; i <= replicas; i++) {
+        replicate(&world->nodes[i], &world->nodes[0]);
+        AWAIT(in_sync(&world->nodes[OUTSIDER], &world->nodes[i]));
+    }
+    pass_ms(1000);
+}
+
+/* Lets the node announce the ports. */
+static void open_ports(const struct node *node) {
+    const struct member_settings settings = {.voters = 3, .quorum = 1, .ports = ports};
+    member_set_settings(node->member, &settings, world_clock(node));
+}
+
+/* Whether the first node's map has the ports of the second. */
+static bool knows_ports(const struct node *at, const struct node *node) {
+    const uint16_t place = at->map == NULL ? MAP_NOBODY : map_find(at->map, node->id.bytes);
+    return place != MAP_NOBODY && memcmp(&at->map->nodes[place].ports, &ports, sizeof(ports)) == 0;
+}
+
+/* Returns the answer to SENTINEL FAILOVER at the node. */
+static const char *step_down_at(const struct node *node) {
+    member_step_down(node->member, TICKET, SLOT_ANCHOR, world_clock(node));
+    return await();
+}
+
+/* Whether the map of `at` has the node as the anchor's primary. */
+static bool names(const struct node *at, const struct node *node) {
+    return map_slot_owner(at->map, SLOT_ANCHOR) == map_find(at->map, node->id.bytes);
+}
+
+START_TEST(ports_come_into_the_map_only_when_the_last_node_can_read_them) {
+    begin_nodes(FEATURES_LINKS);
+    struct node *old = &world->nodes[0];
+    open_ports(&world->nodes[1]);
+    pass_ms(2000);
+    meet_all();
+    pass_ms(2000);
+    ck_assert_uint_lt(member_features(old->member).used, FEATURES_ONE_SERVER);
+    ck_assert(!knows_ports(old, &world->nodes[1]));
+    world_stop(old, false);
+    old->features = FEATURES_KNOWN;
+    world_start(old);
+    AWAIT(knows_ports(old, &world->nodes[1]));
+
+    struct member_state state = {.map = old->map, .features = FEATURES_ONE_SERVER};
+    struct member_state again = MEMBER_STATE_EMPTY;
+    struct buffer bytes = BUFFER_EMPTY;
+    member_state_write(&state, &bytes);
+    ck_assert(member_state_read(&again, buffer_span(&bytes)));
+    const uint16_t place = map_find(again.map, world->nodes[1].id.bytes);
+    ck_assert_mem_eq(&again.map->nodes[place].ports, &ports, sizeof(ports));
+    member_state_free(&again);
+    buffer_free(&bytes);
+    end();
+}
+END_TEST
+
+START_TEST(a_change_with_ports_is_refused_before_the_group_has_agreed) {
+    begin_nodes(FEATURES_KNOWN);
+    meet_all();
+    struct map_change change = {.kind = MAP_NODE_PORTS, .ports = ports};
+    memcpy(change.node, world->nodes[1].id.bytes, MAP_ID_BYTES);
+    world_propose(&world->nodes[1], &change, 1, TICKET);
+    ck_assert_str_eq(await(), MEMBER_PORTS_NOT_AGREED);
+    end();
+}
+END_TEST
+
+START_TEST(any_node_has_the_primary_hand_over_once_and_then_knows_the_successor) {
+    begin_nodes(FEATURES_KNOWN);
+    form_anchor_shard(1);
+    const size_t askers[] = {0, 0, OUTSIDER, 1};
+    for (size_t i = 0; i < UNIT_COUNT(askers); i++) {
+        const struct node *asker = &world->nodes[askers[i]];
+        const struct node *successor = &world->nodes[1 - i % 2];
+        ck_assert_str_eq(step_down_at(asker), "");
+        ck_assert(names(asker, successor));
+        pass_ms(2000);
+        ck_assert(world_may_serve(successor));
+    }
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_without_a_fit_replica_refuses_and_serves_on) {
+    begin_nodes(FEATURES_KNOWN);
+    form_anchor_shard(1);
+    configure(&world->nodes[1], 0, true);
+    pass_ms(1000);
+    for (size_t i = 0; i < NODES; i++) {
+        ck_assert_str_eq(step_down_at(&world->nodes[i]),
+                         "NOGOODSLAVE No suitable replica to promote");
+    }
+    ck_assert(world_may_serve(&world->nodes[0]));
+    end();
+}
+END_TEST
+
+START_TEST(a_primary_of_an_earlier_version_is_not_asked) {
+    begin_nodes(FEATURES_LINKS);
+    form_anchor_shard(1);
+    ck_assert_ptr_nonnull(strstr(step_down_at(&world->nodes[1]), "of an earlier version"));
+    end();
+}
+END_TEST
+
+int main(void) {
+    const TTest *const tests[] = {
+        ports_come_into_the_map_only_when_the_last_node_can_read_them,
+        a_change_with_ports_is_refused_before_the_group_has_agreed,
+        any_node_has_the_primary_hand_over_once_and_then_knows_the_successor,
+        a_primary_without_a_fit_replica_refuses_and_serves_on,
+        a_primary_of_an_earlier_version_is_not_asked,
+    };
+    return unit_run(unit_suite("member_sentinel", tests, UNIT_COUNT(tests)));
+}
