@@ -33,17 +33,20 @@ static void expect_standalone_primary(const struct server *node) {
     redisFree(client);
 }
 
-/* A transaction and a script see no cluster either, and EXEC does not change the map. The node is
- * the primary of slot 0. */
+/* A transaction and a script see no cluster either, and EXEC does not change the map. Their key is of
+ * the first shard, so at the other nodes they are forwarded. */
 static void expect_no_cluster_inside(const struct server *node) {
     redisContext *client = standalone_connect(node);
     EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "GET b");
     EXPECT(client, "+QUEUED", "CLUSTER DELSLOTS 0");
     EXPECT(client, "+QUEUED", "INFO cluster");
-    EXPECT(client, "[" NO_CLUSTER " # Cluster\r\ncluster_enabled:0\r\n]", "EXEC");
+    EXPECT(client, "[nil " NO_CLUSTER " # Cluster\r\ncluster_enabled:0\r\n]", "EXEC");
     node_expect_soon(node, "cluster_slots_assigned:16384", "CLUSTER INFO");
-    EXPECT_PART(client, "cluster_enabled:0", "EVAL return(redis.call('info','cluster')) 0");
-    EXPECT(client, ":1", "EVAL #!lua\tflags=no-cluster\nreturn(1) 0");
+    EXPECT_PART(client, "cluster_enabled:0", "EVAL return(redis.call('info','cluster')) 1 b");
+    EXPECT_PART(client, "role:master", "EVAL return(redis.call('info','replication')) 1 b");
+    EXPECT_PART(client, "redis_mode:standalone", "EVAL return(redis.call('info','server')) 1 b");
+    EXPECT(client, ":1", "EVAL #!lua\tflags=no-cluster\nreturn(1) 1 b");
     redisFree(client);
 }
 
@@ -53,8 +56,8 @@ START_TEST(primaries_and_replicas_are_standalone_primaries) {
     faces_form(nodes, 3, 2);
     for (size_t i = 0; i < 3; i++) {
         expect_standalone_primary(&nodes[i]);
+        expect_no_cluster_inside(&nodes[i]);
     }
-    expect_no_cluster_inside(&nodes[0]);
     const struct server part = standalone_of(&nodes[1]);
     node_expect_soon(&part, "has only a part of the keys", "SYNC");
     node_expect_soon(&part, "has only a part of the keys", "PSYNC ? -1");
