@@ -33,8 +33,8 @@ static void expect_standalone_primary(const struct server *node) {
     redisFree(client);
 }
 
-/* A transaction and a script see no cluster either, and EXEC does not change the map. Their key is of
- * the first shard, so at the other nodes they are forwarded. */
+/* A transaction and a script see no cluster either, and EXEC does not change the map. Their key is
+ * of the first shard, so at the other nodes they are forwarded. */
 static void expect_no_cluster_inside(const struct server *node) {
     redisContext *client = standalone_connect(node);
     EXPECT(client, "+OK", "MULTI");

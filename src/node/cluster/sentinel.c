@@ -6,6 +6,8 @@
 #include "node/config/parts.h"
 #include "node/worker/pubsub/pubsub.h"
 
+#include <stdio.h>
+
 /* Without a leader, this node may have missed a failover. Only the primary of SLOT_ANCHOR can still
  * be sure, as long as it has its lease. */
 static bool is_cut_off(const struct cluster *face) {
@@ -34,10 +36,9 @@ static struct sentinel_view view_of(const struct cluster_seat *seat, bool is_tls
 /* Copies the host out of an address as CLIENT LIST writes it: "host:port" or "[host]:port". */
 static void copy_host(char host[NETWORK_ADDRESS_BYTES], const char *address) {
     const char *colon = strrchr(address, ':');
-    const size_t brackets = address[0] == '[';
-    const size_t length = colon == NULL ? 0 : (size_t)(colon - address) - 2 * brackets;
-    memcpy(host, address + brackets, length);
-    host[length] = '\0';
+    const int length = colon == NULL ? 0 : (int)(colon - address);
+    const int brackets = address[0] == '[' && length >= 2;
+    snprintf(host, NETWORK_ADDRESS_BYTES, "%.*s", length - 2 * brackets, address + brackets);
 }
 
 void sentinel_look_at(const struct session *session, sentinel_look look, void *context) {

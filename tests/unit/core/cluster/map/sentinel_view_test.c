@@ -118,7 +118,8 @@ END_TEST
 START_TEST(only_replicas_of_the_anchors_shard_with_a_replica_port_are_listed) {
     const struct map_ports with_replica_port = {.standalone = 6380, .replica = 6381};
     fill();
-    expect_record('b', SENTINEL_PRIMARY, "%20\r\n$4\r\nname\r\n$1\r\nm\r\n$2\r\nip\r\n$8\r\n10.0.0.2\r\n");
+    expect_record('b', SENTINEL_PRIMARY,
+                  "%20\r\n$4\r\nname\r\n$1\r\nm\r\n$2\r\nip\r\n$8\r\n10.0.0.2\r\n");
     expect_record('c', SENTINEL_WATCHER, "%14\r\n$4\r\nname\r\n$40\r\n6363");
     struct sentinel_view view = view_now();
     ck_assert_uint_eq(sentinel_view_count(&view, SENTINEL_REPLICA), 0);
