@@ -256,6 +256,7 @@ static void check_ordinary_channels(const struct server *nodes) {
     ck_assert_int_eq(count_named(&nodes[2], "reader"), 0);
     EXPECT(client, "[psubscribe * :3]", "PSUBSCRIBE *");
     ck_assert_int_eq(count_named(&nodes[2], "reader"), 1);
+    ck_assert_ptr_nonnull(strstr(node_ask(&nodes[2], "INFO clients").bytes, "pubsub_clients:0"));
     redisFree(client);
 }
 
@@ -352,6 +353,17 @@ static void check_output_limit(const struct server *nodes) {
     redisFree(writer);
     redisFree(quick);
     redisFree(admin);
+}
+
+/* The front's own shard has no replica for a quorum. Events of other shards do not wait. */
+static void check_front_without_quorum(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[2]);
+    write_at(&nodes[2], "a");
+    EXPECT(client, "+OK", "CLIENT QUORUM WRITE 2");
+    EXPECT_PART(client, "subscribe", "SUBSCRIBE __keyevent@0__:set");
+    write_at(&nodes[0], "b");
+    EXPECT_NEXT(client, "[message __keyevent@0__:set b]");
+    redisFree(client);
 }
 
 /* ---- changes of the map ---- */
@@ -459,6 +471,7 @@ START_TEST(pushes_of_all_shards_reach_a_client_of_any_front_through_changes_of_t
     check_tracking_in_transaction(nodes);
     check_ordinary_channels(nodes);
     check_users(nodes);
+    check_front_without_quorum(nodes);
     check_output_limit(nodes);
     nodes_expect_voters(nodes, NODES);
     check_planned_failover(nodes);

@@ -207,6 +207,9 @@ static void land(struct inlet *inlet) {
         figures->timed++;
         figures->timed_us += (uint64_t)(clock_monotonic_us() - inlet->sent_us);
     }
+    if (UNLIKELY(inlet->mirror.tracks)) {
+        mirror_land(inlet);
+    }
     inlet->listener->landed(inlet, inlet->flight.refusal);
 }
 

@@ -2,6 +2,7 @@
 
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
+#include "node/worker/connection/quorum_gate.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* ---- telling ---- */
@@ -110,6 +111,22 @@ static bool take_head(struct span *text, const char *head) {
     return true;
 }
 
+/* As connection_pushed(), for a push that has passed the owner's gates. That push does not wait for
+ * the front's own log or quorum, unless it has been deferred. */
+static void relayed(struct connection *connection) {
+    if (connection_push_reply(connection) != &connection->reply) {
+        connection_pushed(connection);
+        return;
+    }
+    if (UNLIKELY((connection->flags & CONNECTION_QUORUM) != 0)) {
+        quorum_gate_mark(connection->home, connection, true);
+    }
+    connection_mark_output(connection);
+    if (connection_output_bytes(connection) >= CONNECTION_OUTPUT_CHECK_BYTES) {
+        connection_check_output_limit(connection);
+    }
+}
+
 /* Gives the client a message of a channel or pattern, if the client is still subscribed. `rest` is
  * the part of the push that begins with the subscription's name. */
 static bool take_event(struct connection *connection, enum pubsub_kind kind, struct span push,
@@ -125,7 +142,7 @@ static bool take_event(struct connection *connection, enum pubsub_kind kind, str
         struct reply *reply = connection_push_reply(connection);
         buffer_append_byte(&reply->buffer, reply->protocol == 3 ? '>' : '*');
         buffer_append(&reply->buffer, push.bytes + 1, push.length - 1);
-        connection_pushed(connection);
+        relayed(connection);
     }
     return true;
 }
@@ -135,7 +152,7 @@ static void take_line(struct connection *connection, struct span line) {
     if (list_is_linked(&connection->monitor_link) && !connection->is_mute &&
         connection_takes_pushes(connection)) {
         buffer_append_span(&connection_push_reply(connection)->buffer, line);
-        connection_pushed(connection);
+        relayed(connection);
     }
 }
 
@@ -178,10 +195,17 @@ bool mirror_take_push(struct inlet *inlet, const struct reply *push) {
     return is_right;
 }
 
+void mirror_land(struct inlet *inlet) {
+    if (inlet->mirror.is_outdated) {
+        inlet->mirror.is_outdated = false;
+        invalidation_relay_all(inlet->connection);
+    }
+}
+
 void mirror_end(struct inlet *inlet, enum mux_frame frame) {
     struct connection *connection = inlet->connection;
     const struct mirror *mirror = &inlet->mirror;
-    if (mirror->guards_cache && inlet->to->was_up) {
+    if ((mirror->guards_cache || mirror->is_outdated) && inlet->to->was_up) {
         invalidation_relay_all(connection);
     }
     if (frame == MUX_CLOSE && (mirror->listens || mirror->monitors)) {

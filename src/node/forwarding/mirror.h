@@ -24,6 +24,7 @@ struct mirror {
     bool monitors;
     bool listens;         /* to events; each later change of a subscription is told at once */
     bool guards_cache;    /* the client's cache depends on this tunnel */
+    bool is_outdated;     /* the owner has been replaced under the flight */
     uint32_t unconfirmed; /* confirmations that the owner owes */
 };
 
@@ -42,6 +43,8 @@ void mirror_follow_topic(struct inlet *inlet, enum pubsub_kind kind, struct span
 
 /* Takes a push of the owner. False: the push makes no sense. */
 bool mirror_take_push(struct inlet *inlet, const struct reply *push);
+/* The flight has landed. The client drops its cache if the replies came from a former primary. */
+void mirror_land(struct inlet *inlet);
 /* The tunnel has ended, and pushes may be lost. The client drops its cache. A subscriber or monitor
  * is closed if the owner has closed the tunnel, as for an output limit. */
 void mirror_end(struct inlet *inlet, enum mux_frame frame);

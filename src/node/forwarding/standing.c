@@ -194,6 +194,8 @@ static bool review_cache(struct standing *standing, const struct map *map) {
         const uint16_t node = map_find(map, inlet->to->node);
         if (!is_primary(map, node)) {
             has_lost_owner |= inlet->mirror.guards_cache;
+            inlet->mirror.is_outdated |=
+                inlet->mirror.guards_cache && !flight_has_landed(&inlet->flight);
             inlet->mirror.guards_cache = false;
         }
         unheard -= node != cluster->myself && serves_slots(map, node) && inlet->mirror.tracks &&

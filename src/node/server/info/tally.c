@@ -148,7 +148,8 @@ static void add_counters(struct tally *tally, const struct worker *worker) {
 
 static void add_connection(struct tally *tally, const struct connection *connection) {
     tally->sums.clients_bytes += connection_memory_bytes(connection);
-    tally->sums.subscribers += pubsub_subscriptions(connection) > 0;
+    tally->sums.subscribers +=
+        connection->face != FACE_TUNNEL && pubsub_subscriptions(connection) > 0;
     tally->sums.watching_clients += client_info_watched_keys(connection) > 0;
     tally->input_max = larger(tally->input_max, connection->input_capacity);
     tally->output_max = larger(tally->output_max, connection_output_bytes(connection));

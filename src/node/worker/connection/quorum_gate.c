@@ -1,4 +1,5 @@
 #include "node/worker/connection/quorum_gate.h"
+#include "node/forwarding/tunnel_words.h"
 
 #include "base/io/clock.h"
 #include "base/memory.h"
@@ -298,8 +299,10 @@ void quorum_gate_mark(const struct worker *worker, struct connection *connection
     struct quorum_gate *gate = connection->quorum;
     /* A command that has just blocked leaves its flags behind. They do not concern a push. */
     unsigned flags = is_push ? connection->flags & CONNECTION_FOLLOWS : connection->flags;
-    /* An invalidation must be neither late nor left out for want of a quorum. */
-    bool shows_data = is_push ? connection->tracker == NULL : (flags & CONNECTION_SHOWS_DATA) != 0;
+    /* An invalidation must be neither late nor left out for want of a quorum. A push that follows
+     * nothing here has passed the gates of another node. */
+    bool shows_data =
+        is_push ? connection->tracker == NULL && flags != 0 : (flags & CONNECTION_SHOWS_DATA) != 0;
     struct held_reply mark = {
         .end = reply_mark_here(&connection->reply),
         .position = connection->gate,
@@ -524,7 +527,7 @@ static void reply_no_quorum(struct connection *connection, const char *text, uin
 /* Whether the push at `at` is a published message or a line of MONITOR. */
 static bool is_message(const struct reply *pushes, size_t at) {
     struct span rest = span_of(pushes->buffer.bytes + at, pushes->buffer.length - at);
-    if (rest.bytes[0] == '+') {
+    if (rest.bytes[0] == '+' || span_starts_with(rest, span_of_string(TUNNEL_RAN))) {
         return true;
     }
     const size_t head_bytes = sizeof("*3\r\n") - 1;

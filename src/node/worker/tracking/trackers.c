@@ -100,6 +100,7 @@ struct tracker *tracker_of(struct connection *connection) {
     struct tracker *tracker = memory_alloc_zeroed(sizeof(*tracker));
     tracker->id = connection->id;
     tracker->home = connection->home;
+    tracker->is_tunnel = connection->face == FACE_TUNNEL;
     tracker->sees_one_server = connection_sees_one_server(connection);
     atomic_init(&tracker->connection, connection);
     atomic_init(&tracker->user, connection->user);
@@ -179,7 +180,7 @@ struct census {
 static void count_tracker(void *element, void *context) {
     const struct tracker *tracker = element;
     struct census *census = context;
-    if (tracker_is_on(tracker)) {
+    if (tracker_is_on(tracker) && !tracker->is_tunnel) {
         census->clients++;
         buffer_append(&census->prefixes, tracker->prefixes,
                       tracker->prefixes_count * sizeof(struct span));

@@ -30,6 +30,7 @@ struct tracker {
     struct connection *_Atomic connection; /* NULL: it has closed. Only home follows the pointer */
     const struct user *_Atomic user;       /* the connection's, valid while is_on */
     bool sees_one_server;                  /* as the connection does */
+    bool is_tunnel;                        /* so INFO does not count it as a client */
     atomic_bool is_on;
     atomic_bool is_broken; /* an invalidation has found that its REDIRECT target has closed */
     unsigned modes;        /* enum tracker_mode */
