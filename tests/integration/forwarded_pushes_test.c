@@ -296,8 +296,17 @@ static void check_monitor(const struct server *nodes, const struct server *front
         const struct text line = next_line(monitor, address);
         ck_assert_str_eq(line.bytes, lines[i]);
     }
-    EXPECT(client, "+PONG", "PING");
-    ck_assert_int_eq(strcmp(next_line(monitor, address).bytes, "\"PING\""), 0);
+    /* A command that asks several nodes has one line, too. */
+    static const char *const commands[] = {
+        "DBSIZE",        "SCAN 0",        "KEYS none", "RANDOMKEY",          "PUBLISH news x",
+        "PUBSUB NUMPAT", "INFO keyspace", "WAIT 0 0",  "SCRIPT LOAD return", "PING",
+    };
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        client_ask(client, commands[i]);
+        const struct text line = next_line(monitor, address);
+        ck_assert_msg(strncmp(line.bytes + 1, commands[i], strcspn(commands[i], " ")) == 0,
+                      "got %s in place of %s", line.bytes, commands[i]);
+    }
     redisFree(monitor);
     redisFree(client);
 }

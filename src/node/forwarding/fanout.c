@@ -5,6 +5,7 @@
 #include "node/forwarding/destination.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/pubsub/monitor.h"
 
 static int64_t now_ms(void) {
     return clock_monotonic_us() / US_PER_MS;
@@ -328,9 +329,20 @@ static void leave(struct fanout *fanout) {
     forwarder_go_on(connection);
 }
 
+/* Shows the client's request to the monitors, which see none of the questions. */
+static void tell_monitors(const struct fanout *fanout) {
+    struct worker *worker = fanout->connection->home;
+    const struct queued_command command = fanout_command(fanout);
+    if (atomic_load(&worker->node->counters.monitors) != 0 &&
+        (command.command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
+        monitor_feed(worker, fanout->connection, &command, 0);
+    }
+}
+
 void fanout_end(struct fanout *fanout) {
     struct connection *connection = fanout->connection;
     ASSERT(fanout->has_reply);
+    tell_monitors(fanout);
     connection_count_command(connection, request_of(fanout)->command);
     dispatch_end_reply(connection->home, connection, fanout->mark);
     connection_check_reply(connection->home, connection);

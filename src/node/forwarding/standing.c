@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/outlet.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* ---- lifecycle ---- */
@@ -115,6 +116,10 @@ void standing_follow_topic(struct connection *connection, enum pubsub_kind kind,
 
 bool standing_hides_command(const struct connection *connection,
                             const struct command_entry *entry) {
+    if (connection->face == FACE_TUNNEL) {
+        /* These are the modes of a fanout's questions. The front shows the client's request. */
+        return (connection->outlet->mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ANY_NODE)) != 0;
+    }
     return connection->forwarder != NULL && connection->forwarder->repeats_exec &&
            ((entry->command->rules & RULE_RUNS_QUEUE) != 0 ||
             destination_of_queued(entry) == QUEUED_AT_BOTH);

@@ -52,8 +52,7 @@ static void tell_monitors(struct worker *worker, const struct connection *connec
                           const struct queued_command *command) {
     if (atomic_load(&worker->node->counters.monitors) == 0) {
         worker_configure_notes(worker); /* The last monitor may have gone. */
-    } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0 &&
-               !outlet_only_counts(connection)) {
+    } else if ((command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
         monitor_feed(worker, connection, command, redacted_of(worker, command));
     }
 }
