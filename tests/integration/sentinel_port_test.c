@@ -145,6 +145,21 @@ static void expect_own_channels(const struct server *node) {
     redisFree(listener);
 }
 
+/* The Sentinel port names the primary while a script keeps that node busy. */
+static void expect_answers_while_busy(const struct server *node) {
+    redisContext *runner = server_connect(node);
+    redisContext *client = sentinel_connect(node);
+    EXPECT(runner, "+OK", "CONFIG SET busy-reply-threshold 10");
+    client_send(runner, "EVAL while(true)do\tend 0");
+    node_expect_soon(node, "-BUSY", "PING");
+    EXPECT(client, address_of(node).text, ADDRESS);
+    EXPECT(client, "[subscribe +sdown :1]", "SUBSCRIBE +sdown");
+    node_expect_soon(node, "+OK", "SCRIPT KILL");
+    tls_expect_part(client_read(runner), "Script killed");
+    redisFree(client);
+    redisFree(runner);
+}
+
 START_TEST(every_node_names_the_primary_and_has_only_a_sentinels_commands) {
     struct server nodes[NODES];
     start_shard(nodes, OPTIONS);
@@ -152,6 +167,7 @@ START_TEST(every_node_names_the_primary_and_has_only_a_sentinels_commands) {
         expect_answers(nodes, i);
     }
     expect_own_commands(&nodes[1]);
+    expect_answers_while_busy(&nodes[0]);
     node_expect_soon(&nodes[0], "+OK", "CONFIG SET cluster-announce-standalone-port 7");
     expect_sentinel_soon(&nodes[2], "[127.0.0.1 7]", ADDRESS);
     expect_own_channels(&nodes[0]);

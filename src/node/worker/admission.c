@@ -730,6 +730,13 @@ static enum admission for_cluster(struct worker *worker, struct connection *conn
     return admission == ADMISSION_GRANTED ? for_slots(worker, connection, request) : admission;
 }
 
+/* A Sentinel answers whatever the state of the data is. Only a busy script keeps the commands from
+ * running that need a stop or wait for the cluster. */
+static bool runs_at_sentinel(const struct worker *worker, const struct request *request) {
+    return node_state(worker->node)->busy_error == NULL ||
+           (request->command->command->flags & (COMMAND_ALL_WORKERS | COMMAND_WAITS)) == 0;
+}
+
 enum admission admission_decide(struct worker *worker, struct connection *connection,
                                 const struct request *request) {
     const struct command_entry *entry = request->command;
@@ -740,10 +747,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (UNLIKELY(!authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;
     }
-    /* A Sentinel answers whatever the state of the data is. Only a busy script keeps it from
-     * that. */
-    if (UNLIKELY(connection->face == FACE_SENTINEL) &&
-        node_state(worker->node)->busy_error == NULL) {
+    if (UNLIKELY(connection->face == FACE_SENTINEL) && runs_at_sentinel(worker, request)) {
         return ADMISSION_GRANTED;
     }
     if (UNLIKELY(worker->node->cluster != NULL) && !request->is_for_node) {

@@ -143,10 +143,11 @@ static void info_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
     if (session->connection->face == FACE_SENTINEL) {
         append_sentinel_sections(&text, session);
+        reply_bulk(session->reply, buffer_span(&text)); /* Also in RESP3, as redis-sentinel does. */
     } else {
         append_sections(&text, session);
+        reply_verbatim(session->reply, "txt", buffer_span(&text));
     }
-    reply_verbatim(session->reply, "txt", buffer_span(&text));
     buffer_free(&text);
 }
 
