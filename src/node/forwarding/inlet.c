@@ -207,6 +207,9 @@ static void land(struct inlet *inlet) {
         figures->timed++;
         figures->timed_us += (uint64_t)(clock_monotonic_us() - inlet->sent_us);
     }
+    if (UNLIKELY(inlet->mirror.tracks)) {
+        mirror_land(inlet);
+    }
     inlet->listener->landed(inlet, inlet->flight.refusal);
 }
 
@@ -221,6 +224,10 @@ static bool take_whole(struct inlet *inlet, const struct reply *reply) {
     }
     const enum flight_refusal refusal =
         text[0] == FLIGHT_REFUSAL_TYPE ? (enum flight_refusal)text[1] : FLIGHT_NOT_REFUSED;
+    if ((inlet->flight.writes & 1) != 0 && inlet->flight.preludes == 0 &&
+        refusal == FLIGHT_NOT_REFUSED) {
+        written_shards_note(inlet);
+    }
     const enum flight_reply kind = flight_take(&inlet->flight, refusal);
     if (LIKELY(kind == FLIGHT_ANSWERS)) {
         inlet->to->figures.requests++;
