@@ -37,13 +37,28 @@ static void change_add(struct diverged_changes *changes, struct span bytes, int6
     buffer_append_span(&changes->bytes, bytes);
 }
 
+/* Whether the group at the front of the content changes a record of a transaction over shards. */
+static bool group_has_record(struct span content) {
+    struct effect_record record;
+    for (bool is_first = true;
+         effect_read(&content, &record) == EFFECT_READ_DONE && (is_first || record.is_joined);
+         is_first = false) {
+        if (effect_is_of_record(record.effect.kind)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool diverged_changes_add(struct diverged_changes *changes, const struct diverged_frame *frame,
                           struct buffer *report) {
     struct span content = frame->content;
     struct effect_record record;
     enum effect_read_status status;
+    bool is_promised = false;
     for (struct span before = content;
          (status = effect_read(&content, &record)) == EFFECT_READ_DONE; before = content) {
+        is_promised = record.is_joined ? is_promised : group_has_record(before);
         changes->has_swap |= record.effect.kind == EFFECT_DATABASE_SWAP;
         if (!effect_changes_data(record.effect.kind) || effect_is_of_library(record.effect.kind) ||
             record.effect.kind == EFFECT_DATABASE_SWAP) {
@@ -51,6 +66,7 @@ bool diverged_changes_add(struct diverged_changes *changes, const struct diverge
         }
         changes->flushes += record.effect.kind == EFFECT_DATABASE_FLUSH;
         change_add(changes, span_of(before.bytes, before.length - content.length), frame->time_ms);
+        changes->changes[changes->changes_count - 1].is_promised = is_promised;
     }
     if (status == EFFECT_READ_DAMAGED) {
         buffer_append_string(report, "the files hold a frame that is no effects");
@@ -170,10 +186,21 @@ static void delete_add(struct diverged_changes *changes, size_t key, int64_t tim
                                               .is_whole = true});
 }
 
-static void flush_add(struct diverged_changes *changes, uint64_t database, int64_t time_ms) {
+/* Keeps the key from being replayed if the change is part of a transaction over shards. */
+static void hold_if_promised(struct diverged_changes *changes, size_t key,
+                             const struct diverged_change *change) {
+    if (change->is_promised) {
+        changes->keys[key].seen.held = DIVERGED_PROMISED;
+    }
+}
+
+/* Adds a deletion for each key of the database that the files name. */
+static void flush_add(struct diverged_changes *changes, uint64_t database,
+                      const struct diverged_change *flush) {
     for (size_t i = 0; i < changes->keys_count; i++) {
         if (changes->keys[i].database == database) {
-            delete_add(changes, i, time_ms);
+            delete_add(changes, i, flush->time_ms);
+            hold_if_promised(changes, i, flush);
         }
     }
 }
@@ -205,7 +232,7 @@ void diverged_changes_finish(struct diverged_changes *changes) {
         struct effect_record record = diverged_record(changes, i);
         int64_t time_ms = changes->changes[i].time_ms;
         if (record.effect.kind == EFFECT_DATABASE_FLUSH) {
-            flush_add(changes, (uint64_t)record.effect.number, time_ms);
+            flush_add(changes, (uint64_t)record.effect.number, &changes->changes[i]);
             continue;
         }
         struct diverged_step step = {
@@ -221,6 +248,7 @@ void diverged_changes_finish(struct diverged_changes *changes) {
             group_join(changes, step.key, step.other);
         }
         step_add(changes, &step);
+        hold_if_promised(changes, step.key, &changes->changes[i]);
     }
     for (size_t i = 0; i < changes->keys_count; i++) {
         changes->keys[i].group = group_of(changes, i);

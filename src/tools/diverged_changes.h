@@ -13,6 +13,9 @@
  * In a cluster a slot may have gone to another primary since. Its log tells of writes, too: there a
  * key that came by RESTORE, and was deleted at the primary that took over, has only moved.
  *
+ * A group of the log that changes a record is part of a transaction over shards. The successor has
+ * aborted that transaction or run it again. So its keys stay, with all their later changes.
+ *
  * Keys that were moved onto each other are a group: all of it goes, or nothing. A flush stands for
  * the deletion of those keys that the files name. Memory: about what the files hold. No I/O; one
  * owner, one thread at a time.
@@ -35,6 +38,7 @@ enum diverged_choice {
     DIVERGED_UNKNOWN,   /* stays: its slot went to a primary whose log begins later */
     DIVERGED_UNSERVED,  /* stays: no primary has its slot */
     DIVERGED_APART,     /* stays: renamed to another slot, which a cluster cannot do */
+    DIVERGED_PROMISED,  /* stays: a transaction over shards wrote it, which the successor ends */
     DIVERGED_CHOICES,
 };
 

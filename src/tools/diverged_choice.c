@@ -59,6 +59,8 @@ static void effect_seen(struct diverged_changes *changes, const struct effect_re
     case EFFECT_MESSAGE:
     case EFFECT_LIBRARY_PUT:
     case EFFECT_LIBRARY_DELETE:
+    case EFFECT_RECORD_PUT:
+    case EFFECT_RECORD_DELETE:
         break;
     case EFFECT_KEY_MOVE:
         write_seen(changes, diverged_find(changes, (uint32_t)number, effect->field), time_ms);

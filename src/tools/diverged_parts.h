@@ -13,6 +13,7 @@ struct diverged_change {
     size_t begin; /* of its bytes */
     size_t length;
     int64_t time_ms;
+    bool is_promised; /* its group of the log changes a record, too */
 };
 
 /* What becomes of a key, or of two. */

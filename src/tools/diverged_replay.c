@@ -95,6 +95,8 @@ static const char *const choice_texts[DIVERGED_CHOICES] = {
                          "reach back to the fork",
     [DIVERGED_UNSERVED] = "stays: no primary that can be reached has its slot",
     [DIVERGED_APART] = "stays: it was renamed from or to a key of another slot",
+    [DIVERGED_PROMISED] = "stays: a transaction over shards wrote it, which the cluster has "
+                          "aborted or run again",
 };
 
 static void tell(const struct replay *replay) {

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/option.h"
 #include "core/undo/changes.h"
+#include "core/undo/open_parts.h"
 #include "core/undo/past_export.h"
 #include "tools/file_place.h"
 #include "tools/time_text.h"
@@ -84,6 +85,19 @@ static bool ends_with(const char *file, const char *suffix) {
     return ending != NULL && strcmp(ending, suffix) == 0;
 }
 
+/* Prints a line for each transaction over shards that the moment may cut. */
+static void print_open_parts(const struct past *past) {
+    struct buffer text = BUFFER_EMPTY;
+    struct span id;
+    struct span slots;
+    past_format_open_parts(past, &text);
+    for (struct span lines = buffer_span(&text); open_parts_next(&lines, &id, &slots);) {
+        printf("open transaction=%.*s slots=%.*s\n", (int)id.length, id.bytes, (int)slots.length,
+               slots.bytes);
+    }
+    buffer_free(&text);
+}
+
 static int export_moment(const struct log_home *home, const struct moment *moment,
                          const struct file_place *target, uint64_t scratch_bytes_max) {
     char temporary[DISK_NAME_BYTES_MAX];
@@ -112,6 +126,9 @@ static int export_moment(const struct log_home *home, const struct moment *momen
     uint64_t keys;
     struct past *past = past_new(&plan);
     bool is_done = past != NULL && past_export(past, &plan, &wanted, &keys);
+    if (is_done) {
+        print_open_parts(past);
+    }
     past_free(past);
     store_options_clear(&options);
     if (!is_done) {

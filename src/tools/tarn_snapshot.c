@@ -5,6 +5,7 @@
 #include "core/commands/effect_codec.h"
 #include "tools/file_place.h"
 #include "tools/snapshot_conversion.h"
+#include "tools/snapshot_records.h"
 #include "tools/snapshot_summary.h"
 #include "tools/tool_input.h"
 
@@ -16,6 +17,7 @@
 static const char usage[] = "usage: tarn-snapshot verify FILE\n"
                             "       tarn-snapshot slots FILE\n"
                             "       tarn-snapshot statistics FILE [--biggest COUNT]\n"
+                            "       tarn-snapshot records FILE\n"
                             "       tarn-snapshot import FILE SNAPSHOT [--databases COUNT]\n"
                             "       tarn-snapshot export SNAPSHOT FILE\n"
                             "       tarn-snapshot --help | --version\n";
@@ -27,6 +29,7 @@ static const char help[] =
     "  verify      reads all of the file, as a restart would: 0 if it is whole\n"
     "  slots       the slots: keys, position in the log, chunks of the file\n"
     "  statistics  keys and bytes by database and type, and the biggest values (10)\n"
+    "  records     the promises and decisions of transactions over shards\n"
     "  import      makes a snapshot of a dump.rdb of Redis, of the manifest of its append\n"
     "              only file, or of the one file that it was before 7.0\n"
     "  export      makes an RDB file, which redis-server 7 loads, of a snapshot\n"
@@ -35,7 +38,7 @@ static const char help[] =
     "66 there is no such file, 73 no file can be made there, or one is there already,\n"
     "74 it could not be read or written.\n";
 
-enum action { ACTION_VERIFY, ACTION_SLOTS, ACTION_STATISTICS };
+enum action { ACTION_VERIFY, ACTION_SLOTS, ACTION_STATISTICS, ACTION_RECORDS };
 
 struct arguments {
     enum action action;
@@ -44,8 +47,10 @@ struct arguments {
 };
 
 static bool parse_action(const char *word, enum action *action) {
-    static const char *const words[] = {
-        [ACTION_VERIFY] = "verify", [ACTION_SLOTS] = "slots", [ACTION_STATISTICS] = "statistics"};
+    static const char *const words[] = {[ACTION_VERIFY] = "verify",
+                                        [ACTION_SLOTS] = "slots",
+                                        [ACTION_STATISTICS] = "statistics",
+                                        [ACTION_RECORDS] = "records"};
     for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
         if (strcmp(word, words[i]) == 0) {
             *action = (enum action)i;
@@ -106,6 +111,9 @@ static enum snapshot_read_status act(const struct snapshot_reader *reader,
     if (arguments->action == ACTION_SLOTS) {
         snapshot_print_slots(reader, output);
         return SNAPSHOT_READ_DONE;
+    }
+    if (arguments->action == ACTION_RECORDS) {
+        return snapshot_print_records(reader, output, report);
     }
     struct snapshot_summary *summary = snapshot_summary_new(reader, arguments->biggest);
     struct snapshot_visitor visitor = {

@@ -4,6 +4,7 @@
  * The first byte of the input: bit 0 for three stores in place of one, bit 1 to put every key into
  * its own slot, which few changed bytes would. The others are entries. */
 #include "core/commands/effect_codec.h"
+#include "core/commands/log_export.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length);
 
@@ -24,7 +25,7 @@ static void check_encoding(const struct effect_record *record, struct span bytes
 static void replay(const struct keyspace *keyspace, struct effect_record *record,
                    bool has_own_slot) {
     if (has_own_slot && record->slot != EFFECT_NODE_SLOT &&
-        record->effect.kind != EFFECT_SLOT_DIGEST) {
+        record->effect.kind != EFFECT_SLOT_DIGEST && !effect_is_of_record(record->effect.kind)) {
         record->slot = slot_of_key(record->key);
     }
     if (record->effect.kind == EFFECT_STRING_PATCH && record->effect.number > PATCH_OFFSET_MAX) {
@@ -54,6 +55,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
         ASSERT((status == EFFECT_READ_END) == (before.length == 0));
         if (status == EFFECT_READ_DONE) {
             check_encoding(&record, span_of(before.bytes, before.length - content.length));
+            if (effect_is_of_record(record.effect.kind)) {
+                struct buffer line = BUFFER_EMPTY;
+                log_export_line(&record, &line);
+                buffer_free(&line);
+            }
             replay(keyspace, &record, (bytes[0] & 2) != 0);
         }
     }

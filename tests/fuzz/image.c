@@ -61,6 +61,8 @@ static void replace(struct store *store, struct span images) {
     enum image_status status;
     image_reader_init(&reader, images);
     reader.libraries = &store->incoming_libraries;
+    reader.visit_record = image_load_incoming_transaction_record;
+    reader.visit_context = store;
     while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
         enum image_status loaded = image_load_incoming(store, &record);
         ASSERT(loaded == IMAGE_DONE);
@@ -68,7 +70,7 @@ static void replace(struct store *store, struct span images) {
     ASSERT(status == IMAGE_END);
 }
 
-/* The slots that have keys: a cut of all others would take most of the time. */
+/* The slots that have keys or records: a cut of all others would take most of the time. */
 static struct slot_set slots_of(const struct store *store) {
     struct slot_set slots = {{0}};
     for (uint32_t database = 0; database < FIXTURE_DATABASES; database++) {
@@ -76,6 +78,9 @@ static struct slot_set slots_of(const struct store *store) {
              slot = store_next_slot(store, database, slot + 1)) {
             slot_set_add(&slots, (uint16_t)slot);
         }
+    }
+    LIST_FOR_EACH(link, records_all(store)) {
+        slot_set_add(&slots, LIST_ENTRY(link, struct record, link)->slot);
     }
     return slots;
 }
@@ -106,6 +111,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     struct slot_set slots = slots_of(fixture.store);
     struct buffer images = cut_slots(fixture.store, &slots);
     replace(fixture.store, buffer_span(&images));
+    const size_t records_count = fixture.store->records.count;
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
         if (slot_set_has(&slots, (uint16_t)slot)) {
             uint64_t digest = digest_slot(fixture.store, (uint16_t)slot, SEED);
@@ -113,6 +119,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
             ASSERT(digest == digest_slot(fixture.store, (uint16_t)slot, SEED));
         }
     }
+    ASSERT(fixture.store->records.count == records_count);
     buffer_free(&images);
     empty(&fixture);
     store_fixture_close(&fixture);

@@ -11,6 +11,8 @@ static inline void images_load(struct store *store, struct span bytes, bool puts
     struct image_record record;
     enum image_status status;
     image_reader_init(&reader, bytes);
+    reader.visit_record = image_load_transaction_record;
+    reader.visit_context = store;
     reader.libraries = &store->libraries;
     while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
         if (puts_right) {

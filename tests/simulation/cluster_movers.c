@@ -88,6 +88,9 @@ static void outlet_propose(void *context, const struct map_change *change) {
                "the two sides of a move understand each other");
     if (change->kind == MAP_MOVE_COMMIT) {
         uint64_t number;
+        world_that(mover->movers->world,
+                   mover->stream.pin_looks == 0 || slot_set_next(&change->slots, 0) >= DATA_SLOTS,
+                   "no slot is handed over with a pin");
         memcpy(&number, mover->id, sizeof(number));
         slots_hand_over(mover->movers->slots, mover->stream.node, number, change);
     }

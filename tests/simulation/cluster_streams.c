@@ -53,6 +53,9 @@ static void end(void *context) {
 
 /* ---- the source ---- */
 
+/* Some pins outlast a hold, so that the source gives the hold up. */
+#define PIN_LOOKS_MAX 20
+
 static void weigh(void *context, const struct slot_set *slots, uint64_t bytes[SLOTS]) {
     for (uint16_t slot = 0; slot < DATA_SLOTS; slot++) {
         bytes[slot] = slot_set_has(slots, slot) ? below(context, MOVE_BATCH_BYTES) : 0;
@@ -62,7 +65,9 @@ static void weigh(void *context, const struct slot_set *slots, uint64_t bytes[SL
 static bool source_begin(void *context, const struct slot_set *batch) {
     bool begins = below(context, 4) != 0;
     if (begins) {
-        begin(context, batch);
+        struct stream *stream = context;
+        begin(stream, batch);
+        stream->pin_looks = below(stream, 4) == 0 ? (uint32_t)below(stream, PIN_LOOKS_MAX) : 0;
     }
     return begins;
 }
@@ -121,7 +126,12 @@ static void digest(void *context) {
 }
 
 static void source_progress(void *context, struct move_source_progress *progress) {
-    const struct stream *stream = context;
+    struct stream *stream = context;
+    const uint32_t slot = slot_set_next(&stream->batch, 0);
+    if (stream->pin_looks > 0 && slot < DATA_SLOTS &&
+        stream->slots->holds[stream->node->number][slot] >= MOVE_HOLD_WRITES) {
+        progress->awaits_transactions = --stream->pin_looks > 0;
+    }
     progress->has_sent_images = has_sent_images(stream);
     progress->lag_bytes = (log_end(stream) - stream->read) * ENTRY_BYTES;
     progress->is_drained = stream->read == log_end(stream);

@@ -26,6 +26,8 @@ struct stream {
     bool wants_digest;
     size_t digest_place;
     uint64_t pace; /* a payload is there at one call of so many, at least */
+    uint32_t
+        pin_looks; /* under a hold, a transaction over shards has the batch for so many steps */
 
     /* At the target. */
     struct buffer waiting; /* payloads */

@@ -8,6 +8,7 @@ import os
 import re
 import shlex
 import signal
+import struct
 import tempfile
 import unittest
 from contextlib import contextmanager, redirect_stderr, redirect_stdout, suppress
@@ -249,6 +250,29 @@ class Undo(Tools):
                       self.tool("diff", "--at", then, "--keys", "-", "--db", 3, typed=b"b\na:1\ntypo"))
         node.ask("CONFIG", "SET", "maxmemory", 1)
         self.assertIn("for lack of memory", self.tool("undo", "--to", then, "--yes", status=1))
+
+    def test_transactions_that_the_moment_may_cut_are_named(self) -> None:
+        self.tool("create", *[self.start(*IN_CLUSTER, "--enable-debug-command", "yes") for _ in range(3)],
+                  "--replicas", 0, "--yes")
+        self.settle()
+        self.write(DATA)
+        node = self.nodes[0]
+        slot = own_row(node).slots[0]
+        # A further pin of a transaction: kind, the decider's shard, its epoch, the holder, the slot of the decision.
+        name = b"s" + b"\xab" * 20 + struct.pack("<QQH", 2, 7, 0)
+        node.ask("DEBUG", "RECORD", slot, name, "")
+        during = self.moment()
+        node.ask("DEBUG", "RECORD", slot, name)
+        after = self.moment()
+        self.flush()
+        warning = f"may cut transaction abababab-2-7. Other shards may have its writes, but they are not yet in slot {slot}."
+        self.assertNotIn("transaction", self.tool("diff", "--at", after))
+        self.assertEqual(json.loads(self.tool("diff", "--at", during, "--json"))["open_transactions"],
+                         [{"id": "abababab-2-7", "slots": str(slot)}])
+        self.assertIn(warning, self.tool("backup", os.path.join(self.folder, "cut"), "--at", during))
+        self.assertIn(warning, self.tool("undo", "--to", during, "--yes"))
+        self.assertEqual(self.data(), DATA)
+        self.assertEqual(node.ask("DEBUG", "RECORD"), [])
 
     def test_keys_get_the_room_that_later_removals_make(self) -> None:
         node = self.start()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import IO, Any, Dict
+from typing import IO, Any, Dict, Set
 
 from .backup import Backup, Source
 from .link import NodeError
@@ -13,6 +13,7 @@ from .times import moment_text
 from .undo_job import UndoJobs
 from .undo_notes import Goal
 from .undo_plan import Sources, slots_text
+from .undo_screen import transactions_json
 from .undo_shards import Shards
 
 NOTE = "All files show the same moment, as far as the clocks of the nodes agree."
@@ -30,6 +31,7 @@ class MomentBackup(Backup):
         super().__init__(shards.cluster, folder, [Source(tuple(sorted(slots)), (shards.cluster.nodes[name],))
                                                   for name, slots in found.slots_of.items()])
         self.stop = jobs.stop
+        self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
         self._jobs, self._goal, self._is_single = jobs, goal, shards.is_single
         self._keys: Dict[str, int] = {}     # in the file of each node
 
@@ -38,6 +40,7 @@ class MomentBackup(Backup):
         slots = () if self._is_single else ("SLOTS", slot_ranges(source.slots))
         with self._jobs.begin(node.address, "EXPORT", *self._goal.moment_at(node).words, *slots, "RDB") as job:
             job.wait("sending")
+            job.note_open_transactions(self.transactions)
             self._keys[node.id] = job.status["keys"]
             while piece := job.read():
                 output.write(piece)
@@ -48,4 +51,5 @@ class MomentBackup(Backup):
 
     def _conclude(self) -> Dict[str, Any]:
         """Slots that move meanwhile do not change the past."""
-        return {"note": NOTE, "moment": moment_text(self._goal.time_ms), "moment_ms": self._goal.time_ms}
+        return {"note": NOTE, "moment": moment_text(self._goal.time_ms), "moment_ms": self._goal.time_ms,
+                "open_transactions": transactions_json(self.transactions)}

@@ -50,6 +50,11 @@ class UndoJob:
         text = self.status[name].decode()
         return set(parse_slots(text)) if text else set()
 
+    def note_open_transactions(self, found: Dict[str, Set[int]]) -> None:
+        """Adds the slots of each transaction over shards that was open at the job's moment, by its ID."""
+        for name, slots in self.status.get("transactions", ()):
+            found.setdefault(name.decode(), set()).update(parse_slots(slots.decode()))
+
     def wait(self, state: str = "done") -> None:
         """Returns when the job is done, or in this state."""
         for _ in _polls(self._stop):

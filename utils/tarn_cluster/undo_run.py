@@ -81,6 +81,7 @@ class Pass:
         self.tallies: Dict[Address, Tally] = {}
         self.same_count = 0                         # keys that are as they were; another round counts them again
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
+        self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
@@ -172,12 +173,14 @@ class Pass:
                 export = stack.enter_context(self._jobs.begin(step.source.address, "EXPORT", *step.moment.words, *words))
                 # The owner's job would give up while it waits for a large export.
                 export.wait("sending")
+                export.note_open_transactions(self.transactions)
                 job = self._begin(stack, step, ["AT", step.moment.time_ms, *words, *self._choice.words(step.slots),
                                                 "SUPPLIED"], is_last)
                 while piece := export.read():
                     job.write(piece)
                 job.write(b"")
             job.wait()
+            job.note_open_transactions(self.transactions)
         return job
 
     def _begin(self, stack: ExitStack, step: Step, words: Sequence[Word], is_last: bool) -> UndoJob:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Callable, Collection, Dict, List, Mapping, Sequence, TypeVar
+from typing import Any, Callable, Collection, Dict, List, Mapping, Sequence, Set, TypeVar
 
 from .effort import time_text
 from .key_file import key_text
@@ -115,6 +115,17 @@ def left_lines(left: Mapping[int, str], words: str) -> List[str]:
     return [f"{words} {slots_text(slots)}: {reason}." for reason, slots in _by_reason(left).items()]
 
 
+def transaction_lines(transactions: Mapping[str, Set[int]]) -> List[str]:
+    """A warning for each transaction over shards that the moment may cut."""
+    return [f"Warning: the moment may cut transaction {name}. Other shards may have its writes, but they are not yet in "
+            f"{'slot' if len(slots) == 1 else 'slots'} {slot_ranges(sorted(slots))}." for name, slots in sorted(transactions.items())]
+
+
+def transactions_json(transactions: Mapping[str, Set[int]]) -> List[Dict[str, str]]:
+    """The same for programs."""
+    return [{"id": name, "slots": slot_ranges(sorted(slots))} for name, slots in sorted(transactions.items())]
+
+
 def _by_reason(left: Mapping[int, str]) -> Dict[str, List[int]]:
     found: Dict[str, List[int]] = {}
     for slot, reason in left.items():
@@ -130,4 +141,5 @@ def diff_json(goal: Goal, done: Pass, warnings: Sequence[str]) -> Dict[str, Any]
                                     for kind in KINDS for database, key in tally.samples[kind]]}
                        for address, tally in sorted(done.tallies.items())],
             "left": [{"slots": slot_ranges(slots), "reason": reason} for reason, slots in _by_reason(done.left).items()],
+            "open_transactions": transactions_json(done.transactions),
             "warnings": [*goal.remarks, *warnings]}

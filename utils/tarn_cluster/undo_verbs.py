@@ -28,7 +28,7 @@ from .undo_job import UndoJobs
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_history
 from .undo_plan import NO_SOURCE
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
-from .undo_screen import diff_json, history_json, history_lines, left_lines, plan_lines, tally_lines
+from .undo_screen import diff_json, history_json, history_lines, left_lines, plan_lines, tally_lines, transaction_lines
 from .undo_shards import EARLIEST, Shards, check_fit, clock_warnings, fence_ms, no_past_text, read_clocks, why_unfit
 
 # The options that a printed command repeats.
@@ -142,7 +142,8 @@ class UndoRun:
         except Stopped:
             raise Declined("interrupted: there is no backup") from None
         self.say(f"{self.args.folder} has {size_text(job.done.bytes)} of {count_text(len(job.sources), 'shard')}, "
-                 f"fetched in {seconds:.1f} s. It shows the moment {moment_text(goal.time_ms)}.")
+                 f"fetched in {seconds:.1f} s. It shows the moment {moment_text(goal.time_ms)}.",
+                 *transaction_lines(job.transactions))
         return 0
 
     # ---- what the user asks for ----
@@ -283,7 +284,7 @@ def _goal_text(goal: Goal) -> str:
 
 
 def _remarks(work: Pass, choice: Choice) -> List[str]:
-    """Sentences about keys that stay as they are."""
+    """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
     lines = [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
         ("expired", "Expired since, and gone for good"),
         ("no_room", "Not undone for lack of memory (raise maxmemory)")) if work.count(kind)]
@@ -291,4 +292,4 @@ def _remarks(work: Pass, choice: Choice) -> List[str]:
         unknown = sum(map(len, choice.keys.values())) - work.count(*KINDS) - work.same_count
         if unknown > 0:
             lines.append(f"Not there, neither then nor now: {count_text(unknown, 'named key')}.")
-    return lines
+    return lines + transaction_lines(work.transactions)

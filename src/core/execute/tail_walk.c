@@ -17,6 +17,7 @@ struct walk {
     tail_visit *visit;
     void *context;
     struct buffer *report;
+    bool has_records;
 };
 
 static bool is_in_image(const struct walk *walk, const struct effect_record *record,
@@ -36,7 +37,8 @@ static bool walk_frame(const struct walk *walk, const struct snapshot_frame *fra
             .bytes = span_of(at, (size_t)(content.bytes - at)),
         };
         at = content.bytes;
-        if (effect_changes_data(record.effect.kind) &&
+        const enum effect_kind kind = record.effect.kind;
+        if ((effect_changes_data(kind) || (walk->has_records && effect_is_of_record(kind))) &&
             !is_in_image(walk, &record, frame->position) && !walk->visit(walk->context, &effect)) {
             return false;
         }
@@ -67,21 +69,38 @@ static bool walk_chunk(const struct walk *walk, uint32_t index, struct span cont
     return status == SNAPSHOT_SECTION_END;
 }
 
-bool tail_walk(const struct snapshot_reader *reader, const struct tail_positions *positions,
-               tail_visit *visit, void *context, struct buffer *report) {
-    const struct walk walk = {.reader = reader,
-                              .positions = positions,
-                              .visit = visit,
-                              .context = context,
-                              .report = report};
+/* Goes through all chunks of the tail. */
+static bool walk_tail(const struct walk *walk) {
+    const struct snapshot_reader *reader = walk->reader;
     struct buffer content = BUFFER_EMPTY;
     bool is_done = true;
     for (uint32_t i = 0; is_done && i < reader->chunks_count; i++) {
         if (reader->chunks[i].kind == SNAPSHOT_TAIL) {
-            is_done = snapshot_reader_chunk(reader, i, &content, report) == SNAPSHOT_READ_DONE &&
-                      walk_chunk(&walk, i, buffer_span(&content));
+            is_done =
+                snapshot_reader_chunk(reader, i, &content, walk->report) == SNAPSHOT_READ_DONE &&
+                walk_chunk(walk, i, buffer_span(&content));
         }
     }
     buffer_free(&content);
     return is_done;
+}
+
+bool tail_walk(const struct snapshot_reader *reader, const struct tail_positions *positions,
+               tail_visit *visit, void *context, struct buffer *report) {
+    return walk_tail(&(struct walk){.reader = reader,
+                                    .positions = positions,
+                                    .visit = visit,
+                                    .context = context,
+                                    .report = report});
+}
+
+bool tail_walk_with_records(const struct snapshot_reader *reader,
+                            const struct tail_positions *positions, tail_visit *visit,
+                            void *context, struct buffer *report) {
+    return walk_tail(&(struct walk){.reader = reader,
+                                    .positions = positions,
+                                    .visit = visit,
+                                    .context = context,
+                                    .report = report,
+                                    .has_records = true});
 }

@@ -27,5 +27,9 @@ void tail_positions_read(const struct snapshot_reader *reader, struct tail_posit
 typedef bool tail_visit(void *context, const struct tail_effect *effect);
 bool tail_walk(const struct snapshot_reader *reader, const struct tail_positions *positions,
                tail_visit *visit, void *context, struct buffer *report);
+/* The same, but the effects on records of transactions over shards are visited, too. */
+bool tail_walk_with_records(const struct snapshot_reader *reader,
+                            const struct tail_positions *positions, tail_visit *visit,
+                            void *context, struct buffer *report);
 
 #endif

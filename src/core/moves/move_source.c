@@ -15,6 +15,12 @@
 #define LOOKS_IN_VAIN_MAX 8
 /* A batch is copied anew after so many holds were given up. */
 #define RESUMES_MAX 8
+/* A hold that waits for transactions over shards is given up like any other, but its limit doubles
+ * only so often. Writers then run for a multiple of that limit, since a transaction stays open for
+ * as long as its decider is down. After the last such hold the attempt ends. */
+#define PIN_DOUBLINGS_MAX 3
+#define PIN_PAUSE_HOLDS 4
+#define PIN_RESUMES_MAX 16
 /* While the target is heard, a batch may make no progress for so many times the patience. The
  * digest of a very large slot needs that. */
 #define STALL_PATIENCES 24
@@ -44,7 +50,10 @@ struct batch {
     uint64_t lag_bytes_min; /* at a look */
     uint32_t looks_in_vain;
     uint32_t resumes;
-    bool is_ready; /* the target has answered the last end */
+    bool awaits_transactions; /* as the data told last */
+    uint32_t pin_resumes;
+    uint64_t hold_from_us; /* writes are not held again before then */
+    bool is_ready;         /* the target has answered the last end */
 };
 
 struct move_source {
@@ -368,7 +377,8 @@ static void catch_up(struct move_source *source, const struct move_source_progre
     }
     uint64_t lag_bytes = progress->lag_bytes + (batch->sent_bytes - batch->kept_bytes);
     bool is_near = lag_bytes <= MOVE_LAG_BYTES || batch->looks_in_vain >= LOOKS_IN_VAIN_MAX;
-    if (batch->is_compared && batch->has_kept_mark && is_near) {
+    if (batch->is_compared && batch->has_kept_mark && is_near &&
+        source->view->now_us >= batch->hold_from_us) {
         set_hold(source, MOVE_HOLD_WRITES);
         enter(source, MOVE_SOURCE_DRAINING);
         return;
@@ -405,12 +415,33 @@ static void resume(struct move_source *source) {
     begin_catching_up(source);
 }
 
+/* Lets the writers go on for a while, if transactions over shards have kept the hold too long. */
+static void check_transactions(struct move_source *source) {
+    struct batch *batch = &source->batch;
+    const uint32_t doublings =
+        batch->pin_resumes < PIN_DOUBLINGS_MAX ? batch->pin_resumes : PIN_DOUBLINGS_MAX;
+    const uint64_t limit_us = (MOVE_HOLD_MS * UINT64_C(1000)) << doublings;
+    batch->advanced_us = source->view->now_us; /* The target is not to blame. */
+    if (since_us(source, source->stage_us) < limit_us) {
+        return;
+    }
+    if (++batch->pin_resumes == PIN_RESUMES_MAX) {
+        retry(source, "A transaction over shards does not end at the source");
+        return;
+    }
+    batch->hold_from_us = source->view->now_us + PIN_PAUSE_HOLDS * limit_us;
+    set_hold(source, MOVE_HOLD_NONE);
+    begin_catching_up(source);
+}
+
 static void check_stall(struct move_source *source) {
     struct batch *batch = &source->batch;
     if (source->stage == MOVE_SOURCE_COPYING && batch->applied_bytes == batch->sent_bytes) {
         batch->advanced_us = source->view->now_us; /* a rate limit may leave long pauses */
     }
-    if (source->hold >= MOVE_HOLD_WRITES) {
+    if (source->stage == MOVE_SOURCE_DRAINING && batch->awaits_transactions) {
+        check_transactions(source);
+    } else if (source->hold >= MOVE_HOLD_WRITES) {
         if (since_us(source, batch->advanced_us) >= (MOVE_HOLD_MS * UINT64_C(1000))
                                                         << batch->resumes) {
             resume(source);
@@ -427,6 +458,7 @@ static void advance_batch(struct move_source *source, size_t room) {
     }
     struct move_source_progress progress = {.has_sent_images = false};
     source->plan.data.progress(source->plan.outlet.context, &progress);
+    source->batch.awaits_transactions = progress.awaits_transactions;
     if (progress.failure.error != NULL) {
         fail(source, progress.failure);
     } else if (source->stage == MOVE_SOURCE_COPYING && progress.has_sent_images) {
@@ -434,7 +466,8 @@ static void advance_batch(struct move_source *source, size_t room) {
         begin_catching_up(source);
     } else if (source->stage == MOVE_SOURCE_CATCHING_UP) {
         catch_up(source, &progress);
-    } else if (source->stage == MOVE_SOURCE_DRAINING && progress.is_drained) {
+    } else if (source->stage == MOVE_SOURCE_DRAINING && progress.is_drained &&
+               !progress.awaits_transactions) {
         source->batch.awaits_mark = false;
         send_number(source, MOVE_END, ++source->mark);
         enter(source, MOVE_SOURCE_ENDING);

@@ -10,7 +10,8 @@
  *   GREETING     dials, and waits until the target and this node's data are free for a batch
  *   COPYING      sends images
  *   CATCHING_UP  sends effects, compares digests, and slows writers if the lag does not shrink
- *   DRAINING     holds writes, and sends the last effects
+ *   DRAINING     holds writes, waits until transactions over shards have left the batch, and
+ *                sends the last effects
  *   ENDING       waits for "ready"
  *   COMMITTING   holds all requests, and waits for the outcome of its commit
  *   RETRYING     has proposed a retry or the move's failure, and holds nothing
@@ -40,6 +41,9 @@ struct move_source_progress {
     bool has_sent_images; /* next() has given all images */
     uint64_t lag_bytes;   /* of the log that next() has not read yet */
     bool is_drained;      /* next() has given every change so far. Read while writes are held */
+    /* A transaction over shards may still change the batch, or the shard does not yet keep the end
+     * of one. Read while writes are held; is_drained counts only without it. */
+    bool awaits_transactions;
     bool has_digest;
     uint64_t digest;
     struct move_failure failure;

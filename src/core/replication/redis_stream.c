@@ -117,12 +117,18 @@ static bool stands_alone(const struct effect_record *record) {
     return row->features >= FEATURES_STREAMS_8_8 && row->write_commands != NULL;
 }
 
-/* Reads the next effect that is no note. A flush with its note is no transaction. */
+/* Reads the next effect that is no note and of no record. A flush with its note is no
+ * transaction. */
 static enum effect_read_status read_effect(struct span *content, struct effect_record *record) {
     enum effect_read_status status;
-    do {
-        status = effect_read(content, record);
-    } while (status == EFFECT_READ_DONE && note_is(&record->effect));
+    bool is_joined = true; /* An effect that is left out may begin the group. */
+    while ((status = effect_read(content, record)) == EFFECT_READ_DONE &&
+           (note_is(&record->effect) || effect_is_of_record(record->effect.kind))) {
+        is_joined = is_joined && record->is_joined;
+    }
+    if (status == EFFECT_READ_DONE) {
+        record->is_joined = record->is_joined && is_joined;
+    }
     return status;
 }
 

@@ -43,6 +43,8 @@ static enum snapshot_read_status load_images(struct walk *walk) {
     struct image_reader images;
     struct image_record record;
     image_reader_init(&images, buffer_span(&walk->content));
+    images.visit_record = walk->visitor->record;
+    images.visit_context = walk->visitor->context;
     for (;;) {
         size_t rest = images.rest.length;
         enum image_status status = image_read(&images, &record);

@@ -26,6 +26,8 @@ struct snapshot_visitor {
     /* False: the content is nothing that the log holds. */
     bool (*frame)(void *context, const struct snapshot_frame *frame);
     void (*pair)(void *context, const struct snapshot_pair *pair);
+    /* A record of a transaction over shards, in an image. */
+    void (*record)(void *context, uint16_t slot, struct span name, struct span value);
 };
 
 /* Unless DONE, a sentence is appended to the report. */

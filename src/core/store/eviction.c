@@ -14,7 +14,7 @@ static bool is_spared(const struct store *store, uint32_t database, uint32_t slo
     return store_hides(store, database, slot) || store_pins(store, database, slot);
 }
 
-/* Keys of a database that may be evicted. Pinned keys count, since their pins end soon. */
+/* Keys of a database that may be evicted. Pinned keys count, too. */
 static uint64_t evictable_keys(const struct store *store, uint32_t database) {
     const struct database *found = store->databases[database];
     if (found == NULL || policy_of(store) == MAXMEMORY_NO_EVICTION) {
@@ -39,21 +39,10 @@ static uint32_t next_candidate_slot(const struct store *store, uint32_t database
     return slot;
 }
 
-bool eviction_is_pinned(const struct store *store) {
-    if (!pins_any(store->pins)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < store->database_count; i++) {
-        if (evictable_keys(store, i) > 0 && next_candidate_slot(store, i, 0) < SLOTS) {
-            return false;
-        }
-    }
-    return eviction_is_possible(store);
-}
-
 bool eviction_is_possible(const struct store *store) {
     for (uint32_t i = 0; i < store->database_count; i++) {
-        if (evictable_keys(store, i) > 0) {
+        if (evictable_keys(store, i) > 0 &&
+            (!pins_any(store->pins) || next_candidate_slot(store, i, 0) < SLOTS)) {
             return true;
         }
     }
@@ -348,6 +337,9 @@ bool eviction_pick(struct store *store, struct eviction_victim *victim) {
 }
 
 uint64_t eviction_best(const struct store *store) {
+    if (pins_any(store->pins) && !eviction_is_possible(store)) {
+        return 0;
+    }
     uint64_t keys = 0;
     for (uint32_t i = 0; i < store->database_count; i++) {
         keys += evictable_keys(store, i);

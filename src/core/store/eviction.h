@@ -17,6 +17,8 @@
  * they are few, in any slot that has some, behind a position that goes round: so a pick does a
  * bounded work, may find none, and finds one after some more picks.
  *
+ * Keys of hidden slots and of pinned slots (pins.h) are never picked.
+ *
  * Called by the store's owner only.
  */
 #ifndef TARN_STORE_EVICTION_H
@@ -64,7 +66,5 @@ uint64_t eviction_best(const struct store *store);
 
 /* There are keys that the policy allows to evict, though a pick may not have found them yet. */
 bool eviction_is_possible(const struct store *store);
-/* There are such keys, but transactions over shards have pinned all of them. */
-bool eviction_is_pinned(const struct store *store);
 
 #endif

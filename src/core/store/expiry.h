@@ -22,6 +22,8 @@
  * about a tenth of a worker to a fifth. So expired keys never take more than that share of the
  * volatile ones for long, and little is spent on looking for the last of them.
  *
+ * Hidden slots and pinned slots (pins.h) are passed over, and stay due.
+ *
  * Called by the store's owner only.
  */
 #ifndef TARN_STORE_EXPIRY_H

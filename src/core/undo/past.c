@@ -384,6 +384,10 @@ const struct libraries *past_libraries(const struct past *past) {
     return &past->libraries;
 }
 
+void past_format_open_parts(const struct past *past, struct buffer *lines) {
+    open_parts_format(&past->items.open_parts, lines);
+}
+
 /* ---- parts ---- */
 
 static bool is_last_of_its_slots(const struct past *past) {

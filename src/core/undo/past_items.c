@@ -20,6 +20,7 @@ void past_items_open(struct past_items *items, const struct past_plan *plan) {
 
 void past_items_close(struct past_items *items) {
     buffer_free(&items->chunk);
+    open_parts_free(&items->open_parts);
 }
 
 bool past_items_pace(struct past_items *items, size_t bytes) {
@@ -82,14 +83,25 @@ bool past_items_libraries(struct past_items *items, struct libraries *libraries)
     return true;
 }
 
+/* Notes a record of a transaction over shards that an image has. */
+static void take_image_record(void *context, uint16_t slot, struct span name, struct span value) {
+    const struct walk *walk = context;
+    (void)value;
+    if (has_slot(walk, slot)) {
+        open_parts_take_image(&walk->items->open_parts, slot, name);
+    }
+}
+
 /* The slots in a chunk ascend, so reading ends behind the last one that is wanted. */
-static bool walk_chunk(const struct walk *walk, uint32_t index, uint32_t slot_last) {
+static bool walk_chunk(struct walk *walk, uint32_t index, uint32_t slot_last) {
     struct image_reader images;
     struct image_record record;
     enum image_status status;
     if (!open_chunk(walk->items, index, &images)) {
         return false;
     }
+    images.visit_record = take_image_record;
+    images.visit_context = walk;
     const char *at = images.rest.bytes;
     while ((status = image_read(&images, &record)) == IMAGE_DONE && record.slot <= slot_last) {
         const struct past_item item = {.image = &record,
@@ -117,7 +129,7 @@ static uint32_t last_slot_in(const struct walk *walk, const struct snapshot_chun
 
 bool past_items_images(struct past_items *items, struct past_slots slots,
                        const struct past_visitor *visitor) {
-    const struct walk walk = {.items = items, .slots = slots, .visitor = visitor};
+    struct walk walk = {.items = items, .slots = slots, .visitor = visitor};
     const struct snapshot_reader *reader = items->plan.moment->reader;
     uint32_t first = UINT32_MAX;
     uint32_t end = 0;
@@ -144,6 +156,9 @@ static bool take_effect(void *context, const struct tail_effect *effect) {
     const struct effect_record *record = effect->record;
     if (!past_items_pace(walk->items, effect->bytes.length)) {
         return false;
+    }
+    if (effect_is_of_record(record->effect.kind) && has_slot(walk, record->slot)) {
+        open_parts_take_effect(&walk->items->open_parts, record);
     }
     if ((record->slot != EFFECT_NODE_SLOT && !has_slot(walk, record->slot)) ||
         !effect_changes_data(record->effect.kind)) {
@@ -211,8 +226,8 @@ bool past_items_effects(struct past_items *items, struct past_slots slots,
                         const struct past_visitor *visitor) {
     struct walk walk = {.items = items, .slots = slots, .visitor = visitor};
     const struct moment *moment = items->plan.moment;
-    if (moment->reader != NULL &&
-        !tail_walk(moment->reader, &items->positions, take_effect, &walk, items->plan.report)) {
+    if (moment->reader != NULL && !tail_walk_with_records(moment->reader, &items->positions,
+                                                          take_effect, &walk, items->plan.report)) {
         return false;
     }
     return items->plan.log == NULL || moment->position == moment->base.end || walk_log(&walk);

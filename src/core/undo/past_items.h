@@ -9,6 +9,7 @@
 
 #include "core/execute/tail_walk.h"
 #include "core/store/image/image.h"
+#include "core/undo/open_parts.h"
 #include "core/undo/past.h"
 
 /* Exactly one of `image` and `effect` is set. Everything is gone with the next item. */
@@ -39,8 +40,9 @@ struct past_slots {
 struct past_items {
     struct past_plan plan;
     struct tail_positions positions;
-    struct buffer chunk;  /* room that is kept from chunk to chunk */
-    size_t unpaced_bytes; /* of input since the pace was called */
+    struct buffer chunk;          /* room that is kept from chunk to chunk */
+    size_t unpaced_bytes;         /* of input since the pace was called */
+    struct open_parts open_parts; /* in the chosen slots that have been visited */
 };
 
 void past_items_open(struct past_items *items, const struct past_plan *plan);

@@ -382,14 +382,38 @@ static void forget_loads(struct cluster_seat *seat) {
     seat->counted = ours;
 }
 
+/* Deletes all records of transactions over shards by effects. Under a stop. */
+static void drop_records(struct worker *worker) {
+    const struct keyspace *keyspace = worker->node->keyspace;
+    struct call call = {.environment = &worker->executor.environment};
+    gate_begin_group(worker);
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        const struct list *records = records_all(keyspace->stores[i]);
+        while (!list_is_empty(records)) {
+            const struct record *record = LIST_ENTRY(records->next, struct record, link);
+            call_emit_record(&call, record->slot, record->name, NULL);
+        }
+    }
+    worker->executor.changes += call.changes;
+    gate_append(worker);
+}
+
 void cluster_drop_copy(struct cluster_seat *seat) {
     ASSERT(node_is_stopped(&seat->server->node));
     struct node *node = &seat->server->node;
     seat->drops_copy &= seat->has_copy;
-    if (!seat->drops_copy || node_is_led(node) || seat->face.map->nodes_count > 1) {
+    if (!(seat->drops_copy || seat->drops_records) || node_is_led(node) ||
+        seat->face.map->nodes_count > 1) {
         return;
     }
     struct worker *worker = node->workers[0];
+    if (seat->drops_records) {
+        drop_records(worker);
+        seat->drops_records = false;
+    }
+    if (!seat->drops_copy) {
+        return;
+    }
     notes_flush_all(worker, &(struct note_change){.command = span_of_string("CLUSTER RESET")});
     gate_append(worker);
     seat->has_copy = false;

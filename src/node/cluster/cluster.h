@@ -162,6 +162,7 @@ struct cluster_seat {
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
     bool has_sought_strays; /* since it became a primary: follow_moves() */
     bool drops_copy;        /* it goes once the node is alone: RESET */
+    bool drops_records;     /* so do the records of transactions over shards, of any role */
     struct cluster_claims claims;
     struct cluster_grace grace;
     struct sentinel_told sentinel_told;

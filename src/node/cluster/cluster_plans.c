@@ -198,6 +198,7 @@ void plan_reset(struct cluster_plan *plan, const struct span *args, uint32_t arg
         return;
     }
     seat->drops_copy = true;
+    seat->drops_records = true;
     cluster_drop_copy(seat); /* at once where it was forgotten already */
     *plan->wish = (struct cluster_wish){.kind = CLUSTER_WISH_RESET, .is_hard = is_hard};
 }

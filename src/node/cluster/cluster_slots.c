@@ -4,7 +4,37 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "core/store/pinned_slots.h"
 #include "node/config/parts.h"
+
+/* ---- transactions over shards ---- */
+
+/* Whether this node's shard may give these slots up. Returns false, with an error, if a slot is
+ * pinned, or if the shard would be left with a decision and no slot. */
+static bool plan_unpinned(struct cluster_plan *plan, const struct slot_set *slots) {
+    const struct pins *pins = plan->server->node.keyspace->pins;
+    const uint32_t pinned = pins_first_of(pins, slots);
+    if (pinned < SLOTS) {
+        plan_refuse(plan, "Slot %u is pinned by a transaction over shards. Try again", pinned);
+        return false;
+    }
+    struct slot_set staying = {{0}};
+    map_add_slots(plan->map, plan->map->nodes[plan->myself].shard, &staying);
+    slot_set_remove_all(&staying, slots);
+    if (atomic_load(&pins->records) != 0 && slot_set_is_empty(&staying)) {
+        plan_refuse(plan, "The shard keeps its last slot until its transactions over shards have "
+                          "ended. Try again");
+        return false;
+    }
+    return true;
+}
+
+/* The same for one slot. */
+static bool plan_slot_unpinned(struct cluster_plan *plan, uint16_t slot) {
+    struct slot_set slots = {{0}};
+    slot_set_add(&slots, slot);
+    return plan_unpinned(plan, &slots);
+}
 
 /* ---- ADDSLOTS, DELSLOTS and their RANGE forms ---- */
 
@@ -109,6 +139,9 @@ static void propose_selection(struct selection *selection) {
     }
     if (slot_set_is_empty(&selection->slots) ||
         (selection->is_for_deletion && !map_is_primary(plan->map, plan->myself))) {
+        return;
+    }
+    if (selection->is_for_deletion && !plan_unpinned(plan, &selection->slots)) {
         return;
     }
     if (selection->is_for_deletion && slot_set_has(&selection->slots, SLOT_ANCHOR) &&
@@ -236,7 +269,8 @@ static void plan_mark(struct cluster_plan *plan, uint16_t slot, struct span id, 
         return;
     }
     uint16_t node = plan_target(plan, id, "I don't know about node");
-    if (node == MAP_NOBODY || (slot == SLOT_ANCHOR && !plan_free_anchor(plan))) {
+    if (node == MAP_NOBODY || (is_ours && !plan_slot_unpinned(plan, slot)) ||
+        (slot == SLOT_ANCHOR && !plan_free_anchor(plan))) {
         return;
     }
     struct map_change *change = plan_change_new(plan, is_import ? MAP_IMPORTING : MAP_MIGRATING);
@@ -271,7 +305,8 @@ static void plan_owner(struct cluster_plan *plan, uint16_t slot, struct span id)
         return;
     }
     bool is_given_away = map_slot_owner(plan->map, slot) == plan->myself && node != plan->myself;
-    if (is_given_away && slot == SLOT_ANCHOR && !plan_free_anchor(plan)) {
+    if (is_given_away &&
+        (!plan_slot_unpinned(plan, slot) || (slot == SLOT_ANCHOR && !plan_free_anchor(plan)))) {
         return;
     }
     if (is_given_away && cluster_slot_keys(plan->server, slot) > 0) {

@@ -50,7 +50,7 @@ struct move_side {
     struct slot_set held;
     enum move_hold hold;
     int64_t hold_began_us;  /* of writes */
-    uint64_t held_position; /* the log's end when writes were held */
+    uint64_t held_position; /* the log's end when writes were held, or pins were gone */
 };
 
 /* For struct move_outlet. The context is the side. */

@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/moves/batch_feed.h"
+#include "node/moves/batch_pins.h"
 #include "node/moves/move_dial.h"
 #include "node/moves/move_libraries.h"
 #include "node/replication/feeding/replica_links.h"
@@ -18,12 +19,14 @@ struct outgoing {
     struct move_side side;
     struct move_source *step;
     struct move_dial dial;
-    struct batch_feed *feed;    /* NULL: between two batches */
+    struct batch_feed *feed; /* NULL: between two batches */
+    struct batch_pins pins;
     uint64_t libraries_version; /* that the batch has sent */
     uint64_t image_due_us;      /* when the move's rate allows the next image */
     uint64_t weights[SLOTS];    /* bytes of memory, as last weighed */
     bool has_whole_keys;        /* at some look since the side began */
     bool lacks_whole_databases; /* the batch has SLOT_ANCHOR, but not these */
+    bool is_final;              /* writes are held, and no transaction has the batch any more */
     bool is_paused;             /* by moves_pause_at() */
 };
 
@@ -66,12 +69,19 @@ static void look_for_whole_keys(void *context) {
     outgoing->has_whole_keys |= keyspace_whole_keys(outgoing->side.moves->node->keyspace) > 0;
 }
 
-/* Replaces the hold on the batch. The map learns of the first key in a whole database only after a
- * while. So a batch without these databases looks for such keys once no more can come. */
+/* Replaces the hold on the batch. Each hold waits for transactions over shards anew. */
 static void hold_batch(void *context, const struct slot_set *slots, enum move_hold hold) {
     struct outgoing *outgoing = context;
+    batch_pins_end(&outgoing->pins, &outgoing->side);
+    outgoing->is_final = false;
     move_side_hold(&outgoing->side, slots, hold);
-    if (hold == MOVE_HOLD_WRITES && outgoing->lacks_whole_databases) {
+}
+
+/* Notes when no write can come any more under the hold. The map learns of the first key in a whole
+ * database only after a while. So a batch without these databases looks for such keys then. */
+static void await_last_write(struct outgoing *outgoing) {
+    outgoing->is_final = batch_pins_are_gone(&outgoing->pins, &outgoing->side);
+    if (outgoing->is_final && outgoing->lacks_whole_databases) {
         stop_visit(outgoing->side.moves->node, look_for_whole_keys, outgoing);
     }
 }
@@ -130,8 +140,14 @@ static void data_digest(void *context) {
 }
 
 static void data_progress(void *context, struct move_source_progress *progress) {
-    const struct outgoing *outgoing = context;
+    struct outgoing *outgoing = context;
     const struct move_side *side = &outgoing->side;
+    /* Without its images the feed has failed, and the log may be gone. */
+    if (side->hold == MOVE_HOLD_WRITES && !outgoing->is_final &&
+        batch_feed_has_sent_images(outgoing->feed)) {
+        await_last_write(outgoing);
+        progress->awaits_transactions = !outgoing->is_final;
+    }
     if (outgoing->lacks_whole_databases && uses_whole_databases(outgoing)) {
         progress->failure.error = "The cluster has begun to use whole databases";
         return;
@@ -280,6 +296,7 @@ void outgoing_free(struct move_side *side) {
     if (outgoing->feed != NULL) {
         data_end(outgoing);
     }
+    batch_pins_end(&outgoing->pins, side);
     move_dial_destroy(&outgoing->dial);
     move_source_free(outgoing->step);
     memory_free(outgoing);

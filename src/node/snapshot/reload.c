@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/commands/effect.h"
+#include "core/commands/effect_codec.h"
 #include "core/execute/snapshot_save.h"
 #include "core/snapshot/snapshot_reader.h"
 #include "core/store/payload/value_codec.h"
@@ -93,7 +94,38 @@ static int write_file(const struct server *server, const struct disk *folder, co
 
 /* ---- in ---- */
 
+/* Drops the records of transactions over shards, without effects. */
+static void clear_records(const struct keyspace *keyspace) {
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        records_clear(keyspace->stores[i]);
+    }
+}
+
+/* Appends an entry of record_put for each record of a transaction over shards. */
+static void save_records(const struct keyspace *keyspace, struct buffer *entries) {
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        LIST_FOR_EACH(link, records_all(keyspace->stores[i])) {
+            const struct record *record = LIST_ENTRY(link, struct record, link);
+            effect_write(entries, &(struct effect_record){.effect = {.kind = EFFECT_RECORD_PUT,
+                                                                     .field = record->name,
+                                                                     .value = record->value},
+                                                          .slot = record->slot});
+        }
+    }
+}
+
+/* Replaces all records by those that save_records() has written. */
+static void restore_records(const struct keyspace *keyspace, struct span entries) {
+    struct effect_record entry;
+    clear_records(keyspace);
+    while (effect_read(&entries, &entry) == EFFECT_READ_DONE) {
+        effect_apply_to_record(keyspace_store(keyspace, entry.slot), entry.slot, &entry.effect);
+    }
+}
+
+/* Drops all keys and records, without effects. */
 static void flush_all(const struct keyspace *keyspace) {
+    clear_records(keyspace);
     for (uint32_t database = 0; database < keyspace->database_count; database++) {
         const struct effect flush = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
         for (uint32_t i = 0; i < keyspace->store_count; i++) {
@@ -175,6 +207,10 @@ static bool load_file(struct server *server, const struct disk *folder, const ch
         snapshot_reader_close(snapshot);
         return false;
     }
+    struct buffer records = BUFFER_EMPTY;
+    if (options->no_save) {
+        save_records(server->node.keyspace, &records);
+    }
     if (!options->no_flush) {
         flush_all(server->node.keyspace);
     }
@@ -185,6 +221,11 @@ static bool load_file(struct server *server, const struct disk *folder, const ch
         .replaces = options->merges,
     };
     bool is_loaded = load(&plan, report);
+    if (options->no_save) {
+        /* An older snapshot takes keys back, but not what the shard has promised to others. */
+        restore_records(server->node.keyspace, buffer_span(&records));
+    }
+    buffer_free(&records);
     snapshot_reader_close(snapshot);
     return is_loaded;
 }

@@ -92,7 +92,8 @@ static bool frame_is_lost(void *context, const struct history *history,
     return true;
 }
 
-/* Whether the frame has more than digests and published messages. One that cannot be read may. */
+/* Whether the frame has more than digests, records and published messages. One that cannot be read
+ * may. */
 static bool frame_changes_data(const struct oplog_frame *frame) {
     struct span content = frame->content;
     struct effect_record record;

@@ -85,6 +85,7 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->note_client);
     buffer_free(&job->note_arguments);
     buffer_free(&job->error);
+    buffer_free(&job->open_parts);
     changes_free(&job->changes);
     pthread_cond_destroy(&job->changed);
     mutex_destroy(&job->mutex);

@@ -60,7 +60,8 @@ struct undo_job {
     uint64_t same_count;
     struct undo_sample samples[DIFFERENCE_KINDS][UNDO_SAMPLES_MAX];
     uint32_t samples_counts[DIFFERENCE_KINDS];
-    uint64_t file_keys; /* of an export */
+    struct buffer open_parts; /* the lines of core/undo/open_parts.h, once all slots are done */
+    uint64_t file_keys;       /* of an export */
     uint64_t file_bytes;
     struct changes changes; /* of a history that is done */
     struct buffer piece;    /* undo_transfer.h */

@@ -64,6 +64,9 @@ static enum difference_permit enter(void *context, uint16_t slot) {
         leave_slot(lane->lanes->job, slot);
         return DIFFERENCE_REFUSE;
     }
+    if (pins_has(node->keyspace->pins, slot) && lane->lanes->job->request.kind == UNDO_APPLY) {
+        return wait_for(lane, "a transaction over shards has pinned a slot");
+    }
     const bool is_held =
         node->cluster != NULL && node->cluster->holds.levels[slot] != SLOT_HOLD_NONE;
     return is_held && lane->lanes->job->request.kind == UNDO_APPLY

@@ -327,6 +327,11 @@ static void rebuild(struct run *run) {
     } else {
         compare_parts(run, past);
     }
+    struct buffer open_parts = BUFFER_EMPTY;
+    past_format_open_parts(past, &open_parts);
+    mutex_lock(&job->mutex);
+    job->open_parts = open_parts;
+    mutex_unlock(&job->mutex);
     past_free(past);
     if (undo_job_goes_on(job)) {
         show_progress(job, SLOTS);

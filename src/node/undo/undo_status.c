@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "core/store/slot_text.h"
+#include "core/undo/open_parts.h"
 
 #define NOTE_FIELDS 8
 #define MINUTE_FIELDS 5
@@ -80,6 +81,20 @@ static void reply_minutes(struct reply *reply, const struct changes *changes) {
     }
 }
 
+/* Writes id and slots of each transaction over shards that was open at the moment. */
+static void reply_open_parts(struct reply *reply, struct span lines) {
+    const struct reply_mark mark = reply_mark_here(reply);
+    struct span id;
+    struct span slots;
+    size_t count = 0;
+    for (; open_parts_next(&lines, &id, &slots); count++) {
+        reply_array(reply, 2);
+        reply_bulk(reply, id);
+        reply_bulk(reply, slots);
+    }
+    reply_array_at(reply, mark, count);
+}
+
 void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     const struct reply_mark mark = reply_mark_here(reply);
     struct fields fields = {.reply = reply};
@@ -102,6 +117,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_notes(field(&fields, "notes"), &job->changes);
     reply_integer(field(&fields, "notes_dropped"), (int64_t)job->changes.notes_dropped);
     reply_minutes(field(&fields, "minutes"), &job->changes);
+    reply_open_parts(field(&fields, "transactions"), buffer_span(&job->open_parts));
     reply_map_at(reply, mark, fields.count);
 }
 

@@ -311,8 +311,34 @@ START_TEST(batches_of_a_cluster_are_of_one_slot) {
 }
 END_TEST
 
+START_TEST(keys_of_a_transaction_over_shards_stay_with_their_later_changes) {
+    struct fixture fixture;
+    open_fixture(&fixture);
+    struct effect_record entries[] = {
+        effect_on(EFFECT_VALUE_PUT, "before", "1"), effect_on(EFFECT_VALUE_PUT, "promised", "2"),
+        effect_on(EFFECT_RECORD_DELETE, "", "p1"),  effect_on(EFFECT_VALUE_PUT, "behind", "3"),
+        effect_on(EFFECT_RECORD_PUT, "", "d2"),
+    };
+    entries[2].is_joined = true;
+    for (size_t i = 0; i < UNIT_COUNT(entries); i++) {
+        effect_write(&fixture.content, &entries[i]);
+    }
+    const struct diverged_frame frame = {.content = buffer_span(&fixture.content), .time_ms = 1};
+    ck_assert(diverged_changes_add(fixture.changes, &frame, &fixture.report));
+    diverged(&fixture, 2, EFFECT_STRING_PATCH, "promised", "4");
+    diverged_changes_finish(fixture.changes);
+    diverged_changes_choose(fixture.changes, true);
+    ck_assert_uint_eq(diverged_changes_keys(fixture.changes), 3);
+    ck_assert_int_eq(key_of(&fixture, "before").choice, DIVERGED_UNWRITTEN);
+    ck_assert_int_eq(key_of(&fixture, "promised").choice, DIVERGED_PROMISED);
+    ck_assert_int_eq(key_of(&fixture, "behind").choice, DIVERGED_UNWRITTEN);
+    close_fixture(&fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        keys_of_a_transaction_over_shards_stay_with_their_later_changes,
         keys_that_the_primary_has_not_written_go_with_all_their_effects,
         by_time_the_newer_whole_value_goes,
         keys_that_were_moved_onto_each_other_go_together_or_not,

@@ -36,10 +36,23 @@ static inline bool keys_is_expired(const struct call *call, const struct entry *
             expiring_value_is_past(entry, call_past_ms(call)));
 }
 
-/* Lets an expired entry go. Its key is copied: it is freed with the entry, before observers are
- * told. */
+/* Whether the key's slot is pinned (core/store/pins.h). A call that meets keys which no argument
+ * names asks this before it deletes an expired one. */
+static inline bool keys_is_pinned(const struct call *call, struct span key) {
+    if (!pins_any(call->environment->keyspace->pins)) {
+        return false;
+    }
+    const uint16_t slot = slot_of_key(key);
+    return store_pins(call_store(call, slot), call->database, slot);
+}
+
+/* Lets an expired entry go, unless its slot is pinned. Its key is copied: it is freed with the
+ * entry, before observers are told. */
 static inline void keys_let_go(struct call *call, const struct entry *entry) {
     struct span key = entry_key(entry);
+    if (keys_is_pinned(call, key)) {
+        return;
+    }
     char *copy = memory_copy(key.bytes, key.length);
     struct place place;
     call_place(call, span_of(copy, key.length), &place);

@@ -81,7 +81,8 @@ static void randomkey(struct call *call) {
             reply_null(call->reply);
             return;
         }
-        bool is_last = call->keeps_expired && tries == RANDOM_TRIES_MAX;
+        bool is_last = tries >= RANDOM_TRIES_MAX &&
+                       (call->keeps_expired || keys_is_pinned(call, entry_key(entry)));
         if (is_last || !keys_is_expired(call, entry)) {
             reply_bulk(call->reply, entry_key(entry));
             return;

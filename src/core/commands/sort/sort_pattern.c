@@ -1,6 +1,7 @@
 #include "core/commands/sort/sort_pattern.h"
 
 #include "core/commands/hash/hash.h"
+#include "core/commands/keyspace/keys.h"
 
 /* Where the arrow is in front of a field's name; the length: there is none. */
 static size_t find_arrow(struct span text) {
@@ -40,6 +41,15 @@ bool sort_pattern_find_slot(const struct sort_pattern *pattern, uint16_t *slot) 
     return close != NULL && close != open + 1;
 }
 
+/* Reads a key that a pattern names. An expired key stays if its slot is pinned. */
+static const struct entry *read_named_key(struct call *call, struct span key) {
+    const bool keeps_expired = call->keeps_expired;
+    call->keeps_expired = keeps_expired || keys_is_pinned(call, key);
+    const struct entry *entry = call_read(call, key);
+    call->keeps_expired = keeps_expired;
+    return entry;
+}
+
 bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *pattern,
                        struct span element, char *scratch, struct sort_value *value) {
     *value = (struct sort_value){.text = element};
@@ -51,7 +61,7 @@ bool sort_pattern_read(struct sort_reading *reading, const struct sort_pattern *
     buffer_append_span(&reading->key, element);
     buffer_append_span(&reading->key, pattern->behind);
     struct span key = buffer_span(&reading->key);
-    const struct entry *entry = call_read(reading->call, key);
+    const struct entry *entry = read_named_key(reading->call, key);
     if (entry == NULL) {
         return false;
     }

@@ -178,8 +178,50 @@ static void probe_command(struct session *session) {
     reply_ok(session->reply);
 }
 
+/* Answers slot, name and value of each record of a transaction over shards, by ascending slot. */
+static void list_records(struct session *session) {
+    const struct keyspace *keyspace = session->worker->node->keyspace;
+    const struct reply_mark mark = reply_mark_here(session->reply);
+    size_t count = 0;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        const struct store *store = keyspace_store(keyspace, slot);
+        for (const struct record *record = records_first_in(store, slot); record != NULL;
+             record = records_next_in(store, record), count++) {
+            reply_array(session->reply, 3);
+            reply_integer(session->reply, slot);
+            reply_bulk(session->reply, record->name);
+            reply_bulk(session->reply, record->value);
+        }
+    }
+    reply_array_at(session->reply, mark, count);
+}
+
+/* RECORD [slot name [value]]: lists the records, deletes one, or puts one. */
+static void record_command(struct session *session) {
+    const struct node *node = session->worker->node;
+    int64_t slot = 0;
+    if (session->args_count == 2) {
+        list_records(session);
+    } else if (session->args_count == 3 || !number_parse(session->args[2], &slot) || slot < 0 ||
+               slot >= SLOTS || !record_name_is_valid(session->args[3])) {
+        reply_usage_error(session);
+    } else if (node->keyspace->pins == NULL || node_is_led(node) ||
+               node_has_flag(node, NODE_IS_LOADING)) {
+        reply_error(session->reply, "ERR Only a primary of a cluster changes records");
+    } else {
+        struct call call = call_of(session);
+        call_emit_record(&call, (uint16_t)slot, session->args[3],
+                         session->args_count == 5 ? &session->args[4] : NULL);
+        session->worker->executor.changes += call.changes;
+        reply_ok(session->reply);
+    }
+}
+
+/* The level of features that the subcommand needs. */
 static unsigned debug_features(const struct span *args, uint32_t args_count) {
-    (void)args_count;
+    if (args_count > 2 && span_is(args[1], "record")) {
+        return FEATURES_ONE_SERVER;
+    }
     return span_is(args[1], "probe") ? FEATURES_PROBE : 0;
 }
 
@@ -506,6 +548,9 @@ static const struct subcommand {
      "Answers an example of this type."},
     {"quicklist-packed-threshold", 3, 3, packed_threshold_command, "size",
      "Is accepted, and changes nothing."},
+    {"record", 2, 5, record_command, "[slot name [value]]",
+     "Lists the records of transactions over shards. With a name it deletes that record, and with "
+     "a value it puts the record. A name that begins with p or s pins the slot."},
     {"reload", 2, UINT32_MAX, debug_reload, "[NOSAVE] [NOFLUSH] [MERGE]",
      "Saves all data, drops it, and loads it again. NOSAVE loads the last snapshot, NOFLUSH drops "
      "nothing, MERGE replaces keys that are there by those that are loaded."},

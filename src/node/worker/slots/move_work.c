@@ -3,6 +3,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
+#include "core/store/pinned_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
@@ -243,7 +244,8 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
     struct worker *worker = lane->task.worker;
     const enum move_payload_kind kind = part->kind;
     const uint64_t limit = (uint64_t)worker->node->store_options->maxmemory;
-    if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node)) {
+    if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node) ||
+        pins_first_of(worker->node->keyspace->pins, &lane->work->slots) < SLOTS) {
         return PART_RESTS;
     }
     if (kind == MOVE_PAYLOAD_EMPTY || kind == MOVE_PAYLOAD_ANCHOR) {

@@ -327,6 +327,16 @@ static bool leaves_eviction(const struct worker *worker) {
     return node_is_led(worker->node) && worker->node->options->replica_ignore_maxmemory;
 }
 
+/* How far memory may exceed the limit while nothing can be evicted. Pinned keys can soon be evicted
+ * again, so a cache refuses no write for a short pin. */
+static int64_t slack_for_pins(const struct worker *worker) {
+    const struct store_options *options = worker->node->store_options;
+    return pins_any(worker->node->keyspace->pins) &&
+                   options->maxmemory_policy != MAXMEMORY_NO_EVICTION
+               ? slack_of(options)
+               : 0;
+}
+
 enum removal_room removal_make_room(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
     if (LIKELY(!is_short_of_memory_now(worker, 0)) || worker->is_paused ||
@@ -349,7 +359,7 @@ enum removal_room removal_make_room(struct worker *worker) {
         }
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
-    return is_short_of_memory(worker, 0) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+    return is_short_of_memory(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
 }
 
 /* Wakes the other workers: their clients may wait for the memory that was freed here. */

@@ -306,8 +306,34 @@ START_TEST(failover_of_the_source_releases_both_sides) {
 }
 END_TEST
 
+/* ---- transactions over shards ---- */
+
+START_TEST(pinned_batch_is_not_handed_over_and_its_writers_mostly_run) {
+    unsigned held_turns = 0;
+    unsigned turns = 0;
+    sides.is_pinned = true;
+    for (; turns < 60000 / TURN_MS; turns++) {
+        turn();
+        held_turns += sides.giver.hold >= MOVE_HOLD_WRITES;
+    }
+    ck_assert_int_eq(sides.taker.strongest_hold, MOVE_HOLD_NONE);
+    ck_assert(held_turns > 0 && held_turns < turns / 3);
+    sides.is_pinned = false;
+    await_end(MAP_MOVE_COMPLETED);
+    ck_assert_uint_eq(the_move()->attempt, 0);
+}
+END_TEST
+
+START_TEST(pin_that_never_ends_costs_the_attempt) {
+    sides.is_pinned = true;
+    await_retry("A transaction over shards does not end at the source");
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        pinned_batch_is_not_handed_over_and_its_writers_mostly_run,
+        pin_that_never_ends_costs_the_attempt,
         light_slots_move_in_one_batch,
         batch_is_bounded_by_bytes,
         slot_larger_than_a_batch_moves_alone,

@@ -57,6 +57,7 @@ struct sides {
     bool is_stuck;  /* the target applies nothing */
     bool is_unkept; /* a replica of the target lacks the stream */
     bool is_busy;   /* the source's data cannot begin */
+    bool is_pinned; /* a transaction over shards has a slot of the batch */
 };
 
 static struct sides sides; /* of the test that runs */
@@ -157,6 +158,7 @@ static void giver_progress(void *context, struct move_source_progress *progress)
     progress->has_sent_images = sides.payloads == 0;
     progress->lag_bytes = sides.lag_bytes;
     progress->is_drained = sides.payloads == 0;
+    progress->awaits_transactions = sides.is_pinned && sides.giver.hold == MOVE_HOLD_WRITES;
     progress->has_digest = sides.has_asked_digest;
     progress->failure = sides.giver.failure;
 }

@@ -390,8 +390,29 @@ START_TEST(damaged_content_is_refused) {
 }
 END_TEST
 
+START_TEST(records_are_not_sent_and_their_groups_stay_apart) {
+    const struct effect_record delete = {.effect = {.kind = EFFECT_KEY_DELETE},
+                                         .key = SPAN_LITERAL("a")};
+    const struct effect_record record = {
+        .effect = {.kind = EFFECT_RECORD_DELETE, .field = SPAN_LITERAL("p1")}};
+    struct effect_record entries[] = {record, record, delete, record, delete, delete};
+    struct buffer content = BUFFER_EMPTY;
+    struct buffer commands = BUFFER_EMPTY;
+    entries[1].is_joined = entries[4].is_joined = entries[5].is_joined = true;
+    for (size_t i = 0; i < UNIT_COUNT(entries); i++) {
+        effect_write(&content, &entries[i]);
+    }
+    ck_assert(redis_stream_commands(buffer_span(&content), &commands, NULL));
+    buffer_append_byte(&commands, '\0');
+    ck_assert_str_eq(commands.bytes, DEL_A MULTI DEL_A DEL_A EXEC);
+    buffer_free(&content);
+    buffer_free(&commands);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        records_are_not_sent_and_their_groups_stay_apart,
         effects_are_commands_and_those_of_one_group_are_a_transaction,
         a_command_of_redis_8_8_is_in_no_transaction,
         messages_are_published_in_any_database,

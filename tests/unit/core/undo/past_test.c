@@ -8,6 +8,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/snapshot/snapshot_walk.h"
 #include "core/store/image/digest.h"
+#include "core/transactions/promise.h"
 #include "tests/simulation/random_commands.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/undo/written_node.h"
@@ -583,8 +584,66 @@ START_TEST(the_pace_can_end_the_work_at_any_stage) {
 }
 END_TEST
 
+/* Puts or deletes a record of the transaction with this holder, in the data and in the log. */
+static void change_record(struct fixture *fixture, enum effect_kind kind, enum record_kind what,
+                          uint64_t holder, uint16_t slot) {
+    const struct promise_id id = {.shard = {0xab}, .epoch = 2, .holder = holder};
+    char name[PROMISE_NAME_BYTES];
+    const struct effect_record entry = {
+        .effect = {.kind = kind, .field = promise_name(what, &id, name)}, .slot = slot};
+    ck_assert_int_eq(effect_replay(fixture->node->dataset->node.keyspace, &entry),
+                     EFFECT_REPLAY_DONE);
+    effect_write(&fixture->node->batch.bytes, &entry);
+}
+
+/* Rebuilds all parts, and checks the lines about open transactions. */
+static void expect_open_parts(struct fixture *fixture, const char *wanted) {
+    struct buffer lines = BUFFER_EMPTY;
+    struct past *past = past_new(&fixture->plan);
+    struct past_part *part = NULL;
+    ck_assert_ptr_nonnull(past);
+    while (past_next(past, &part) == PAST_PART) {
+        ck_assert(list_is_empty(records_all(part->store)));
+        past_part_free(part);
+    }
+    past_format_open_parts(past, &lines);
+    buffer_append_byte(&lines, '\0');
+    ck_assert_str_eq(lines.bytes, wanted);
+    buffer_free(&lines);
+    past_free(past);
+}
+
+START_TEST(transactions_that_were_open_at_the_moment_are_named_with_their_chosen_slots) {
+    struct fixture *fixture = fixture_new(1);
+    written_node_say(fixture->node, "set key value");
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PART, 1, 5);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PIN, 1, 16000);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PART, 2, 6);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_DECISION, 3, 7);
+    written_node_begin_snapshot(fixture->node);
+    written_node_step_snapshot(fixture->node, 0);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PART, 4, 0); /* in the tail */
+    written_node_end_snapshot(fixture->node);
+    change_record(fixture, EFFECT_RECORD_DELETE, RECORD_PART, 2, 6);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PART, 5, 8);
+    change_record(fixture, EFFECT_RECORD_DELETE, RECORD_PART, 5, 8);
+    change_record(fixture, EFFECT_RECORD_PUT, RECORD_PART, 6, 9);
+    remember(fixture, false);
+    change_record(fixture, EFFECT_RECORD_DELETE, RECORD_PART, 6, 9);
+    find_moment(fixture);
+    expect_open_parts(fixture, "ab000000-2-1 5,16000\nab000000-2-4 0\nab000000-2-6 9\n");
+    check_parts(fixture);
+    check_export(fixture);
+    slot_set_clear(&fixture->choice.slots);
+    slot_set_add(&fixture->choice.slots, 16000);
+    expect_open_parts(fixture, "ab000000-2-1 16000\n");
+    fixture_free(fixture);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        transactions_that_were_open_at_the_moment_are_named_with_their_chosen_slots,
         a_slot_that_is_too_large_comes_in_parts_that_fit,
         one_large_key_causes_no_split,
         a_small_job_is_one_part_and_writes_no_file,
