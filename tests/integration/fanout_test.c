@@ -125,6 +125,7 @@ static void check_keys(const struct server *nodes) {
     expect_all_keys(client);
     EXPECT_PART(client, "encoding:", "DEBUG OBJECT k:7");
     EXPECT_PART(client, "-CROSSSLOT", "FLUSHDB");
+    EXPECT_PART(client, "[0-{", "CLUSTERSCAN 0");
     expect_type(client, REDIS_REPLY_ERROR, "EVAL %s 0", "return redis.call('dbsize')");
     EXPECT(client, "+OK", "SELECT 3");
     EXPECT(client, "+OK", "SET b 1");
@@ -158,6 +159,39 @@ static void check_move(const struct server *nodes) {
     EXPECT(client, ":1", "SPUBLISH b moved");
     EXPECT_NEXT(listener, "[smessage b moved]");
     redisFree(listener);
+    redisFree(client);
+}
+
+/* Carries the first keys of slot 15495 from the third shard to the second. Returns whether there
+ * were any. */
+static bool migrate_some(const struct server *nodes) {
+    redisContext *source = server_connect(&nodes[2]);
+    redisReply *keys = redisCommand(source, "CLUSTER GETKEYSINSLOT 15495 25");
+    const size_t count = keys->elements;
+    for (size_t i = 0; i < count; i++) {
+        char command[96];
+        snprintf(command, sizeof(command), "MIGRATE 127.0.0.1 %d %.20s 0 9999", nodes[1].port,
+                 keys->element[i]->str);
+        EXPECT(source, "+OK", command);
+    }
+    freeReplyObject(keys);
+    redisFree(source);
+    return count > 0;
+}
+
+/* A scan misses no key that MIGRATE carries meanwhile. */
+static void check_migration(const struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[0]);
+    struct scan scan = {.prefix = "{a}", .cursor = "15495"};
+    fill(client, "{a}");
+    expect_part(ask_about(&nodes[1], "CLUSTER SETSLOT 15495 IMPORTING", &nodes[2]), "+OK");
+    expect_part(ask_about(&nodes[2], "CLUSTER SETSLOT 15495 MIGRATING", &nodes[1]), "+OK");
+    for (int i = 0; i < 2; i++) {
+        ck_assert(migrate_some(nodes) && scan_on(client, &scan));
+    }
+    ck_assert(migrate_some(nodes) && migrate_some(nodes));
+    EXPECT(client, ":600", "DBSIZE");
+    finish_scan(client, &scan, 2);
     redisFree(client);
 }
 
@@ -209,6 +243,9 @@ static void check_options(const struct server *nodes) {
     expect_part(node_ask(&nodes[0], "CONFIG GET hz"), "[hz 10]");
     EXPECT(client, node_ask(&nodes[4], "CONFIG SET maxmemory-samples 8 hz x").bytes,
            "CONFIG SET maxmemory-samples 8 hz x");
+    EXPECT(client, "+OK", "MULTI");
+    EXPECT(client, "+QUEUED", "CONFIG SET maxmemory-samples 9");
+    EXPECT_PART(client, "Send it outside of MULTI", "EXEC");
     expect_everywhere(nodes, "[maxmemory-samples 7]", "CONFIG GET maxmemory-samples");
     redisFree(client);
 }
@@ -370,6 +407,7 @@ START_TEST(commands_for_all_shards_answer_as_one_server) {
     check_wait(nodes, 0);
     check_wait(nodes, 3);
     check_move(nodes);
+    check_migration(nodes);
     check_failover(nodes);
     check_outage(nodes);
     server_remove_folder(nodes[2].folder);
