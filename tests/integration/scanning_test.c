@@ -9,6 +9,7 @@
 #define SLOT "15891"
 #define TEXT_BYTES 256
 #define CALLS_MAX 20000
+#define CALLS_OF_FIRST_CURSOR 30 /* each of a new client, so that several workers get one */
 
 /* ---- a client that follows redirects ---- */
 
@@ -215,8 +216,21 @@ START_TEST(one_node_runs_them_with_any_number_of_workers) {
 }
 END_TEST
 
+/* The first store has enough keys for the scan, and another store has the slot of the text "0". */
+START_TEST(the_first_cursor_is_answered_by_a_full_node_with_several_workers) {
+    struct server node = node_start("--workers 3");
+    node_expect_soon(&node, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
+    node_expect_soon(&node, "+OK", "SET b 1");
+    for (int i = 0; i < CALLS_OF_FIRST_CURSOR; i++) {
+        node_expect_soon(&node, "[0-{", "CLUSTERSCAN 0 COUNT 1");
+    }
+    server_stop(&node);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        the_first_cursor_is_answered_by_a_full_node_with_several_workers,
         a_scan_of_a_cluster_meets_every_key_while_a_slot_moves,
         msetex_of_a_cluster_stays_in_one_slot,
         one_node_runs_them_with_any_number_of_workers,

@@ -113,6 +113,10 @@ static bool plan(const struct worker *worker, const struct connection *connectio
         to_worker(worker, connection->home->index, route);
     } else if ((command->flags & COMMAND_BY_CURSOR) != 0) {
         route->stores = stores_of_scan(worker, connection, request);
+        /* The bytes of CLUSTERSCAN 0 count for the slot of the text "0": slot_load.h. */
+        if (request->first_key != 0) {
+            route->stores |= node_store_bit(node, request->first_slot);
+        }
         route->is_scan = true;
     } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request)) {
         request->tries++;

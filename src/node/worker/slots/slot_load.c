@@ -54,9 +54,7 @@ void slot_load_count_rarely(const struct worker *worker, const struct slot_run *
     struct node *node = worker->node;
     bool is_known = run->known != NULL && run->known->first_key != 0;
     uint32_t slot = is_known ? run->known->first_slot : slot_of(run->command);
-    /* CLUSTERSCAN 0 has not locked the slot of the text "0". */
-    if (slot == SLOTS || ((run->command->command->command->flags & COMMAND_BY_CURSOR) != 0 &&
-                          !worker_has_slot(worker, (uint16_t)slot))) {
+    if (slot == SLOTS) {
         return;
     }
     struct slot_load *load = &node->slot_loads[slot];
