@@ -117,7 +117,7 @@ static void end_change(struct fanout *fanout) {
     while (i < fanout->questions_count && !question_has_value(&fanout->questions[i])) {
         i++;
     }
-    fanout_end_with(fanout, &fanout->questions[i % fanout->questions_count]);
+    fanout_end_with(fanout, &fanout->questions[i < fanout->questions_count ? i : 0]);
 }
 
 /* ---- all nodes ---- */
