@@ -415,11 +415,14 @@ static bool is_moving(const struct inquiry *inquiry, const struct cluster *clust
            !names_channels(inquiry) && !inquiry->crosses_slots;
 }
 
-/* Whether the request names slots that cannot be served together. MIGRATE always keeps to one
- * slot. */
+/* Whether the request names slots that cannot be served together. MIGRATE keeps to one slot,
+ * unless its client sees one server and none of the slots is migrating. */
 static bool crosses_too_much(const struct inquiry *inquiry, const struct cluster *cluster) {
-    bool is_allowed = may_cross_slots(cluster, inquiry->connection) &&
-                      (inquiry->command->command->command->rules & RULE_MOVES_KEYS) == 0;
+    const struct connection *connection = inquiry->connection;
+    const bool is_allowed =
+        (inquiry->command->command->command->rules & RULE_MOVES_KEYS) == 0
+            ? may_cross_slots(cluster, connection)
+            : connection_sees_one_server(connection) && !inquiry->has_migrating_slot;
     return inquiry->crosses_shards || (inquiry->crosses_slots && !is_allowed);
 }
 
