@@ -46,9 +46,10 @@ static void collect_link(struct clients *clients, const struct client_link *link
 }
 
 /* Returns the clients that the session's client may see, to be freed. A client that sees one server
- * sees no tunnels. */
+ * sees no tunnels, and no link to this node's primary. */
 static struct clients *clients_collect(const struct session *session) {
     const struct node *node = session_node(session);
+    const bool sees_all = !connection_sees_one_server(session->connection);
     struct clients *clients = memory_alloc(sizeof(*clients));
     uint32_t links =
         node->links.read == NULL ? 0 : node->links.read(node->links.context, clients->links);
@@ -59,14 +60,15 @@ static struct clients *clients_collect(const struct session *session) {
     clients->items = memory_alloc((most + 1) * sizeof(clients->items[0]));
     clients->count = 0;
     for (uint32_t i = 0; i < links; i++) {
-        collect_link(clients, &clients->links[i]);
+        if (sees_all || !clients->links[i].is_primary) {
+            collect_link(clients, &clients->links[i]);
+        }
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
             ASSERT(clients->count < most);
-            if (connection->face != FACE_TUNNEL ||
-                !connection_sees_one_server(session->connection)) {
+            if (sees_all || connection->face != FACE_TUNNEL) {
                 collect_connection(clients, connection);
             }
         }
