@@ -213,8 +213,8 @@ enum queued_place destination_of_queued(const struct command_entry *entry) {
         row->session == client_caching_command) {
         return QUEUED_AT_BOTH;
     }
-    const bool subscribes =
-        (row->flags & COMMAND_PUBSUB) != 0 && (row->rules & RULE_WHILE_SUBSCRIBED) != 0;
+    /* The reply of PING, too, depends on the client's subscriptions. */
+    const bool subscribes = (row->rules & RULE_WHILE_SUBSCRIBED) != 0;
     const bool is_of_client = entry->parent != NULL && (row->flags & COMMAND_NO_SCRIPT) != 0 &&
                               (row->categories & CATEGORY_CONNECTION) != 0;
     return subscribes || is_of_client ? QUEUED_AT_FRONT : QUEUED_AT_OWNER;
