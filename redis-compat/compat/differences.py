@@ -8,13 +8,13 @@ A row with `decimals` allows only replies that are equal once their numbers are 
 A row with `added` allows only texts that are equal once that pattern is removed from Tarn's.
 
 A row with `versions` holds only beside a reference of these versions. Beside others it is as if it were not
-there, and `>differs` compares the two replies.
+there, and `>differs` compares the two replies. Likewise, a row with `arrangements` holds only in these.
 """
 
 import re
 
 NAME_LISTS = ("info-missing", "config-missing", "config-differs")
-FIELDS = ("command", "redis", "tarn", "reason", "versions", "decimals", "added") + NAME_LISTS
+FIELDS = ("command", "redis", "tarn", "reason", "versions", "arrangements", "decimals", "added") + NAME_LISTS
 
 
 class DifferencesError(Exception):
@@ -71,16 +71,17 @@ class Row:
 
 
 class Differences:
-    """All rows of the file, for a reference of that version."""
+    """All rows of the file, for a reference of that version, and for the arrangement of that name."""
 
-    def __init__(self, path, version):
+    def __init__(self, path, version, arrangement="alone"):
         self.rows = {}
         with open(path, encoding="utf-8") as lines:
             self.read(lines)
         for row in self.rows.values():
             if "reason" not in row.fields:
                 raise DifferencesError("line %d: %s has no reason" % (row.line, row.name))
-            row.is_in_force = row.holds(version)
+            row.is_in_force = (row.holds(version) and
+                               arrangement in row.fields.get("arrangements", arrangement).split())
 
     def read(self, lines):
         row = None

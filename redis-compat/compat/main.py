@@ -9,10 +9,12 @@ import re
 import sys
 import time
 import traceback
+import zlib
 
 from . import (acl_table, caches, cluster, cluster_down, cluster_scripts, cluster_transactions,
                commands_table, config_check, maintenance, moves, random_run, script, self_check, smoke,
                smoke_tls, tracking_random)
+from .arrangements import ALONE, ARRANGEMENTS, REPLICA, WHOLE
 from .differences import Differences
 from .resp import Closed, Connection, FramingError, Timeout, outside_address
 from .runner import CaseRun, MISMATCHES_SHOWN, Variant, bytes_show, mismatch_show
@@ -23,7 +25,9 @@ FAILURES_SHOWN_DEFAULT = 40
 PAIR_FAILURES_MAX = 5
 SEES_CLIENTS = re.compile("CLIENT (LIST|KILL)", re.IGNORECASE)
 CLIENTS_GONE_SECONDS_MAX = 2
-PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking")
+PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking", "forwarding")
+FORWARDED_PARTS = ("scripts", "random", "tracking")   # that compare in any arrangement
+FORWARDING_SAMPLE = (Variant(2, 1, REPLICA), Variant(3, 3, REPLICA), Variant(2, 3, WHOLE), Variant(3, 1, WHOLE))
 RANDOM_SEEDS = (1, 2, 3, 4)
 RANDOM_STEPS = 6000
 TRACKING_STEP_COST = 6   # in steps of other random runs
@@ -79,6 +83,8 @@ def arguments_parse(argv):
     parser.add_argument("--case", metavar="TEXT", help="only cases whose title contains TEXT")
     parser.add_argument("--protocol", type=int, choices=(2, 3), help="only this protocol")
     parser.add_argument("--workers", type=int, help="only this number of workers")
+    parser.add_argument("--arrangements", metavar="NAMES", default=ALONE.name,
+                        help="what stands on Tarn's side (a,b): " + ", ".join(ARRANGEMENTS))
     parser.add_argument("--only", metavar="PARTS", help="only these parts (a,b): " + ", ".join(PARTS))
     parser.add_argument("--seed", type=int, help="of the random run; default: some fixed ones")
     parser.add_argument("--steps", type=int, default=RANDOM_STEPS, help="of a random run")
@@ -88,6 +94,12 @@ def arguments_parse(argv):
     parser.add_argument("--failures", type=int, default=FAILURES_SHOWN_DEFAULT,
                         help="how many failures are printed in full")
     options = parser.parse_args(argv)
+    for name in options.arrangements.split(","):
+        if name not in ARRANGEMENTS:
+            parser.error("there is no arrangement %s" % name)
+    options.arrangements = [ARRANGEMENTS[name] for name in options.arrangements.split(",")]
+    if options.self_test and options.arrangements != [ALONE]:
+        parser.error("redis-server has no standalone port")
     if options.only:
         options.parts = options.only.split(",")
         for part in options.parts:
@@ -98,14 +110,23 @@ def arguments_parse(argv):
     elif options.seed is not None:
         options.parts = ["random"]
     else:
-        options.parts = list(PARTS)
+        options.parts = list(PARTS if ALONE in options.arrangements else FORWARDED_PARTS)
     return options
 
 
 def variants_of(options):
-    """Both protocols with one worker, and one each with 3 and with 8: a reply's protocol does not
-    depend on the workers. A protocol or a number of workers that is asked for goes with all others."""
+    """The variants of all chosen arrangements."""
+    return [variant for arrangement in options.arrangements for variant in variants_in(arrangement, options)]
+
+
+def variants_in(arrangement, options):
+    """One server has both protocols with one worker, and one each with 3 and with 8: a reply's protocol does
+    not depend on the workers. A cluster has both with 1 and with 3. A protocol or a number of workers that is
+    asked for goes with all others."""
     protocols = [options.protocol] if options.protocol else [2, 3]
+    if arrangement != ALONE:
+        workers = [options.workers] if options.workers else [1, 3]
+        return [Variant(p, w, arrangement) for p in protocols for w in workers]
     if options.self_test or options.workers:
         return [Variant(p, options.workers or 1) for p in protocols]
     if options.protocol:
@@ -156,10 +177,11 @@ class ScriptRun:
     def case_run(self, case):
         fresh = "fresh" in case.options
         if fresh:
-            pair = Pair(self.program(), self.variant.workers, case.server_options)
+            pair = Pair(self.program(), self.variant.workers, case.server_options,
+                        arrangement=self.variant.arrangement)
         else:
             if self.pair is None or not self.pair.alive():
-                self.pair = Pair(self.program(), self.variant.workers)
+                self.pair = Pair(self.program(), self.variant.workers, arrangement=self.variant.arrangement)
             pair = self.pair
             for server in pair.sides:
                 server_empty(server, any(SEES_CLIENTS.search(step.text) for step in case.steps))
@@ -205,8 +227,8 @@ def server_empty(server, awaits_clients):
     """Deletes all keys. A case that looks at clients also waits until those of the last case are gone:
     each worker notices the end of its connections by itself."""
     try:
+        server.empty()
         connection = Connection(server.port)
-        connection.command("FLUSHALL")
         deadline = time.monotonic() + CLIENTS_GONE_SECONDS_MAX
         while (awaits_clients and connection.command("CLIENT", "LIST").raw.count(b" laddr=") > 1 and
                time.monotonic() < deadline):
@@ -224,17 +246,42 @@ def is_chosen(case, variant, options):
     other = "resp%d" % (5 - variant.protocol)
     return ((not options.case or options.case in case.title) and other not in case.options and
             not (options.self_test and "tarn-only" in case.options) and
+            not (variant.arrangement != ALONE and "--cluster-enabled" in case.server_options) and
             all(reference_is(word) for word in case.options if script.REFERENCE_OPTION.fullmatch(word)) and
             not ("outside" in case.options and outside_address() is None))
 
 
+def is_exempt(case, differences):
+    """Whether the case names a row of differences that holds."""
+    return any(differences.named(word[len(script.UNLESS_OPTION):]).is_in_force
+               for word in case.options if word.startswith(script.UNLESS_OPTION))
+
+
 def cases_of(variant, options):
-    return [c for f in script_files(options.scripts) for c in script.file_read(f)
+    return [c for f in script_files(options.scripts) for c in script.file_read(f, variant.arrangement.adapt)
             if is_chosen(c, variant, options)]
 
 
 def scripts_part(variant, options, differences, tally):
-    ScriptRun(options, variant, differences, tally).run(cases_of(variant, options))
+    cases = [case for case in cases_of(variant, options) if not is_exempt(case, differences)]
+    ScriptRun(options, variant, differences, tally).run(cases)
+
+
+def forwarding_part(variant, turn, options, differences, tally):
+    """The short form of all arrangements with a cluster. The variants of FORWARDING_SAMPLE take the cases in
+    turn, and each has one random run of either kind. The turns go by the title, so a new case moves no other."""
+    cases = [case for case in cases_of(variant, options)
+             if zlib.crc32((case.file + case.title).encode()) % len(FORWARDING_SAMPLE) in turns_of(case, turn) and
+             not is_exempt(case, differences)]
+    ScriptRun(options, variant, differences, tally).run(cases)
+    short = argparse.Namespace(**{**vars(options), "seed": RANDOM_SEEDS[turn], "steps": options.steps // 2})
+    random_part(variant, short, differences, tally)
+    tracking_part(variant, short, differences, tally)
+
+
+def turns_of(case, turn):
+    """A case for one protocol also takes the turn of the neighbour in FORWARDING_SAMPLE, which has the other."""
+    return (turn, turn ^ 1) if case.options & {"resp2", "resp3"} else (turn,)
 
 
 def random_part(variant, options, differences, tally):
@@ -248,7 +295,7 @@ def random_part(variant, options, differences, tally):
         try:
             if pair is None or not pair.alive():
                 pair = Pair(program, variant.workers, random_run.SERVER_OPTIONS,
-                            random_run.NEWER_OPTIONS)
+                            random_run.NEWER_OPTIONS, arrangement=variant.arrangement)
         except StartError as error:
             tally.add("random", title, "  " + str(error))
             return
@@ -262,7 +309,7 @@ def random_part(variant, options, differences, tally):
 
 def tables_part(options, differences, tally):
     """What is compared as a whole: options and their defaults, rules of users, the table of commands."""
-    pair = Pair(None if options.self_test else options.server, 1)
+    pair = Pair(None if options.self_test else options.server, 1, arrangement=ALONE)
     connections = [Connection(server.port) for server in pair.sides]
     tally.add("tables", "options and their defaults are Redis'",
               None if options.self_test else config_check.config_check(connections, differences))
@@ -322,7 +369,7 @@ def moves_part(options, _differences, tally):
 def tracking_part(variant, options, _differences, tally):
     """Random operations of clients that track."""
     seed = RANDOM_SEEDS[variant.workers % len(RANDOM_SEEDS)] if options.seed is None else options.seed
-    pair = Pair(None if options.self_test else options.server, variant.workers)
+    pair = Pair(None if options.self_test else options.server, variant.workers, arrangement=variant.arrangement)
     try:
         tally.add("tracking", "random operations of clients that track, seed %d [%s]" % (seed, variant),
                   tracking_random.seed_run(pair, variant.protocol, seed, options.steps // TRACKING_STEP_COST))
@@ -356,6 +403,8 @@ def tasks_of(options):
         tasks += [(scripts_part, (variant,)) for variant in variants_of(options)]
     if "cluster" in options.parts:
         tasks += [(cluster_part, ()), (cluster_answers_part, ()), (moves_part, ())]
+    if "forwarding" in options.parts and not options.self_test:
+        tasks += [(forwarding_part, (variant, turn)) for turn, variant in enumerate(FORWARDING_SAMPLE)]
     if "smoke" in options.parts:
         workers = sorted({variant.workers for variant in variants_of(options)})[:2]  # They take long.
         tasks += [(smoke_part, (count,)) for count in workers]
@@ -363,21 +412,22 @@ def tasks_of(options):
     if "random" in options.parts:
         tasks += [(random_part, (variant,)) for variant in variants_of(options)]
     if "tracking" in options.parts:
-        tasks += [(caches_part, ())] + [(tracking_part, (variant,)) for variant in variants_of(options)]
+        tasks += [(caches_part, ())] if ALONE in options.arrangements else []
+        tasks += [(tracking_part, (variant,)) for variant in variants_of(options)]
     if "tables" in options.parts:
         tasks.append((tables_part, ()))
     return tasks
 
 
-def differences_read():
-    return Differences(os.path.join(TOP, "allowed-differences.txt"), reference_version())
+def differences_read(arrangement=ALONE):
+    return Differences(os.path.join(TOP, "allowed-differences.txt"), reference_version(), arrangement.name)
 
 
 def task_run(task, options):
     """In a process of its own: what it counted, and how often each row of differences was needed."""
     function, arguments = task
     tally = Tally(options.failures)
-    differences = differences_read()
+    differences = differences_read(next((a.arrangement for a in arguments if isinstance(a, Variant)), ALONE))
     function(*arguments, options, differences, tally)
     return tally, {name: row.used for name, row in differences.rows.items()}
 

@@ -105,15 +105,14 @@ class RandomRun:
         self.differences = differences
         self.connections = None
         self.queued = None
+        self.databases = (pair.arrangement.database, *range(1, DATABASES))
 
     def run(self, operations):
         """Raises Divergence at the first operation whose replies differ."""
         for server in self.pair.sides:
-            connection = Connection(server.port)
-            connection.command("FLUSHALL")
-            connection.close()
+            server.empty()
         self.queued = [[] for _ in range(CONNECTIONS)]
-        self.connections = [[Connection(server.port) for _ in range(CONNECTIONS)]
+        self.connections = [[self.pair.arrangement.enter(Connection(server.port)) for _ in range(CONNECTIONS)]
                             for server in self.pair.sides]
         try:
             if self.protocol == 3:
@@ -158,7 +157,7 @@ class RandomRun:
         """Looks at every key, so that no expired one is left to the moment of active expiry."""
         for server in self.pair.sides:
             connection = Connection(server.port)
-            for database in range(DATABASES):
+            for database in self.databases:
                 connection.command("SELECT", database)
                 connection.command("EXISTS", *KEYS)
             connection.close()
@@ -228,7 +227,7 @@ class RandomRun:
     def content_compare(self, index):
         sides = [Connection(server.port) for server in self.pair.sides]
         try:
-            for database in range(DATABASES):
+            for database in self.databases:
                 self.database_compare(index, sides, database)
         finally:
             for side in sides:
@@ -317,7 +316,8 @@ def failure_text(seed, steps, variant, divergence, run, operations):
         seed, divergence.index, len(operations), variant, divergence.note)]
     lines += divergence_lines(divergence)
     lines.append("    repeat    redis-compat/run --only random --seed %d --steps %d --protocol %d "
-                 "--workers %d" % (seed, steps, variant.protocol, variant.workers))
+                 "--workers %d --arrangements %s" % (seed, steps, variant.protocol, variant.workers,
+                                                     variant.arrangement.name))
     if run.pair.alive():
         small, kept = shrink(run, operations)
         if small is None:
@@ -347,6 +347,8 @@ def divergence_lines(divergence):
 def seed_run(pair, variant, seed, steps, differences):
     """Returns None or the text of the failure."""
     operations = Generator(seed, int(time.time() * 1000)).operations(steps)
+    for operation in operations:
+        operation.args = pair.arrangement.adapt_args(operation.args)
     run = RandomRun(pair, variant.protocol, differences)
     try:
         run.run(operations)

@@ -4,9 +4,11 @@ import re
 import time
 
 from . import compare
+from .arrangements import ALONE
 from .resp import Closed, Connection, FramingError, Timeout, command_encode, outside_address
 from .scan import scan_collect
 from .script import ScriptError, argument_expand
+from .server import unused_port
 
 MISMATCHES_SHOWN = 4
 # Long, since only a failure takes them: on a busy machine redis-server may need more than half a minute
@@ -19,14 +21,16 @@ TIMES_BATCH_BYTES_MAX = 60000
 
 
 class Variant:
-    """Under what conditions scripts run: protocol and number of workers."""
+    """Under what conditions scripts run: protocol, number of workers, and arrangement."""
 
-    def __init__(self, protocol, workers):
+    def __init__(self, protocol, workers, arrangement=ALONE):
         self.protocol = protocol
         self.workers = workers
+        self.arrangement = arrangement
 
     def __str__(self):
-        return "resp%d workers=%d" % (self.protocol, self.workers)
+        where = "" if self.arrangement == ALONE else " arrangement=" + self.arrangement.name
+        return "resp%d workers=%d%s" % (self.protocol, self.workers, where)
 
 
 class Outcome:
@@ -57,6 +61,7 @@ class Side:
 
     def __init__(self, server, options, variant):
         self.server = server
+        self.is_at_owner = "at-owner" in options
         self.plain = "plain" in options
         self.address = outside_address() if "outside" in options else "127.0.0.1"
         self.variant = variant
@@ -65,8 +70,11 @@ class Side:
 
     def connection(self, name, hello=True):
         if name not in self.connections:
-            connection = Connection(self.server.port, address=self.address)
+            port = self.server.owner_port if self.is_at_owner or name == "owner" else self.server.port
+            connection = Connection(port, address=self.address)
             self.connections[name] = connection
+            if hello:
+                self.variant.arrangement.enter(connection)
             if hello and self.variant.protocol == 3 and not self.plain:
                 connection.command("HELLO", "3")
         return self.connections[name]
@@ -137,6 +145,8 @@ class CaseRun:
         """Returns the mismatches."""
         try:
             for step in self.case.steps:
+                if step.unless is not None and self.differences.named(step.unless).is_in_force:
+                    continue
                 if step.only in (None, "resp%d" % self.variant.protocol):
                     getattr(self, "step_" + step.action)(step)
                 if any(isinstance(m.got, bytes) and m.got.startswith(b"<no ")
@@ -163,6 +173,7 @@ class CaseRun:
             "repeat": lambda offset, words: words[1].encode() * int(words[0]),
             "local": local,
             "remote": remote,
+            "unused_port": lambda offset, words: b"%d" % unused_port(),
         }
         names.update(side.variables)
         return names

@@ -31,6 +31,7 @@ MODIFIERS = {
     "set": 1,         # keep the payload of the reply under this name, for each side
     "until": 1,       # repeat the command until its reply matches this pattern
     "differs": 2,     # row of allowed-differences.txt, and the reply that Tarn gives
+    "unless": 1,      # row of allowed-differences.txt; where that holds, the step is left out
 }
 # How a command is sent, if not plainly: without reading, or repeated along its cursor.
 COMMAND_ACTIONS = ("send", "collect")
@@ -38,7 +39,9 @@ CONDITIONS = ("resp2", "resp3")
 ACTIONS = {
     "sleep": 1, "raw": 1, "read": 0, "quiet": 0, "closed": 0, "close": 0, "open": 0,
 }
-OPTIONS = ("fresh", "resp2", "resp3", "plain", "outside", "tarn-only")
+OPTIONS = ("fresh", "resp2", "resp3", "plain", "outside", "tarn-only", "at-owner")
+# Begins an option that names a row of allowed-differences.txt. Where that holds, the case is left out.
+UNLESS_OPTION = "unless="
 # An option that names the oldest reference which has the case's commands.
 REFERENCE_OPTION = re.compile(r"(redis|valkey)-\d+(\.\d+)*")
 
@@ -58,6 +61,7 @@ class Step:
         self.capture = None
         self.until = None
         self.differs = None
+        self.unless = None
         self.only = None
 
 
@@ -237,12 +241,14 @@ def modifier_apply(step, name, values):
         step.comparison = ("type", None)
     elif name == "until":
         step.until = values[0].bytes
+    elif name == "unless":
+        step.unless = values[0].bytes.decode()
     elif name == "differs":
         step.differs = (values[0].bytes.decode(), values[1].bytes)
 
 
-def file_read(path):
-    """Returns the cases of one script file."""
+def file_read(path, adapt=str):
+    """Returns the cases of one script file. `adapt` may change the text of each step."""
     cases = []
     with open(path, encoding="utf-8") as lines:
         for number, line in enumerate(lines, 1):
@@ -255,7 +261,7 @@ def file_read(path):
                 elif not cases:
                     raise ValueError("a step before the first == title")
                 else:
-                    cases[-1].steps.append(step_parse(number, text))
+                    cases[-1].steps.append(step_parse(number, adapt(text)))
             except (ValueError, IndexError) as error:
                 raise ScriptError("%s:%d: %s: %s" % (path, number, error, text)) from error
     return cases
@@ -269,7 +275,7 @@ def case_parse(path, number, text):
         word = argument.bytes.decode()
         if server_options or word.startswith("--"):
             server_options.append(word)
-        elif word in OPTIONS or REFERENCE_OPTION.fullmatch(word):
+        elif word in OPTIONS or REFERENCE_OPTION.fullmatch(word) or word.startswith(UNLESS_OPTION):
             options.add(word)
         else:
             raise ValueError("unknown option [%s]" % word)

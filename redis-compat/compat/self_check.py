@@ -4,6 +4,7 @@ import os
 import subprocess
 
 from . import compare, random_run, script
+from .arrangements import ALONE
 from .differences import Differences
 from .resp import frame_parse
 from .runner import CaseRun, Variant
@@ -68,7 +69,7 @@ def examples_check():
 
 def failure_check():
     """A subject with another setting must fail scripts and random runs."""
-    pair = Pair(None, 1)
+    pair = Pair(None, 1, arrangement=ALONE)
     try:
         pair.subject.configure("hash-max-listpack-entries", "5")
         differences = Differences(os.path.join(TOP, "allowed-differences.txt"), reference_version())

@@ -70,6 +70,12 @@ def port_pick():
 
 
 @functools.lru_cache()
+def unused_port() -> int:
+    """A port that this process has reserved, and at which nothing listens."""
+    return port_pick()
+
+
+@functools.lru_cache()
 def reference_is(wanted: str) -> bool:
     """Whether the reference is that program in that version or a later one: "redis-8.8", "valkey-9"."""
     program, version = wanted.split("-")
@@ -103,6 +109,7 @@ class Server:
         self.program = program
         self.label = label
         self.port = port_pick()
+        self.owner_port = self.port   # A cluster has another: arrangements.py
         self.directory = tempfile.mkdtemp(prefix="redis-compat-")
         self.log_path = os.path.join(self.directory, "server.log")
         self.arguments = [program] + ([config] if config else [])
@@ -145,6 +152,12 @@ class Server:
         connection.command("CONFIG", "SET", name, value)
         connection.close()
 
+    def empty(self):
+        """Deletes all keys."""
+        connection = Connection(self.port)
+        connection.command("FLUSHALL")
+        connection.end()
+
     def log_tail(self, lines=30):
         try:
             with open(self.log_path, "rb") as log:
@@ -178,8 +191,9 @@ class Server:
 class Pair:
     """The reference and the server under test, side by side."""
 
-    def __init__(self, tarn_program, workers, options=(), newer_options=()):
-        """`newer_options` are those that Redis has since 7.2."""
+    def __init__(self, tarn_program, workers, options=(), newer_options=(), *, arrangement):
+        """`newer_options` are those that Redis has since 7.2. arrangements.py has the arrangements."""
+        self.arrangement = arrangement
         newest = (*options, *newer_options)
         known = newest if reference_version() >= (7, 2) else options
         self.reference = Server(REDIS_SERVER, known, "redis-server")
@@ -189,7 +203,7 @@ class Pair:
             else:
                 # The slow log of Redis has no waits, and on a busy machine any command may wait.
                 own = ("--slow-wait-threshold", "-1")
-                self.subject = Server(tarn_program, (*own, *newest), "tarn-server", workers)
+                self.subject = arrangement.start(tarn_program, (*own, *newest), workers)
         except StartError:
             self.reference.kill()
             raise

@@ -4,6 +4,7 @@ client must have heard of the same keys on both."""
 import random
 from typing import Optional
 
+from .arrangements import Arrangement
 from .resp import Connection, Frame
 from .server import Pair
 
@@ -25,9 +26,9 @@ Heard = list[Optional[bytes]]
 class Client:
     """A connection, and the subscriber that gets its invalidations if it redirects them."""
 
-    def __init__(self, port: int, protocol: int, redirects: bool) -> None:
+    def __init__(self, port: int, arrangement: Arrangement, protocol: int, redirects: bool) -> None:
         self.heard: Heard = []
-        self.connection = Connection(port)
+        self.connection = arrangement.enter(Connection(port))
         self.connection.command("HELLO", protocol)
         self.subscriber: Optional[Connection] = None
         self.redirect: list[str] = []
@@ -100,13 +101,14 @@ def commands_draw(dice: random.Random, is_broadcast: bool, step: int) -> list[li
 def seed_run(pair: Pair, protocol: int, seed: int, steps: int) -> Optional[str]:
     """Returns None, or where the servers part. The last two clients use BCAST."""
     dice = random.Random(seed)
-    sides = [[Client(server.port, protocol, protocol == 2 or i % 2 == 1) for i in range(CLIENTS)]
-             for server in pair.sides]
+    sides = [[Client(server.port, pair.arrangement, protocol, protocol == 2 or i % 2 == 1)
+              for i in range(CLIENTS)] for server in pair.sides]
     history = []
     try:
         for step in range(steps):
             who = dice.randrange(CLIENTS)
             commands = commands_draw(dice, who >= CLIENTS - 2, step) if step else [["FLUSHALL"]]
+            commands = [pair.arrangement.adapt(" ".join(words)).split() for words in commands]
             history.append(f"    @{who} " + "; ".join(" ".join(words) for words in commands))
             seen = [([clients[who].run(words) for words in commands],
                      [client.take_heard() for client in clients]) for clients in sides]
