@@ -366,13 +366,14 @@ def moves_part(options, _differences, tally):
     smoke_tally(run, REDIS_SERVER if options.self_test else options.server, "cluster: %s" % run.__doc__, tally)
 
 
-def tracking_part(variant, options, _differences, tally):
+def tracking_part(variant, options, differences, tally):
     """Random operations of clients that track."""
     seed = RANDOM_SEEDS[variant.workers % len(RANDOM_SEEDS)] if options.seed is None else options.seed
     pair = Pair(None if options.self_test else options.server, variant.workers, arrangement=variant.arrangement)
     try:
         tally.add("tracking", "random operations of clients that track, seed %d [%s]" % (seed, variant),
-                  tracking_random.seed_run(pair, variant.protocol, seed, options.steps // TRACKING_STEP_COST))
+                  tracking_random.seed_run(pair, variant.protocol, seed, options.steps // TRACKING_STEP_COST,
+                                           differences.named("ping-overtakes").is_in_force))
     finally:
         for server in pair.sides:
             server.kill()

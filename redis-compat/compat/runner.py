@@ -1,5 +1,6 @@
 """Runs the cases of scripts against a pair of servers and reports where they part."""
 
+import copy
 import re
 import time
 
@@ -193,6 +194,9 @@ class CaseRun:
     def step_command(self, step):
         if step.until is not None:
             self.until_matches(step)
+        if (step.replies > 1 and step.args[0].bytes == b"PING" and
+                self.differences.named("ping-overtakes").is_in_force):
+            step = self.pushes_await(step)
         index = 1
         while index <= step.times:
             # Repeats go out pipelined, a bounded number of bytes at a time.
@@ -206,6 +210,14 @@ class CaseRun:
                 side.connection(step.connection).send(batch)
             for i in range(first, index):
                 self.replies_compare(step, i)
+
+    def pushes_await(self, step):
+        """Compares the pushes that precede the step's reply, before the step is sent. Returns the rest of the step."""
+        step = copy.copy(step)
+        step.replies -= 1
+        self.replies_compare(step, 1)
+        step.replies = 1
+        return step
 
     def step_send(self, step):
         for side in self.sides:

@@ -2,6 +2,7 @@
 client must have heard of the same keys on both."""
 
 import random
+import time
 from typing import Optional
 
 from .arrangements import Arrangement
@@ -9,6 +10,7 @@ from .resp import Connection, Frame
 from .server import Pair
 
 CLIENTS = 5
+LATE_SECONDS_MAX = 60
 KEYS = ("a", "ab", "abc", "b", "{a}1", "{a}2", "c")
 PREFIXES = ("a", "ab", "b", "{", "c")
 # K is a key, N a number that is new each time. Each write either changes its key or fails: Redis also
@@ -53,12 +55,20 @@ class Client:
         reply: bytes = self.ask(self.connection, *words, *more).raw
         return reply
 
-    def take_heard(self) -> Heard:
-        """All invalidations so far, sorted. CLIENT GETNAME leaves CLIENT CACHING in force."""
+    def listen(self) -> None:
+        """Notes the invalidations that have reached the node. CLIENT GETNAME leaves CLIENT CACHING in force."""
         if self.subscriber is None:
             self.ask(self.connection, "CLIENT", "GETNAME")
         else:
             self.ask(self.subscriber, "PING")
+
+    def take_heard(self, awaited: int = 0) -> Heard:
+        """All invalidations so far, sorted. Waits for a while if there are fewer than `awaited`."""
+        deadline = time.monotonic() + LATE_SECONDS_MAX
+        self.listen()
+        while len(self.heard) < awaited and time.monotonic() < deadline:
+            time.sleep(0.001)
+            self.listen()
         heard, self.heard = self.heard, []
         return sorted(heard, key=repr)
 
@@ -98,8 +108,9 @@ def commands_draw(dice: random.Random, is_broadcast: bool, step: int) -> list[li
     return [fill_in(dice, dice.choice(2 * READS + WRITES + OTHERS), 10 * step)]
 
 
-def seed_run(pair: Pair, protocol: int, seed: int, steps: int) -> Optional[str]:
-    """Returns None, or where the servers part. The last two clients use BCAST."""
+def seed_run(pair: Pair, protocol: int, seed: int, steps: int, may_be_late: bool) -> Optional[str]:
+    """Returns None, or where the servers part. The last two clients use BCAST. With `may_be_late`, Tarn's
+    invalidations may come behind the reply to a PING."""
     dice = random.Random(seed)
     sides = [[Client(server.port, pair.arrangement, protocol, protocol == 2 or i % 2 == 1)
               for i in range(CLIENTS)] for server in pair.sides]
@@ -110,8 +121,10 @@ def seed_run(pair: Pair, protocol: int, seed: int, steps: int) -> Optional[str]:
             commands = commands_draw(dice, who >= CLIENTS - 2, step) if step else [["FLUSHALL"]]
             commands = [pair.arrangement.adapt(" ".join(words)).split() for words in commands]
             history.append(f"    @{who} " + "; ".join(" ".join(words) for words in commands))
-            seen = [([clients[who].run(words) for words in commands],
-                     [client.take_heard() for client in clients]) for clients in sides]
+            replies = [[clients[who].run(words) for words in commands] for clients in sides]
+            expected = [client.take_heard() for client in sides[0]]
+            heard = [client.take_heard(len(keys) * may_be_late) for client, keys in zip(sides[1], expected)]
+            seen = list(zip(replies, (expected, heard)))
             if seen[0] != seen[1]:
                 return "\n".join([f"  step {step}, after:", *history[-15:], f"  redis {seen[0]}",
                                   f"  tarn  {seen[1]}"])
