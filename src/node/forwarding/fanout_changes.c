@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/command_reach.h"
+#include "node/forwarding/forwarder.h"
 
 /* An error names so many nodes, and counts the rest. */
 #define NAMED_NODES_MAX 16
@@ -164,11 +165,25 @@ static void config_set_step(struct fanout *fanout) {
     memory_free(shared.args);
 }
 
-/* The front comes last, since it closes a client that deletes its own user. */
+bool fanout_awaits_deletion(const struct connection *connection) {
+    const struct fanout *fanout =
+        connection->forwarder == NULL ? NULL : connection->forwarder->fanout;
+    return fanout != NULL && fanout->kind == &fanout_acl_deluser &&
+           (fanout->stage & STAGE_SECOND) != 0 &&
+           fanout->questions[fanout->questions_count - 1].state == QUESTION_UNDER_WAY;
+}
+
+/* The front comes last, since it closes a client that deletes its own user. That client gets the
+ * reply first. */
 static void deluser_step(struct fanout *fanout) {
     const struct queued_command command = fanout_command(fanout);
     if (fanout->questions_count == 0) {
         fanout_add_other_nodes(fanout);
+    }
+    if (fanout->connection->user == &user_deleted) {
+        fanout->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        end_change(fanout);
+        return;
     }
     if ((fanout->stage & STAGE_SECOND) == 0 && fanout->questions_count > 0 &&
         !run_round(fanout, &command)) {

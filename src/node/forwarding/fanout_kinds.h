@@ -28,6 +28,9 @@ extern const struct fanout_kind fanout_acl_deluser;
 extern const struct fanout_kind fanout_script_load;
 extern const struct fanout_kind fanout_kill; /* of SCRIPT and of FUNCTION */
 extern const struct fanout_kind fanout_lastsave;
+/* Whether this node is running the client's ACL DELUSER. If the client's own user goes, the fanout
+ * closes the client behind the reply. Also under a stop of all workers. */
+bool fanout_awaits_deletion(const struct connection *connection);
 
 /* fanout_wait.c: WAIT and WAITAOF. */
 extern const struct fanout_kind fanout_wait;

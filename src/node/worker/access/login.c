@@ -1,6 +1,7 @@
 #include "node/worker/access/login.h"
 
 #include "base/memory.h"
+#include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -74,7 +75,7 @@ static void review_connection(const struct users *users, struct connection *conn
     }
     if (is_running) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-    } else {
+    } else if (!is_gone || !fanout_awaits_deletion(connection)) {
         connection_close(connection);
     }
 }
