@@ -122,6 +122,7 @@ class Front:
             self.ask_until(node, "master_link_status:up", "INFO", "replication")
         for node in self.nodes:
             self.ask_until(node, "cluster_state:ok", "CLUSTER", "INFO")
+            self.ask_until(node, "+OK", "CONFIG", "RESETSTAT")   # Forming has met errors.
 
     @property
     def process(self) -> "subprocess.Popen[bytes]":

@@ -373,7 +373,7 @@ def tracking_part(variant, options, differences, tally):
     try:
         tally.add("tracking", "random operations of clients that track, seed %d [%s]" % (seed, variant),
                   tracking_random.seed_run(pair, variant.protocol, seed, options.steps // TRACKING_STEP_COST,
-                                           differences.named("ping-overtakes").is_in_force))
+                                           differences.named("push-order").is_in_force))
     finally:
         for server in pair.sides:
             server.kill()

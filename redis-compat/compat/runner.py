@@ -195,7 +195,7 @@ class CaseRun:
         if step.until is not None:
             self.until_matches(step)
         if (step.replies > 1 and step.args[0].bytes == b"PING" and
-                self.differences.named("ping-overtakes").is_in_force):
+                self.differences.named("push-order").is_in_force):
             step = self.pushes_await(step)
         index = 1
         while index <= step.times:
@@ -325,10 +325,11 @@ class CaseRun:
     def difference_check(self, step):
         """Tarn's replies are given by the script, since the reference is known to differ."""
         name, expected = step.differs
-        raws = [b"", b""]
-        for _ in range(step.replies):
-            for i, side in enumerate(self.sides):
-                raws[i] += outcome_read(side.connection(step.connection)).raw
-        if not self.self_test and raws[1] != expected:
-            self.differ(step, step.text.encode(), expected, raws[1],
+        _, raws = [[outcome_read(side.connection(step.connection)).raw for _ in range(step.replies)]
+                   for side in self.sides]
+        if (name == "push-after-reply" and self.differences.named("push-order").is_in_force and
+                b"".join(reversed(raws)) == expected):
+            return
+        if not self.self_test and b"".join(raws) != expected:
+            self.differ(step, step.text.encode(), expected, b"".join(raws),
                         "(expected by >differs %s, not by redis-server)" % name)
