@@ -119,6 +119,8 @@ def seed_run(pair: Pair, protocol: int, seed: int, steps: int, may_be_late: bool
         for step in range(steps):
             who = dice.randrange(CLIENTS)
             commands = commands_draw(dice, who >= CLIENTS - 2, step) if step else [["FLUSHALL"]]
+            if may_be_late and commands[0][:3] == ["CLIENT", "TRACKING", "on"]:
+                commands.append(["DBSIZE"])   # A client hears of a flush only from nodes that it has used.
             commands = [pair.arrangement.adapt(" ".join(words)).split() for words in commands]
             history.append(f"    @{who} " + "; ".join(" ".join(words) for words in commands))
             replies = [[clients[who].run(words) for words in commands] for clients in sides]
