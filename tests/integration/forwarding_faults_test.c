@@ -205,9 +205,8 @@ static void expect_whole_shard(struct server *nodes) {
 START_TEST(no_write_is_lost_or_runs_twice_and_only_an_unknown_one_closes_a_client) {
     struct server nodes[5];
     struct load load = {.count = 0};
-    const struct reply_text options =
-        text_of("%s --write-quorum 2 --write-quorum-timeout 0 --cluster-forward-timeout %d",
-                server_worker_options[_i], SERVER_PATIENCE_SECONDS * 1000);
+    const struct reply_text options = text_of("%s --write-quorum 2 --write-quorum-timeout 0",
+                                              patient_options(server_worker_options[_i]).bytes);
     signal(SIGPIPE, SIG_IGN);
     faces_start(nodes, UNIT_COUNT(nodes), options.bytes);
     faces_form(nodes, UNIT_COUNT(nodes), 2);
@@ -236,9 +235,12 @@ START_TEST(no_write_is_lost_or_runs_twice_and_only_an_unknown_one_closes_a_clien
     load_await(&load, 0);
     load_end(&load, lasting);
 
+    for (size_t i = 0; i < UNIT_COUNT(nodes); i++) {
+        node_do(&nodes[i], "CONFIG SET cluster-node-timeout 2000");
+    }
     server_kill(&nodes[0]);
     load_await(&load, 1);
-    node_restart(&nodes[0], options.bytes);
+    node_restart(&nodes[0], text_of("%s " NODE_TIMEOUT, options.bytes).bytes);
     expect_whole_shard(nodes);
     load_await(&load, 0);
     const struct server *stopped = primary_of_b(nodes);

@@ -11,7 +11,7 @@ enum { FRONT, OWNER, NODES };
 
 /* Starts two nodes with a shard each. */
 static void pair_start(struct server nodes[NODES], const char *option) {
-    faces_start(nodes, NODES, option);
+    faces_start(nodes, NODES, patient_options(option).bytes);
     faces_form(nodes, NODES, NODES);
 }
 
@@ -55,7 +55,7 @@ START_TEST(with_a_secret_and_tls_only_nodes_open_links) {
         nodes[i] = face_start(
             text_of("%s %s --cluster-standalone-tls-port %d --tls-replication yes "
                     "--tls-expected-peer-name other.test --cluster-secret 0123456789abcdef0123",
-                    server_worker_options[_i], tls_arguments(&all, server_free_port(), "good").text,
+                    patient_options(server_worker_options[_i]).bytes, tls_arguments(&all, server_free_port(), "good").text,
                     face.port)
                 .bytes);
     }
@@ -170,6 +170,24 @@ static void check_resumption(redisContext *client, const redisContext *link) {
     EXPECT_NEXT(client, "nil");
 }
 
+/* A pop is not sent again once its client has left, though it has not blocked yet. */
+static void check_leaver(const struct server *front, const struct false_owner *owner) {
+    struct reply_text text;
+    redisContext *client = standalone_connect(front);
+    client_send(client, "BLPOP a 0");
+    redisContext *link = false_owner_accept(owner, "+OK\r\n");
+    uint32_t tunnel = frames_read_until(link, "BLPOP", &text);
+    redisFree(client);
+    frame_send(link, MUX_DATA, tunnel, "?H\r\n");
+    text = (struct reply_text){.length = 0};
+    while (frame_read(link, &tunnel, &text) != MUX_CLOSE) {
+        ck_assert_str_eq(text.bytes, "");
+    }
+    frame_send(link, MUX_FRAMES, 0, "");
+    expect_closed(link);
+    redisFree(link);
+}
+
 /* A reply that makes no sense closes its client. */
 static void check_bad_replies(const struct server *front, const struct false_owner *owner) {
     static const char *const replies[] = {"$x\r\n", "+OK\r\n+OK\r\n",
@@ -234,6 +252,7 @@ START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
     redisFree(client);
     ck_assert_str_eq(node_ask(&nodes[FRONT], "GET b").bytes, "nil");
 
+    check_leaver(&nodes[FRONT], &owner);
     check_bad_replies(&nodes[FRONT], &owner);
     close(owner.listener);
     nodes_stop(nodes, NODES);

@@ -310,7 +310,7 @@ START_TEST(keys_of_other_shards_behave_as_on_one_server) {
         check_output_limits, check_full_memory,  check_slow_clients, check_idle_tunnels,
     };
     struct scene scene;
-    faces_start(scene.nodes, NODES, server_worker_options[_i]);
+    faces_start(scene.nodes, NODES, patient_options(server_worker_options[_i]).bytes);
     faces_form(scene.nodes, NODES, REPLICA);
     for (size_t i = 0; i < UNIT_COUNT(checks); i++) {
         scene.client = standalone_connect(&scene.nodes[FRONT]);

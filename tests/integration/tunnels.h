@@ -32,6 +32,12 @@ __attribute__((format(printf, 1, 2))) static inline struct reply_text text_of(co
     return text;
 }
 
+/* Adds options with which a busy machine costs no node its lease, and no request its patience. */
+static inline struct reply_text patient_options(const char *option) {
+    return text_of("%s --cluster-node-timeout 20000 --cluster-forward-timeout %d", option,
+                   SERVER_PATIENCE_SECONDS * 1000);
+}
+
 /* Sends these bytes in one write. */
 static inline void send_all(const redisContext *client, const void *bytes, size_t length) {
     ck_assert_int_eq(send(client->fd, bytes, length, MSG_NOSIGNAL), (ssize_t)length);
