@@ -55,8 +55,8 @@ START_TEST(with_a_secret_and_tls_only_nodes_open_links) {
         nodes[i] = face_start(
             text_of("%s %s --cluster-standalone-tls-port %d --tls-replication yes "
                     "--tls-expected-peer-name other.test --cluster-secret 0123456789abcdef0123",
-                    patient_options(server_worker_options[_i]).bytes, tls_arguments(&all, server_free_port(), "good").text,
-                    face.port)
+                    patient_options(server_worker_options[_i]).bytes,
+                    tls_arguments(&all, server_free_port(), "good").text, face.port)
                 .bytes);
     }
     faces_form(nodes, NODES, NODES);

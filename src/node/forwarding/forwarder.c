@@ -468,7 +468,8 @@ void forwarder_depart(struct connection *connection) {
         forwarder_go_on(connection); /* A stop of this tick has changed the map. */
         return;
     }
-    if (UNLIKELY(attempt->has_waited)) {
+    if (UNLIKELY(connection->is_diverted) &&
+        (request->command->command->flags & COMMAND_BLOCKING) != 0) {
         connection_close_if_left(connection); /* An element that it took would be lost. */
     }
     if (UNLIKELY(destination.shard == MAP_NOBODY)) {
