@@ -352,6 +352,19 @@ static void check_flush_during_hold(const struct server nodes[2]) {
     redisFree(client);
 }
 
+/* A read of all keys waits, too, while the source takes the anchor's owner to be in doubt. */
+static void check_read_during_commit(const struct server nodes[2]) {
+    redisContext *client = tool_connect(&nodes[1], 2);
+    const struct reply_text id =
+        move_and_pause_at(&nodes[1], &nodes[0], ANCHOR " " ANCHOR, "committing");
+    client_send(client, "DBSIZE");
+    move_expect_end(&nodes[0], &id, "completed");
+    expect_quiet(client);
+    expect_part(node_ask(&nodes[1], "DEBUG PAUSE-MOVES off"), "+OK");
+    EXPECT_NEXT(client, ":0");
+    redisFree(client);
+}
+
 /* The anchor is given back by hand before its copy is deleted. The copy must not show again. */
 static void check_return_by_hand(const struct server nodes[2]) {
     expect_in(&nodes[1], 2, "+OK", "SET old 1");
@@ -369,6 +382,7 @@ START_TEST(requests_that_race_with_a_move_of_the_anchor_are_not_lost) {
     check_first_key_during_move(nodes);
     check_flush_during_hold(nodes);
     check_return_by_hand(nodes);
+    check_read_during_commit(nodes);
     nodes_stop(nodes, 2);
 }
 END_TEST

@@ -119,7 +119,7 @@ struct store {
     uint32_t spread_databases;   /* those that go with their slots: spread_keys.h */
     struct database **databases; /* NULL: nothing was ever stored there; then as many, incoming */
     uint32_t change_count;
-    uint32_t flush_count;       /* store_flush() so far, but for whole databases */
+    uint32_t flush_count;       /* store_flush() so far, but for visible whole databases */
     uint32_t lru_clock;         /* seconds, 24 bits; set by store_tick() */
     int64_t now_ms;             /* of the tick */
     uint64_t table_steps;       /* buckets split or merged so far: work, counted */

@@ -18,8 +18,8 @@ void plan_set_epoch(struct cluster_plan *plan, const struct span *args, uint32_t
 
 /* CLUSTER SET-DATABASES. */
 void plan_set_databases(struct cluster_plan *plan, const struct span *args, uint32_t args_count);
-/* Prepares a change that takes SLOT_ANCHOR from its owner. Returns false, with an error, if this
- * node is the owner and has keys in whole databases. */
+/* Prepares a change that takes SLOT_ANCHOR from its owner without a move. Returns false, with an
+ * error, if this node is the owner and has keys in whole databases. */
 bool plan_free_anchor(struct cluster_plan *plan);
 
 void plan_meet(struct cluster_plan *plan, const struct span *args, uint32_t args_count);

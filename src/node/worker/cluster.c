@@ -315,13 +315,6 @@ static bool may_add_key(const struct worker *worker, const struct queued_command
     return writes && (flags & COMMAND_BLOCKING) == 0;
 }
 
-/* Whether the command is about all keys of the selected database, as DBSIZE and FLUSHDB are. */
-static bool uses_all_keys(const struct command *command) {
-    return command->keys[0].flags == 0 && command->databases.first == 0 &&
-           (command->categories & CATEGORY_KEYSPACE) != 0 &&
-           (command->rules & RULE_FLUSHES_ALL) == 0;
-}
-
 /* Looks at all that one command uses, in the inquiry's database and in those that it names. */
 static void look_at_command(struct inquiry *inquiry, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
@@ -345,10 +338,6 @@ static void look_at_command(struct inquiry *inquiry, const struct queued_command
     }
     if (inquiry->names != names && may_add_key(inquiry->worker, queued)) {
         note_filling(inquiry, inquiry->database);
-    }
-    /* A front with an old map must not get an answer from the shard that the anchor has left. */
-    if (uses_all_keys(command) && connection_sees_one_server(inquiry->connection)) {
-        look_at_anchor(inquiry, span_of_string(""));
     }
 }
 

@@ -144,7 +144,7 @@ struct map {
     /* map_databases.h */
     uint32_t spread_databases; /* cluster-databases */
     uint32_t used_databases;   /* each node must have so many */
-    bool is_anchored;          /* whole databases have keys, so SLOT_ANCHOR stays with its owner */
+    bool is_anchored;          /* whole databases have keys, so only a move takes SLOT_ANCHOR */
     struct map_lookup lookup;
     struct map_slot slots[SLOTS];
 };

@@ -23,7 +23,7 @@
  *   member_voters      who votes
  *   member_addresses   whom to be linked with; finding voters that have new addresses
  *   member_facts       addresses and names of nodes, for the map
- *   member_databases   how many databases the nodes have, and whether the anchor must stay
+ *   member_databases   how many databases the nodes have, and whether whole ones have keys
  *   member_features    what nodes of earlier versions must know before it is written
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
@@ -352,8 +352,8 @@ struct member_databases member_databases(const struct member *member);
 /* Returns the node of the map that has the fewest databases. */
 uint16_t member_databases_poorest(const struct member *member);
 /* Tells what this node's whole databases need: the number of databases up to the highest one that
- * has keys, or that a write waits for; 0 if there is none. The anchor's primary then proposes to
- * anchor the map, or to release it after MEMBER_ANCHOR_IDLE_MS. Call it again and again. */
+ * has keys; 0 if there is none. The anchor's primary then proposes to anchor the map, or to release
+ * it after MEMBER_ANCHOR_IDLE_MS. Call it again and again. */
 void member_databases_tell(struct member *member, uint32_t filled, uint64_t now_ms);
 /* A queue that is empty now and then must not change the map each time. */
 #define MEMBER_ANCHOR_IDLE_MS 5000

@@ -53,6 +53,9 @@ static uint8_t hold_of(const struct worker *worker, const struct connection *con
                                   : stronger(search.strongest, search.holds->strongest_owned);
     } else if (!search.has_names && writes) {
         search.strongest = search.holds->strongest;
+    } else if (!search.has_names && (command->categories & CATEGORY_KEYSPACE) != 0 &&
+               cluster_keeps_whole(worker->node->cluster, database)) {
+        look_at_slot(&search, SLOT_ANCHOR); /* DBSIZE, KEYS and SCAN read the anchor's keys. */
     } else if (command->reads_any_key != NULL && search.holds->strongest_owned == SLOT_HOLD_ALL &&
                connection_sees_all_databases(connection)) {
         search.strongest = SLOT_HOLD_ALL; /* SORT's patterns may name a slot that is in doubt. */
