@@ -42,6 +42,7 @@ include src/tools/sources.am
 include src/node/dial/sources.am
 include src/node/worker/sources.am
 include src/node/forwarding/sources.am
+include src/node/transactions/sources.am
 include src/node/config/sources.am
 include src/node/scripts/sources.am
 include src/node/snapshot/sources.am
@@ -199,6 +200,7 @@ nobase_dist_doc_DATA = \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
 	src/core/cluster/map/README.md src/core/cluster/member/README.md \
 	src/core/cluster/raft/README.md src/core/commands/README.md src/core/execute/README.md \
+	src/core/transactions/README.md src/node/transactions/README.md \
 	src/core/forwarding/README.md src/node/dial/README.md src/node/forwarding/README.md \
 	src/core/moves/README.md src/core/oplog/README.md src/core/replication/README.md \
 	src/core/snapshot/README.md src/core/store/README.md src/core/undo/README.md \

@@ -36,6 +36,7 @@ void transaction_unwatch(struct transaction *transaction) {
 void transaction_free(struct transaction *transaction) {
     transaction_close(transaction);
     transaction_unwatch(transaction);
+    memory_free(transaction->tunnels);
     if (transaction->answers != NULL) {
         reply_free(transaction->answers);
         memory_free(transaction->answers);

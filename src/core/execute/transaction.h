@@ -16,7 +16,14 @@ struct watched_key {
     bool was_there; /* at WATCH, and not expired: then its time may come before EXEC */
 };
 
+/* A tunnel in which the client watches keys. */
+struct watching_tunnel {
+    uint32_t inlet; /* its number */
+    uint16_t slot;  /* whose owner has these keys */
+};
+
 struct transaction {
+    bool is_part; /* of a transaction over shards: node/transactions/participant.h */
     bool is_open;           /* between MULTI and EXEC */
     bool is_aborted;        /* a command was refused when it was queued */
     bool has_selected;      /* for a user with rules: a SELECT is queued, and ... */
@@ -32,8 +39,8 @@ struct transaction {
     size_t watched_bytes; /* of the keys' names */
 
     /* Of a transaction that another node runs: node/forwarding/forwarded_exec.h. */
-    uint32_t watching_tunnel; /* the number of the inlet in which keys are watched, or 0 */
-    uint16_t watching_slot;   /* whose owner has these keys */
+    struct watching_tunnel *tunnels; /* in which keys are watched */
+    uint32_t tunnels_count;
     bool has_lost_watch;      /* EXEC cannot run where the keys are watched */
     struct reply *answers;    /* the owner's replies to the queue, once it has run it; or NULL */
 };

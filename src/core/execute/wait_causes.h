@@ -15,6 +15,7 @@ enum wait_cause {
     WAIT_FOR_STORE,    /* another worker uses the key's store, or runs a script that writes */
     WAIT_FOR_LOADING,  /* the node has just started */
     WAIT_FOR_CLUSTER,  /* the primary lacks its lease, or the nodes have to agree on something */
+    WAIT_FOR_TRANSACTION, /* a transaction over shards has pinned the key's slot */
     WAIT_CAUSES,
     WAIT_FOR_NOTHING = WAIT_CAUSES,
 };

@@ -30,7 +30,6 @@ static void add_slot(void *context, uint16_t slot) {
             .kind = DESTINATION_SHARD, .slot = slot, .shard = shard, .is_at_rest = true};
     } else if (found->kind == DESTINATION_SHARD && found->shard != shard) {
         found->kind = DESTINATION_SHARDS;
-        found->error = CLUSTER_CROSSES_SHARDS;
     }
     found->is_at_rest &= slot_set_has(&cluster->plain, slot);
 }
@@ -42,19 +41,16 @@ static void add_all_slots(struct search *search) {
     add_slot(search, SLOT_ANCHOR);
     if (shard != MAP_NOBODY && map->shards[shard].slots != map->slots_owned) {
         search->found.kind = DESTINATION_SHARDS;
-        search->found.error = SPANS_SHARDS;
     }
 }
 
-/* Whether the command reads or changes data. */
-static bool is_about_data(const struct command *row) {
+bool destination_is_about_data(const struct command *row) {
     const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
     return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
            (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
 }
 
-/* Whether the command is about all keys of the selected database, as DBSIZE is. */
-static bool is_about_database(const struct command *row) {
+bool destination_is_about_database(const struct command *row) {
     return row->keys[0].flags == 0 && row->databases.first == 0 &&
            (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0;
 }
@@ -64,7 +60,7 @@ static bool is_about_database(const struct command *row) {
 static void add_command(struct search *search, uint32_t database,
                         const struct queued_command *command) {
     const struct command *row = command->command->command;
-    if (!is_about_database(row)) {
+    if (!destination_is_about_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
                cluster_keeps_whole(search->cluster, database)) {
@@ -113,15 +109,18 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
                     bool is_queued) {
     const struct command_reach *row = command_reach_of(command);
     if (row->reach == REACH_OWN) {
-        const bool needs_shard = is_about_data(command->command->command);
+        const bool needs_shard = destination_is_about_data(command->command->command);
         if (needs_shard) {
             add_command(search, database, command);
         }
         return needs_shard;
     }
     const bool is_of_data = row->reach == REACH_DATABASE || row->reach == REACH_ALL_DATA;
-    if (needs_several(search->cluster, database, row->reach) &&
-        !(is_queued && row->is_queued_anywhere)) {
+    const bool needs_more =
+        needs_several(search->cluster, database, row->reach) && !(is_queued && row->is_queued_anywhere);
+    if (needs_more && is_queued && destination_is_about_database(command->command->command)) {
+        add_all_slots(search);
+    } else if (needs_more) {
         search->found = (struct destination){
             .kind = is_queued || row->fanout == NULL ? DESTINATION_SHARDS : DESTINATION_FANOUT,
             .error = is_of_data ? SPANS_SHARDS : SPANS_NODES,
@@ -135,15 +134,13 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     return row->reach != REACH_NODES && row->reach != REACH_KEYSPACE;
 }
 
-/* Notes the shard on which the client watches keys, if there is one. */
+/* Notes the shards on which the client watches keys. */
 static void add_watched(struct search *search) {
     const struct transaction *transaction = search->connection->transaction;
-    if (transaction == NULL || transaction->has_lost_watch) {
-        return;
+    for (uint32_t i = 0; i < transaction->tunnels_count; i++) {
+        add_slot(search, transaction->tunnels[i].slot);
     }
-    if (transaction->watching_tunnel != 0) {
-        add_slot(search, transaction->watching_slot);
-    } else if (transaction->watched_count > 0) {
+    if (transaction->watched_count > 0) {
         const struct watched_key *first = &transaction->watched[0];
         add_slot(search, cluster_owning_slot(search->cluster, first->database, first->slot));
     }
@@ -186,7 +183,10 @@ struct destination destination_of(const struct worker *worker, const struct conn
     } else if (destination_is_watch(request->command)) {
         if (!connection_in_multi(connection)) { /* Else the front refuses it. */
             add_command(&search, database, &command);
-            add_watched(&search);
+            /* EXEC may need other shards, too. Its pins see only keys that tunnels watch. */
+            const struct map *map = search.cluster->map;
+            search.found.is_at_rest &=
+                map->shards[map->nodes[search.cluster->myself].shard].slots == map->slots_owned;
         }
     } else {
         needs_shard = add_any(&search, database, &command, false);

@@ -24,7 +24,7 @@ enum destination_kind {
     DESTINATION_FRONT,
     DESTINATION_SHARD,
     DESTINATION_FANOUT, /* several nodes are asked: fanout.h */
-    DESTINATION_SHARDS, /* several, so the request is refused */
+    DESTINATION_SHARDS, /* several: node/transactions/crossing.h */
 };
 
 struct destination {
@@ -32,7 +32,7 @@ struct destination {
     uint16_t slot;     /* of SHARD: the first slot that leads there */
     uint16_t shard;    /* of SHARD: that slot's owner, or MAP_NOBODY */
     bool is_at_rest;   /* of SHARD: this node is the primary, and no mark or move is in the way */
-    const char *error; /* of SHARDS */
+    const char *error; /* of SHARDS, if the request is refused */
     const struct fanout_kind *fanout; /* of FANOUT */
 };
 
@@ -51,6 +51,11 @@ enum queued_place {
     QUEUED_AT_BOTH,  /* likewise, and later commands depend on that, as on SELECT or AUTH */
 };
 enum queued_place destination_of_queued(const struct command_entry *entry);
+
+/* Whether the command reads or changes data. */
+bool destination_is_about_data(const struct command *row);
+/* Whether such a command is about all keys of the selected database, as DBSIZE is. */
+bool destination_is_about_database(const struct command *row);
 
 static inline bool destination_is_watch(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_BY_KEYS) != 0 &&

@@ -11,8 +11,8 @@
 
 bool forwarded_exec_has_lost_watch(const struct inlet *inlet) {
     struct transaction *transaction = inlet->connection->transaction;
-    transaction->has_lost_watch |= transaction->watched_count > 0 ||
-                                   (transaction->watching_tunnel != 0 && !inlet_watches(inlet));
+    transaction->has_lost_watch |=
+        transaction->watched_count > 0 || transaction->tunnels_count > (inlet_watches(inlet) ? 1 : 0);
     return transaction->has_lost_watch;
 }
 
@@ -63,41 +63,58 @@ void forwarded_exec_refused(struct connection *connection, enum flight_refusal r
     struct transaction *transaction = connection->transaction;
     /* An owner that redirects EXEC forgets the watched keys. */
     transaction->has_lost_watch |=
-        transaction->watching_tunnel != 0 && refusal != FLIGHT_LACKS_SCRIPT;
+        transaction->tunnels_count != 0 && refusal != FLIGHT_LACKS_SCRIPT;
 }
 
-/* Notes in which tunnel the client watches keys. */
-static void note_watch(const struct inlet *inlet, const struct request *request) {
-    struct connection *connection = inlet->connection;
+void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, struct span key) {
     const struct cluster *cluster = connection->home->node->cluster;
     struct transaction *transaction = transaction_of(connection);
-    if (!forwarded_exec_has_lost_watch(inlet) && transaction->watching_tunnel == 0) {
-        transaction->watching_tunnel = inlet->number;
-        transaction->watching_slot = cluster_owning_slot(
-            cluster, connection->database, slot_of_key(request_args(connection, request)[1]));
+    for (uint32_t i = 0; i < transaction->tunnels_count; i++) {
+        if (transaction->tunnels[i].inlet == inlet) {
+            return;
+        }
     }
+    transaction->tunnels = memory_realloc(
+        transaction->tunnels, (transaction->tunnels_count + 1) * sizeof(*transaction->tunnels));
+    transaction->tunnels[transaction->tunnels_count++] = (struct watching_tunnel){
+        .inlet = inlet, .slot = cluster_owning_slot(cluster, connection->database, slot_of_key(key))};
 }
 
 static bool runs_at_owner(const struct command_entry *entry) {
     return destination_of_queued(entry) == QUEUED_AT_OWNER;
 }
 
-/* Keeps the owner's replies for the run of EXEC at the front. The commands that only the owner has
- * run lose their arguments and become ECHO, which needs no store. */
-static void keep_answers(struct connection *connection, const struct reply *reply) {
+struct reply *forwarded_exec_begin_answers(struct connection *connection) {
     struct transaction *transaction = connection->transaction;
-    const struct command_entry *echo =
-        command_table_named(connection->home->node->commands, span_of_string("echo"));
-    const char *header_end = memchr(reply->buffer.bytes, '\n', reply->buffer.length);
     transaction->answers = memory_alloc(sizeof(*transaction->answers));
     reply_init(transaction->answers, connection->reply.protocol);
-    reply_append_part(transaction->answers, reply,
-                      (struct reply_mark){.at = (size_t)(header_end - reply->buffer.bytes) + 1},
-                      reply_mark_here(reply));
+    return transaction->answers;
+}
+
+void forwarded_exec_mark_answered(const struct connection *connection,
+                                  struct queued_command *queued) {
+    struct forwarding *forwarding = connection->home->forwarding;
+    if (forwarding->echo == NULL) {
+        forwarding->echo = command_table_named(connection->home->node->commands, span_of_string("echo"));
+    }
+    queued_command_free(queued);
+    *queued = (struct queued_command){.command = forwarding->echo};
+}
+
+/* Keeps the owner's replies for the run of EXEC at the front, but for those of the commands that the
+ * front runs again. */
+static void keep_answers(struct connection *connection, const struct reply *reply) {
+    struct transaction *transaction = connection->transaction;
+    struct reply *answers = forwarded_exec_begin_answers(connection);
+    const char *header_end = memchr(reply->buffer.bytes, '\n', reply->buffer.length);
+    struct reply_mark next = {.at = (size_t)(header_end - reply->buffer.bytes) + 1};
     for (uint32_t i = 0; i < transaction->commands_count; i++) {
-        if (runs_at_owner(transaction->commands[i].command)) {
-            queued_command_free(&transaction->commands[i]);
-            transaction->commands[i] = (struct queued_command){.command = echo};
+        const enum queued_place place = destination_of_queued(transaction->commands[i].command);
+        const struct reply_mark begin = next;
+        next = place == QUEUED_AT_FRONT ? begin : reply_skip(reply, begin);
+        if (place == QUEUED_AT_OWNER) {
+            reply_append_part(answers, reply, begin, next);
+            forwarded_exec_mark_answered(connection, &transaction->commands[i]);
         }
     }
 }
@@ -143,23 +160,10 @@ bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *reques
         return take_exec(inlet, reply);
     }
     if (destination_is_watch(request->command) && text.bytes[0] != '-') {
-        note_watch(inlet, request);
+        forwarded_exec_note_watch(connection, inlet->number, command.args[1]);
     } else if (text.bytes[0] != '-') {
         node->script_texts->note_run(node, &command);
     }
     reply_append(&connection->reply, reply);
     return true;
-}
-
-bool forwarded_exec_answer(const struct reply *answers, struct reply_mark *next,
-                           const struct queued_command *queued, struct reply *reply) {
-    const enum queued_place place = destination_of_queued(queued->command);
-    const struct reply_mark begin = *next;
-    if (place != QUEUED_AT_FRONT) {
-        *next = reply_skip(answers, begin);
-    }
-    if (place == QUEUED_AT_OWNER) {
-        reply_append_part(reply, answers, begin, *next);
-    }
-    return place == QUEUED_AT_OWNER;
 }

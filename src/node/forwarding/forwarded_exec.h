@@ -2,7 +2,7 @@
  *
  *  1. The front queues the commands of MULTI itself, since only EXEC shows which shard they need.
  *     Then MULTI, the queue and EXEC leave as one flight.
- *  2. WATCH runs at the owner, in the client's tunnel. If EXEC cannot take that same tunnel, it
+ *  2. WATCH runs at the owners, in the client's tunnels. If EXEC cannot take the same tunnels, it
  *     answers nil, as if a key had changed.
  *  3. Queued commands about the client's own connection, such as CLIENT SETNAME, run at the front
  *     once the owner has answered. Their replies take their places among the owner's.
@@ -29,10 +29,15 @@ void forwarded_exec_take_queued(struct connection *connection, const struct repl
  * client's output has the reply. False: EXEC is still to run its commands at the front. */
 bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *request,
                                const struct reply *reply);
-/* While EXEC runs at the front: passes the owner's reply to a queued command, which begins at
- * *next. True: that reply has been appended to `reply`. False: the front is to run the command. */
-bool forwarded_exec_answer(const struct reply *answers, struct reply_mark *next,
-                           const struct queued_command *queued, struct reply *reply);
+/* The client watches the key, and perhaps others, in the inlet with this number. */
+void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, struct span key);
+/* Other nodes have run the queue, but for commands that the front is still to run. Returns the place
+ * for the replies that are there, in their order. */
+struct reply *forwarded_exec_begin_answers(struct connection *connection);
+/* A queued command has its reply there. It loses its arguments, and becomes ECHO, which needs no
+ * store. */
+void forwarded_exec_mark_answered(const struct connection *connection,
+                                  struct queued_command *queued);
 /* The owner has not run EXEC. */
 void forwarded_exec_refused(struct connection *connection, enum flight_refusal refusal);
 

@@ -7,6 +7,7 @@
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
+#include "node/transactions/crossing.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -63,6 +64,7 @@ void forwarder_free(struct connection *connection) {
     end_attempt(connection);
     fanout_free(connection);
     written_shards_free(&forwarder->written);
+    crossing_free(connection);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
@@ -98,7 +100,7 @@ static bool runs_here(const struct worker *worker, const struct connection *conn
     const bool may_block = (row->flags & COMMAND_BLOCKING) != 0 && !connection_in_multi(connection);
     const bool needs_watches = (row->rules & RULE_NEVER_QUEUED) != 0 &&
                                connection->transaction != NULL &&
-                               connection->transaction->watching_tunnel != 0;
+                               connection->transaction->tunnels_count != 0;
     return destination->kind == DESTINATION_SHARD && destination->is_at_rest && !may_block &&
            !needs_watches && forwarding_is_fit(worker);
 }
@@ -110,14 +112,6 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
     }
     const struct destination destination = destination_of(worker, connection, request);
     return runs_here(worker, connection, request, &destination);
-}
-
-/* Answers the next request with an error. */
-static void reject(struct worker *worker, struct connection *connection, const char *error) {
-    const struct reply_mark mark = reply_mark_here(&connection->reply);
-    connection->last_command = next_request(connection)->command;
-    admission_reject(worker, connection, connection->last_command, error);
-    dispatch_end_reply(worker, connection, mark);
 }
 
 /* A request that the front runs or queues itself. Tunnels get the client's settings anew after any
@@ -153,7 +147,7 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
         mail_send(worker, connection, connection->home->index);
         return FORWARDING_TAKEN;
     }
-    if (UNLIKELY(connection->is_diverted) && (is_local || destination.kind == DESTINATION_SHARDS)) {
+    if (UNLIKELY(connection->is_diverted) && is_local) {
         end_attempt(connection);
     }
     if (is_here) {
@@ -164,11 +158,6 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
         return keep(connection, request);
     }
     struct forwarding *forwarding = forwarding_of(worker);
-    if (destination.kind == DESTINATION_SHARDS) {
-        forwarding->figures.crossings++;
-        reject(worker, connection, destination.error);
-        return FORWARDING_DONE;
-    }
     forwarder_make(connection);
     list_push_back(&forwarding->departing, &connection->run_link);
     return FORWARDING_TAKEN;
@@ -177,6 +166,42 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
 void forwarder_go_on(struct connection *connection) {
     list_remove(&connection->run_link);
     list_push_back(&connection->home->runnable, &connection->run_link);
+}
+
+void forwarder_finish(struct connection *connection, const struct reply_mark *mark) {
+    end_attempt(connection);
+    if (mark != NULL) {
+        connection_count_command(connection, next_request(connection)->command);
+        dispatch_end_reply(connection->home, connection, *mark);
+        connection->requests->next++;
+        connection_check_reply(connection->home, connection);
+    }
+    forwarder_go_on(connection);
+}
+
+void forwarder_refuse(struct connection *connection, const char *error, bool may_have_run) {
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    const struct request *request = next_request(connection);
+    connection->last_command = request->command;
+    if (!may_have_run) {
+        admission_reject(connection->home, connection, request->command, error);
+    } else {
+        reply_error(&connection->reply, error);
+        if (is_exec(request)) {
+            transaction_drop(connection->home, connection);
+        }
+    }
+    forwarder_finish(connection, &mark);
+}
+
+void forwarder_hang_up(struct connection *connection, bool is_unknown) {
+    if (is_unknown) {
+        connection->home->forwarding->figures.closed_clients++;
+        client_info_log(LOG_VERBOSE, "The outcome of a forwarded write is unknown: client ",
+                        connection, " is disconnected.");
+    }
+    connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    forwarder_finish(connection, NULL);
 }
 
 /* ---- when nobody runs a request ---- */
@@ -198,17 +223,12 @@ static void give_up(struct connection *connection, const struct forward_link *li
                           : "the node has no lease, is loading, or is moving the keys");
     }
     buffer_append_byte(&error, '\0');
-    reject(worker, connection, error.bytes);
+    forwarder_refuse(connection, error.bytes, false);
     buffer_free(&error);
     worker->forwarding->figures.timeouts++;
-    end_attempt(connection);
-    connection->requests->next++;
-    forwarder_go_on(connection);
 }
 
-/* The next request has not run at the node of `link`. Routes it anew after a pause, unless it has
- * waited for too long. The client gets its earlier replies meanwhile. */
-static void try_again(struct connection *connection, struct forward_link *link) {
+void forwarder_try_again(struct connection *connection, struct forward_link *link) {
     struct worker *worker = connection->home;
     const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
         .of_request = &connection->forwarder->attempt.outage,
@@ -301,7 +321,7 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
         connection->is_diverted = true;
         forwarder_go_on(connection);
     } else {
-        try_again(connection, inlet->to);
+        forwarder_try_again(connection, inlet->to);
     }
 }
 
@@ -311,17 +331,10 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
     struct connection *connection = inlet->connection;
     connection->forwarder->attempt.refusal = FLIGHT_NOT_REFUSED;
     if (loss == INLET_MAY_RETRY) {
-        try_again(connection, inlet->to);
-        return;
+        forwarder_try_again(connection, inlet->to);
+    } else {
+        forwarder_hang_up(connection, loss == INLET_IS_UNKNOWN);
     }
-    if (loss == INLET_IS_UNKNOWN) {
-        connection->home->forwarding->figures.closed_clients++;
-        client_info_log(LOG_VERBOSE, "The outcome of a forwarded write is unknown: client ",
-                        connection, " is disconnected.");
-    }
-    end_attempt(connection);
-    connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-    forwarder_go_on(connection);
 }
 
 static const struct inlet_listener listener = {
@@ -453,15 +466,27 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
 
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
-    if (connection->closes || !has_passed_gates(worker, connection)) {
+    const bool is_crossing = connection->forwarder->crossing != NULL;
+    if (connection->closes || (!is_crossing && !has_passed_gates(worker, connection))) {
         return;
     }
     const struct attempt *attempt = &connection->forwarder->attempt;
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
-    const struct destination destination = destination_of(worker, connection, request);
+    const struct destination destination = is_crossing
+                                               ? (struct destination){.kind = DESTINATION_SHARDS}
+                                               : destination_of(worker, connection, request);
     if (UNLIKELY(destination.kind == DESTINATION_FANOUT || connection->forwarder->fanout != NULL)) {
         fanout_depart(connection, destination.fanout);
+        return;
+    }
+    if (UNLIKELY(destination.kind == DESTINATION_SHARDS)) {
+        if (destination.error == NULL) {
+            crossing_depart(connection);
+        } else {
+            worker->forwarding->figures.crossings++;
+            forwarder_refuse(connection, destination.error, false);
+        }
         return;
     }
     if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {
@@ -473,7 +498,7 @@ void forwarder_depart(struct connection *connection) {
         connection_close_if_left(connection); /* An element that it took would be lost. */
     }
     if (UNLIKELY(destination.shard == MAP_NOBODY)) {
-        try_again(connection, NULL);
+        forwarder_try_again(connection, NULL);
         return;
     }
     const uint16_t importer = map->slots[destination.slot].migrating_to;
@@ -482,7 +507,7 @@ void forwarder_depart(struct connection *connection) {
         worker->forwarding, asks ? importer : map->shards[destination.shard].primary);
     struct inlet *inlet = connection->closes ? NULL : inlet_to(connection, link);
     if (UNLIKELY(inlet == NULL)) {
-        try_again(connection, link);
+        forwarder_try_again(connection, link);
     } else if (UNLIKELY(is_exec(request)) && forwarded_exec_has_lost_watch(inlet)) {
         forwarder_go_on(connection);
     } else {

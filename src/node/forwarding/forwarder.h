@@ -24,6 +24,8 @@
 #include "node/forwarding/written_shards.h"
 
 struct fanout;
+struct crossing;
+struct forward_link;
 struct inlet;
 struct standing;
 
@@ -32,6 +34,7 @@ struct attempt {
     struct outage outage;
     enum flight_refusal refusal; /* of the last try that did not lack a script */
     bool needs_scripts;          /* a node has lacked a script, so each try brings the texts */
+    bool needs_pins;             /* a read over shards has seen a key change */
     bool has_waited;             /* it has blocked at an owner ... */
     int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
     struct buffer note;          /* ... and with this call_waiting.note */
@@ -45,6 +48,7 @@ struct forwarder {
     struct inlet *blocked_at; /* the next request waits there, as BLPOP does; or NULL */
     int64_t due_ms;           /* monotonic: the end of a pause */
     struct attempt attempt;
+    struct crossing *crossing; /* the try of a request over several shards, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     struct fanout *fanout;     /* of the next request, or NULL */
@@ -63,6 +67,19 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
 void forwarder_depart(struct connection *connection);
 /* The connection waits no longer: the worker looks at its next request. */
 void forwarder_go_on(struct connection *connection);
+
+/* How a try of the next request ends. Each lets the connection go on, or pause. */
+
+/* The request has its reply, which begins at the mark. NULL: the worker looks at it again. */
+void forwarder_finish(struct connection *connection, const struct reply_mark *mark);
+/* Answers the request with an error. */
+void forwarder_refuse(struct connection *connection, const char *error, bool may_have_run);
+/* The client gets its earlier replies, and is closed. is_unknown: a write may have run. */
+void forwarder_hang_up(struct connection *connection, bool is_unknown);
+/* The request has not run at the node of `link`, which is NULL for a slot without an owner. Routes it
+ * anew after a pause, unless it has waited for too long. The client gets its earlier replies
+ * meanwhile. */
+void forwarder_try_again(struct connection *connection, struct forward_link *link);
 
 /* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
 static inline bool connection_has_exec_answers(const struct connection *connection) {

@@ -6,6 +6,8 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standing.h"
+#include "node/transactions/participant.h"
+#include "node/transactions/resolver.h"
 #include "node/worker/connection/quorum_gate.h"
 
 /* ---- lifecycle ---- */
@@ -23,6 +25,7 @@ struct forwarding *forwarding_of(struct worker *worker) {
     list_init(&forwarding->paused);
     list_init(&forwarding->standings);
     list_init(&forwarding->standings_due);
+    list_init(&forwarding->participants);
     list_init(&forwarding->outlets);
     reply_init(&forwarding->requests, 2);
     forwarding->input = memory_alloc(FORWARD_LINK_READ_BYTES);
@@ -132,6 +135,7 @@ void forwarding_receive(struct worker *worker) {
 void forwarding_depart(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     standings_step(forwarding);
+    resolver_step(forwarding);
     if (list_is_empty(&forwarding->departing)) {
         return;
     }
@@ -160,6 +164,7 @@ void forwarding_flush(struct worker *worker) {
 void forwarding_cron(struct worker *worker) {
     forward_links_cron(worker->forwarding);
     standings_cron(worker->forwarding);
+    participants_cron(worker->forwarding);
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
         struct connection *connection = LIST_ENTRY(link, struct connection, run_link);

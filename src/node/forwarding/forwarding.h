@@ -45,6 +45,12 @@ struct forwarding {
     struct list standings_due;
     uint64_t standings_index; /* of the map that they have followed */
 
+    /* Transactions over shards: node/transactions/. */
+    struct list participants;
+    struct resolver *resolver;        /* of worker 0, while it is needed */
+    const struct command_entry *exec; /* NULL until it is needed, as the next one */
+    const struct command_entry *echo;
+
     struct list outlets;   /* that have input for their connection: outlet.h */
     struct reply requests; /* room in which a flight is put together */
     char *input;           /* room into which links are read */

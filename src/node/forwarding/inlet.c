@@ -45,13 +45,29 @@ void inlet_free(struct inlet *inlet) {
     memory_free(inlet);
 }
 
+struct inlet *inlet_find(const struct connection *connection, uint32_t number) {
+    LIST_FOR_EACH(at, &connection->forwarder->inlets) {
+        struct inlet *inlet = LIST_ENTRY(at, struct inlet, link);
+        if (inlet->number == number) {
+            return inlet;
+        }
+    }
+    return NULL;
+}
+
 bool inlet_watches(const struct inlet *inlet) {
     const struct transaction *transaction = inlet->connection->transaction;
-    return transaction != NULL && transaction->watching_tunnel == inlet->number;
+    for (uint32_t i = 0; transaction != NULL && i < transaction->tunnels_count; i++) {
+        if (transaction->tunnels[i].inlet == inlet->number) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool inlet_is_idle(const struct inlet *inlet) {
     return flight_has_landed(&inlet->flight) && !inlet_watches(inlet) &&
+           inlet->connection->forwarder->crossing == NULL &&
            !mirror_stands(&inlet->mirror) &&
            inlet->connection->home->steady_ms - inlet->used_ms >= INLET_IDLE_MS;
 }

@@ -73,6 +73,8 @@ extern const struct mux_functions inlet_functions;
 /* The client's inlet in this link, which is opened if there is none. NULL: the link is down, or
  * full. */
 struct inlet *inlet_to(struct connection *connection, struct forward_link *link);
+/* The client's inlet with this number, or NULL if it has ended. */
+struct inlet *inlet_find(const struct connection *connection, uint32_t number);
 /* Closes the tunnel, and frees the inlet. No listener is called. */
 void inlet_free(struct inlet *inlet);
 /* Whether the owner keeps watched keys that the client still needs. */

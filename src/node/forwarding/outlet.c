@@ -3,6 +3,7 @@
 
 #include "base/memory.h"
 #include "node/forwarding/forward_link.h"
+#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 
@@ -110,6 +111,7 @@ static void watch(struct transport *transport, unsigned events, loop_watch_funct
 /* The connection is freed: ends the tunnel, and frees the outlet. */
 static void close_outlet(struct transport *transport) {
     struct outlet *outlet = outlet_of(transport);
+    participant_free(outlet->connection);
     mux_close(&outlet->tunnel, outlet->end);
     list_remove(&outlet->link);
     buffer_free(&outlet->input);

@@ -20,6 +20,7 @@
 #include "node/forwarding/tunnel_words.h"
 
 struct call_waiting;
+struct participant;
 
 struct outlet {
     /* What stays at home. */
@@ -36,6 +37,7 @@ struct outlet {
     unsigned mode;           /* enum tunnel_mode */
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
+    struct participant *participant; /* NULL until the first step of a transaction over shards */
     char *missing_user; /* that the front has named, or NULL */
     bool resumes;       /* the next request has waited before: tunnel_words.h */
     int64_t resumed_timeout_ms;

@@ -6,6 +6,7 @@
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/outlet_wishes.h"
 #include "node/forwarding/tunnel_words.h"
+#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
@@ -15,7 +16,6 @@
 #include "node/worker/session/transactions.h"
 #include "node/worker/waiter.h"
 
-#define EXEC_REFUSED "EXECABORT Transaction discarded because of: "
 
 /* Requests take the short way only while nothing of the outlet's state concerns them. */
 static void follow_state(struct connection *connection) {
@@ -146,6 +146,16 @@ static bool take_wrote(const struct word *word) {
     return true;
 }
 
+static bool take_part(const struct word *word) {
+    participant_begin_part(word->connection, span_is(word->args[0], "1"));
+    return true;
+}
+
+static bool take_unpin(const struct word *word) {
+    participant_finish(word->worker, word->connection);
+    return true;
+}
+
 static const struct {
     const char *name;
     uint32_t args_count;
@@ -160,6 +170,8 @@ static const struct {
     {TUNNEL_CACHING, 0, take_caching},
     {TUNNEL_RESUME, 2, take_resume},
     {TUNNEL_SCRIPT, 1, take_script},
+    {TUNNEL_PART, 1, take_part},
+    {TUNNEL_UNPIN, 0, take_unpin},
     {TUNNEL_LISTEN, 2, outlet_take_listen},
     {TUNNEL_UNLISTEN, 2, outlet_take_unlisten},
     {TUNNEL_CONFIRM, 0, outlet_take_confirm},
@@ -225,7 +237,7 @@ void outlet_turn_away(struct connection *connection, struct reply_mark mark) {
         return;
     }
     struct span text = span_of(buffer->bytes + mark.at + 1, buffer->length - mark.at - 1);
-    const struct span wrapping = span_of_string(EXEC_REFUSED);
+    const struct span wrapping = span_of_string(TRANSACTION_REFUSED);
     if (span_starts_with(text, wrapping)) {
         text = span_of(text.bytes + wrapping.length, text.length - wrapping.length);
     }
@@ -255,7 +267,7 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
                destination_shard_digest(own->map, own->map->nodes[own->myself].shard);
     }
     /* Admission redirects a request with keys. A queued command is judged with its EXEC. */
-    if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request_has_one_key(request) ||
+    if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request->is_step || request_has_one_key(request) ||
         request_is_queued(connection, request)) {
         return true;
     }
@@ -304,6 +316,46 @@ static void reject_stranger(struct worker *worker, struct connection *connection
     buffer_free(&error);
 }
 
+/* Answers `keep`, or holds the connection until the shard has kept its log. */
+static enum forwarding_outcome take_keep(struct worker *worker, struct connection *connection) {
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    const enum participant_keeping keeping =
+        connection->outlet->is_refusing ? PARTICIPANT_NOT_PRIMARY : participant_keep(connection);
+    if (keeping == PARTICIPANT_WAITS) {
+        list_push_back(&worker->held, &connection->run_link);
+        connection_mark_output(connection);
+        return FORWARDING_TAKEN;
+    }
+    if (keeping == PARTICIPANT_KEPT) {
+        reply_ok(&connection->reply);
+    } else {
+        refuse(connection, FLIGHT_NOT_HERE);
+    }
+    dispatch_end_reply(worker, connection, mark);
+    return FORWARDING_DONE;
+}
+
+/* Acts on a word of the front, at home. RUNS_HERE: the word was a step, and is EXEC now. */
+static enum forwarding_outcome take_any_word(struct worker *worker, struct connection *connection,
+                                             struct request *request) {
+    const struct span name = request_args(connection, request)[1];
+    if (is_stand(connection, request)) {
+        connection_leave(connection);
+        list_push_back(&worker->stopping, &connection->run_link);
+        return FORWARDING_TAKEN;
+    }
+    if (request->args_count == 2 && span_is(name, TUNNEL_KEEP)) {
+        return take_keep(worker, connection);
+    }
+    if (request->args_count == 2 + STEP_ARGS && span_is(name, TUNNEL_EXEC) &&
+        participant_take_step(connection, request)) {
+        return FORWARDING_RUNS_HERE;
+    }
+    take_word(worker, connection, request);
+    connection_take_deferred(connection); /* A word has no reply that pushes could follow. */
+    return FORWARDING_DONE;
+}
+
 enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
                                     struct request *request) {
     struct outlet *outlet = connection->outlet;
@@ -312,13 +364,12 @@ enum forwarding_outcome outlet_take(struct worker *worker, struct connection *co
             mail_send(worker, connection, connection->home->index);
             return FORWARDING_TAKEN;
         }
-        if (is_stand(connection, request)) {
-            connection_leave(connection);
-            list_push_back(&worker->stopping, &connection->run_link);
-            return FORWARDING_TAKEN;
+        const enum forwarding_outcome outcome = take_any_word(worker, connection, request);
+        if (outcome != FORWARDING_RUNS_HERE) {
+            return outcome;
         }
-        take_word(worker, connection, request);
-        connection_take_deferred(connection); /* A word has no reply that pushes could follow. */
+    } else if (participant_has_part(connection) && !request->is_step) {
+        participant_queue(connection, request);
         return FORWARDING_DONE;
     }
     if (UNLIKELY(outlet->missing_user != NULL)) {

@@ -4,6 +4,7 @@
 #include "base/io/files.h"
 #include "base/logger.h"
 #include "base/units.h"
+#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
@@ -636,7 +637,7 @@ for_level(struct worker *worker, struct connection *connection, const struct req
     if (refuse_for_databases(worker, connection, &command)) {
         return ADMISSION_REFUSED;
     }
-    unsigned level = level_of(connection, &command);
+    unsigned level = request->is_step ? FEATURES_ONE_SERVER : level_of(connection, &command);
     if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
         return ADMISSION_GRANTED;
     }
@@ -661,7 +662,7 @@ static inline enum admission for_features(struct worker *worker, struct connecti
                                           const struct request *request) {
     const struct command *command = request->command->command;
     bool needs_level =
-        command->features != 0 || command->find_features != NULL || command->databases.first != 0;
+        command->features != 0 || command->find_features != NULL || command->databases.first != 0 || request->is_step;
     return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
 }
 
@@ -716,7 +717,35 @@ static bool ignores_state(const struct worker *worker, const struct connection *
              (request->command->command->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0));
 }
 
-/* Admits a request by the cluster's map and moves. A pause of the front comes first, since its
+/* Makes a request wait while a transaction over shards has pinned one of its slots. A replica
+ * without a lease promises no order, so it holds nothing. PIN also waits for a move that holds
+ * writes, and takes no slot that CLUSTER SETSLOT has marked. */
+static enum admission for_pins(struct worker *worker, struct connection *connection,
+                               const struct request *request) {
+    const struct cluster *cluster = worker->node->cluster;
+    const bool will_pin = request->is_step && participant_will_pin(connection);
+    const enum participant_admission of_pin =
+        will_pin ? participant_admit_pin(connection) : PARTICIPANT_MAY_PIN;
+    if (of_pin == PARTICIPANT_IS_HELD) {
+        return held_for(worker, WAIT_FOR_MOVE);
+    }
+    if (of_pin == PARTICIPANT_IS_MARKED) {
+        admission_reject(worker, connection, request->command, "TRYAGAIN A slot is on its way");
+        return ADMISSION_REFUSED;
+    }
+    if (request_is_queued(connection, request) || !(will_pin || pins_any(worker->node->keyspace->pins)) ||
+        !(cluster->is_primary || cluster_reads_under_lease(cluster))) {
+        return ADMISSION_GRANTED;
+    }
+    const enum pin_wait wait = pin_waits_admit(worker, connection, request, will_pin);
+    if (wait == PIN_WAIT_IS_TOO_LONG) {
+        admission_reject(worker, connection, request->command, PIN_WAITS_TOO_LONG);
+        return ADMISSION_REFUSED;
+    }
+    return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, WAIT_FOR_TRANSACTION);
+}
+
+/* Admits a request by the cluster's map, moves and pins. A pause of the front comes first, since its
  * request may be for another shard. */
 static enum admission for_cluster(struct worker *worker, struct connection *connection,
                                   const struct request *request) {
@@ -727,7 +756,26 @@ static enum admission for_cluster(struct worker *worker, struct connection *conn
     const enum admission admission = cluster_holds_slots(worker->node->cluster)
                                          ? for_moves(worker, connection, request)
                                          : ADMISSION_GRANTED;
-    return admission == ADMISSION_GRANTED ? for_slots(worker, connection, request) : admission;
+    if (admission != ADMISSION_GRANTED) {
+        return admission;
+    }
+    const enum admission of_slots = for_slots(worker, connection, request);
+    return of_slots == ADMISSION_GRANTED && (pins_any(worker->node->keyspace->pins) || request->is_step)
+               ? for_pins(worker, connection, request)
+               : of_slots;
+}
+
+/* Admits a step of a transaction over shards that has its pins, or one of a resolver. Such a step is
+ * never refused. */
+static enum admission for_later_step(struct worker *worker, const struct connection *connection,
+                                     const struct request *request) {
+    if (node_state(worker->node)->busy_error != NULL) {
+        return held_for(worker, WAIT_FOR_STORE);
+    }
+    return is_suspended(worker, connection, request) ||
+                   (worker->is_paused && participant_writes_records(connection))
+               ? ADMISSION_SUSPENDED
+               : ADMISSION_GRANTED;
 }
 
 /* A Sentinel answers whatever the state of the data is. Only a busy script keeps the commands from
@@ -744,7 +792,10 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
         return node_state(worker->node)->busy_error == NULL ? ADMISSION_GRANTED
                                                             : held_for(worker, WAIT_FOR_STORE);
     }
-    if (UNLIKELY(!authorise(worker, connection, request))) {
+    if (UNLIKELY(request->is_step) && !participant_needs_admission(connection)) {
+        return for_later_step(worker, connection, request);
+    }
+    if (UNLIKELY(!request->is_step && !authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;
     }
     if (UNLIKELY(connection->face == FACE_SENTINEL) && runs_at_sentinel(worker, request)) {
@@ -800,13 +851,14 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                    (key_holds_any(worker->node) && key_holds_has(worker->node, command)) ||
                    (cluster_holds_slots(worker->node->cluster) &&
                     slot_holds_keep_blocked(worker, database, command));
-    return !is_held;
+    return !is_held && !(pins_any(worker->node->keyspace->pins) &&
+                         pin_waits_bar(worker->node, NULL, database, command));
 }
 
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
-    if (LIKELY(room == REMOVAL_ROOM) ||
+    if (LIKELY(room == REMOVAL_ROOM) || (request->is_step && !participant_needs_admission(connection)) ||
         (flags_of(worker, connection, request) & COMMAND_DENY_OOM) == 0) {
         return ADMISSION_GRANTED;
     }
@@ -860,6 +912,13 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
     }
     if (UNLIKELY(is_out_of_memory(worker, command->command->command, script))) {
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
+        return false;
+    }
+    if (pins_any(worker->node->keyspace->pins) && worker->node->cluster->is_primary &&
+        pin_waits_bar(worker->node, connection, connection->database, command)) {
+        admission_reject(worker, connection, command->command,
+                         "PINNED The script uses a key that it has not declared, and that belongs "
+                         "to a transaction over several shards just now");
         return false;
     }
     struct buffer text = BUFFER_EMPTY;

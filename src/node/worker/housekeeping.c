@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
+#include "node/transactions/resolver.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/databases.h"
@@ -158,6 +159,7 @@ void housekeeping_tick(struct worker *worker) {
             worker->node->measure_memory(worker->node);
         }
         if (worker->node->cluster != NULL) {
+            resolver_cron(worker);
             slot_notices_look(worker->node);
             notes_look(worker);
         } else {

@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/forwarding/forwarder.h"
+#include "node/transactions/resolver.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -54,6 +55,7 @@ void connection_free(struct connection *connection) {
     ASSERT(!connection->is_away);
     struct worker *home = connection->home;
     forwarder_free(connection);
+    resolver_forget(connection);
     quorum_gate_abandon(connection);
     waits_abandon(connection);
     pubsub_forget(connection);

@@ -80,6 +80,8 @@ struct request {
     bool is_late;      /* has waited for room in the log */
     bool awaits_store; /* has waited for a busy store */
     bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
+    bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
+    bool awaits_pins;  /* has waited for one: pin_waits.h */
     uint8_t tries;     /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
@@ -191,6 +193,7 @@ struct connection {
     struct blocked *plan;       /* what EXEC wants of the cluster's map, or NULL: node.h */
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
+    int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */
     struct outlet *outlet;      /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
 

@@ -1,7 +1,7 @@
 #include "node/worker/session/transactions.h"
 
 #include "base/memory.h"
-#include "node/forwarding/forwarded_exec.h"
+#include "node/transactions/participant.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
@@ -26,7 +26,8 @@ static void add_needs(const struct node *node, const struct queued_command *queu
 struct transaction_needs transaction_needs(const struct node *node,
                                            const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
-    struct transaction_needs needs = {.stores = 0};
+    struct transaction_needs needs = {
+        .stores = participant_has_part(connection) ? participant_stores(connection) : 0};
     for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
         needs.stores |= node_store_bit(node, transaction->watched[i].slot);
     }
@@ -107,8 +108,7 @@ static void unwatch_run(struct worker *worker, struct post *post) {
     memory_free(unwatch);
 }
 
-/* Ends the watches: at once in the stores that are usable for the worker, else by a post. */
-static void unwatch_all(struct worker *worker, struct transaction *transaction) {
+void transaction_forget_watched(struct worker *worker, struct transaction *transaction) {
     struct node *node = worker->node;
     for (uint32_t i = 0; i < transaction->watched_count; i++) {
         struct watched_key *watched = &transaction->watched[i];
@@ -133,7 +133,7 @@ void transaction_drop(struct worker *worker, struct connection *connection) {
         connection->plan->kind->release(connection->plan);
         connection->plan = NULL;
     }
-    unwatch_all(worker, connection->transaction);
+    transaction_forget_watched(worker, connection->transaction);
     transaction_free(connection->transaction);
     memory_free(connection->transaction);
     connection->transaction = NULL;
@@ -211,11 +211,11 @@ static void run_queue(struct session *session, const struct transaction *transac
         mark = reply_mark_here(session->reply);
         was_killed = (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0;
         const struct queued_command *queued = &transaction->commands[i];
-        if (UNLIKELY(transaction->answers != NULL) &&
-            forwarded_exec_answer(transaction->answers, &answered, queued, session->reply)) {
-            continue;
-        }
-        if (admission_for_user(session->worker, connection, queued)) {
+        if (UNLIKELY(queued->args_count == 0)) { /* Another node has run it: forwarded_exec.h. */
+            const struct reply_mark begin = answered;
+            answered = reply_skip(transaction->answers, begin);
+            reply_append_part(session->reply, transaction->answers, begin, answered);
+        } else if (transaction->is_part || admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);
         }
         connection_check_reply(session->worker, connection);
@@ -225,6 +225,20 @@ static void run_queue(struct session *session, const struct transaction *transac
     }
 }
 
+void transaction_run(struct session *session) {
+    struct connection *connection = session->connection;
+    struct transaction *transaction = connection->transaction;
+    connection->transaction = NULL; /* The commands run outside of MULTI. */
+    connection->flags |= CONNECTION_IN_EXEC;
+    session->worker->time_us = 0;
+    run_queue(session, transaction);
+    connection->flags &= ~(unsigned)CONNECTION_IN_EXEC;
+    session->worker->redacted_args = 0; /* Theirs are not EXEC's. */
+    connection->transaction = transaction;
+}
+
+/* Runs the queue, unless a command was refused or a watched key has changed. For a part of a
+ * transaction over shards, EXEC is its next step. */
 static void exec_command(struct session *session) {
     struct connection *connection = session->connection;
     struct transaction *transaction = connection->transaction;
@@ -232,33 +246,24 @@ static void exec_command(struct session *session) {
         reply_error(session->reply, "ERR EXEC without MULTI");
         return;
     }
+    if (UNLIKELY(transaction->is_part)) {
+        participant_run(session);
+        return;
+    }
     if (transaction->is_aborted) {
         reply_error(session->reply, "EXECABORT Transaction discarded because of previous errors.");
     } else if (transaction_has_lost(session->worker, connection)) {
         reply_null_array(session->reply);
     } else {
-        unwatch_all(session->worker, transaction);
-        connection->transaction = NULL; /* The commands run outside of MULTI. */
-        connection->flags |= CONNECTION_IN_EXEC;
-        session->worker->time_us = 0;
-        run_queue(session, transaction);
-        connection->flags &= ~(unsigned)CONNECTION_IN_EXEC;
-        session->worker->redacted_args = 0; /* Theirs are not EXEC's. */
-        connection->transaction = transaction;
+        transaction_forget_watched(session->worker, transaction);
+        transaction_run(session);
     }
     transaction_drop(session->worker, connection);
 }
 
-/* False: there is no memory for it. */
-static bool watch_one(struct session *session, struct transaction *transaction, struct span key) {
-    struct watched_key watched = {
-        .key = key,
-        .database = session->connection->database,
-        .slot = slot_of_key(key),
-    };
-    if (transaction_watched(transaction, watched.database, watched.key) != NULL) {
-        return true;
-    }
+bool transaction_watch_key(struct session *session, uint32_t database, struct span key) {
+    struct transaction *transaction = session->connection->transaction;
+    struct watched_key watched = {.key = key, .database = database, .slot = slot_of_key(key)};
     struct store *store = keyspace_store(session_node(session)->keyspace, watched.slot);
     watched.version = watch_add(&store->watches, &store->heap, watched.database, watched.key);
     if (watched.version == WATCH_NO_MEMORY) {
@@ -280,8 +285,9 @@ static void watch_command(struct session *session) {
     }
     struct transaction *transaction = transaction_of(connection);
     for (uint32_t i = 1; i < session->args_count; i++) {
-        if (!watch_one(session, transaction, session->args[i])) {
-            reply_error(session->reply, "OOM there is not enough memory to watch this key");
+        if (transaction_watched(transaction, connection->database, session->args[i]) == NULL &&
+            !transaction_watch_key(session, connection->database, session->args[i])) {
+            reply_error(session->reply, TRANSACTION_WATCH_OOM);
             return;
         }
     }

@@ -5,11 +5,22 @@
 
 #include "node/worker/session/session.h"
 
+#define TRANSACTION_WATCH_OOM "OOM there is not enough memory to watch this key"
+/* The beginning of the error for an EXEC that admission has refused. */
+#define TRANSACTION_REFUSED "EXECABORT Transaction discarded because of: "
+
 /* The connection's transaction, which is made if there is none. */
 struct transaction *transaction_of(struct connection *connection);
 /* Forgets the connection's transaction and watched keys; run on `worker`, which tells the workers
  * that own the watched keys. */
 void transaction_drop(struct worker *worker, struct connection *connection);
+
+/* Ends the watches: at once in the stores that are usable for the worker, else by a post. */
+void transaction_forget_watched(struct worker *worker, struct transaction *transaction);
+/* Watches one more key, whose store is usable. False: there is no memory for it. */
+bool transaction_watch_key(struct session *session, uint32_t database, struct span key);
+/* Runs the queue of the session's connection, and writes the array of its replies. */
+void transaction_run(struct session *session);
 
 struct transaction_needs {
     uint64_t stores; /* bits: of the keys of queued commands, and of watched keys */

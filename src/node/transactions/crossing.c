@@ -1,0 +1,472 @@
+#include "node/transactions/crossing.h"
+
+#include "base/bytes.h"
+#include "base/memory.h"
+#include "core/transactions/coordinator.h"
+#include "node/forwarding/forwarded_exec.h"
+#include "node/forwarding/forwarder.h"
+#include "node/transactions/plan.h"
+#include "node/transactions/step_sending.h"
+#include "node/worker/access/permission.h"
+#include "node/worker/session/transactions.h"
+
+/* What the front knows of one part's shard during a try. */
+struct leg {
+    uint32_t inlet; /* its number; 0: no step has been sent */
+    enum coordinator_step step;
+    uint32_t replies;  /* to that step so far */
+    bool has_failed;   /* one of them has said so */
+    bool has_commands; /* the shard has the part's current queue */
+    bool is_over;      /* the shard holds nothing for the try any more */
+    char id[PROMISE_ID_BYTES]; /* that its pin has given */
+    uint16_t slots_count;      /* that it has pinned */
+};
+
+struct crossing {
+    struct connection *connection;
+    struct plan plan;
+    struct coordinator coordinator;
+    struct coordinator_part *parts;
+    struct leg *legs;
+    bool uses_watches;    /* WATCH or EXEC: the shards use the client's own watched keys */
+    uint32_t failed_part; /* the first one that has failed, or the count of parts */
+    struct buffer error;  /* the first one that a shard has answered, with its zero */
+    bool is_closed;       /* a shard has closed the client's tunnel */
+};
+
+void crossing_free(struct connection *connection) {
+    struct crossing *crossing = connection->forwarder->crossing;
+    if (crossing != NULL) {
+        plan_free(&crossing->plan);
+        buffer_free(&crossing->error);
+        memory_free(crossing->parts);
+        memory_free(crossing->legs);
+        memory_free(crossing);
+        connection->forwarder->crossing = NULL;
+    }
+}
+
+/* ---- what the shards answer ---- */
+
+/* The index of the part whose steps go through the inlet. */
+static uint32_t part_of(const struct crossing *crossing, const struct inlet *inlet) {
+    uint32_t index = 0;
+    while (crossing->legs[index].inlet != inlet->number) {
+        index++;
+    }
+    return index;
+}
+
+/* Tells the coordinator, and has the try go on in this tick. */
+static void report(struct crossing *crossing, uint32_t index, enum coordinator_event event) {
+    if (event >= COORDINATOR_HAS_FAILED && crossing->failed_part == crossing->plan.parts_count) {
+        crossing->failed_part = index;
+    }
+    coordinator_take(&crossing->coordinator, index, event);
+    list_remove(&crossing->connection->run_link);
+    list_push_back(&crossing->connection->home->forwarding->departing,
+                   &crossing->connection->run_link);
+}
+
+/* Keeps the first error of a shard. CROSSSLOT is none: the shard has another map than the front. */
+static void note_error(struct crossing *crossing, struct span reply) {
+    struct span text = span_of(reply.bytes + 1, reply.length < 3 ? 0 : reply.length - 3);
+    const struct span wrapping = span_of_string(TRANSACTION_REFUSED);
+    if (span_starts_with(text, wrapping)) {
+        text = span_of(text.bytes + wrapping.length, text.length - wrapping.length);
+    }
+    if (crossing->error.length == 0 && !span_starts_with(text, span_of_string("CROSSSLOT"))) {
+        /* The wrapping has taken the code ERR away. */
+        const bool has_code = text.length > 1 && text.bytes[1] >= 'A' && text.bytes[1] <= 'Z';
+        buffer_format(&crossing->error, "%s%.*s%c", has_code ? "" : "ERR ", (int)text.length,
+                      text.bytes, '\0');
+    }
+}
+
+/* Takes a reply to a step. The first reply of a step is that of its EXEC. */
+static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
+    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    const uint32_t index = part_of(crossing, inlet);
+    struct leg *leg = &crossing->legs[index];
+    const struct span text = buffer_span(&reply->buffer);
+    if (is_prelude || leg->has_failed) {
+        return;
+    }
+    const bool is_pin = leg->step == COORDINATOR_PIN || leg->step == COORDINATOR_PIN_AND_PREPARE;
+    const struct span bytes = step_bytes_of(reply);
+    if (text.bytes[0] == '-') {
+        note_error(crossing, text);
+        leg->has_failed = true;
+        leg->replies++; /* A gate may have put the error in the place of a write's reply. */
+    } else if (text.bytes[0] == '_' || text.bytes[1] == '-' ||
+               (is_pin && leg->replies == 0 && bytes.length != STEP_PIN_BYTES)) {
+        leg->has_failed = true;
+    } else if (leg->replies++ == 0 && is_pin) {
+        memcpy(leg->id, bytes.bytes, PROMISE_ID_BYTES);
+        leg->slots_count = bytes_load_u16(bytes.bytes + PROMISE_ID_BYTES);
+        if (leg->step == COORDINATOR_PIN_AND_PREPARE) {
+            report(crossing, index, COORDINATOR_HAS_PIN);
+        }
+    } else if (text.bytes[0] == '*') {
+        plan_take_answers(&crossing->plan.parts[index], reply);
+    }
+}
+
+/* A step has ended. One that has failed behind its first reply may have run. */
+static void landed(struct inlet *inlet, enum flight_refusal refusal) {
+    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    const uint32_t index = part_of(crossing, inlet);
+    struct leg *leg = &crossing->legs[index];
+    if (leg->has_failed || refusal != FLIGHT_NOT_REFUSED) {
+        report(crossing, index, leg->replies == 0 ? COORDINATOR_HAS_FAILED : COORDINATOR_IS_LOST);
+        return;
+    }
+    leg->is_over = leg->step == COORDINATOR_CHECK || leg->step >= COORDINATOR_RUN ||
+                   crossing->coordinator.way == COORDINATOR_WATCHES;
+    report(crossing, index, COORDINATOR_IS_DONE);
+}
+
+static void lost(struct inlet *inlet, enum inlet_loss loss) {
+    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    const uint32_t index = part_of(crossing, inlet);
+    crossing->is_closed |= loss == INLET_IS_CLOSED;
+    report(crossing, index,
+           loss == INLET_MAY_RETRY && crossing->legs[index].replies == 0 ? COORDINATOR_HAS_FAILED
+                                                                         : COORDINATOR_IS_LOST);
+}
+
+static const struct inlet_listener listener = {.reply = take_reply, .landed = landed, .lost = lost};
+
+/* ---- steps ---- */
+
+/* The link to the primary that a part's shard has now, or NULL if the shard has left the map. */
+static struct forward_link *link_of(const struct crossing *crossing, uint32_t index) {
+    struct forwarding *forwarding = crossing->connection->home->forwarding;
+    const struct plan *plan = &crossing->plan;
+    const uint16_t shard =
+        forwarding->map == plan->map
+            ? plan->parts[index].shard
+            : map_find_shard(forwarding->map, plan->map->shards[plan->parts[index].shard].id);
+    return shard == MAP_NOBODY ? NULL
+                               : forward_link_to(forwarding, forwarding->map->shards[shard].primary);
+}
+
+/* The inlet for a part's next step. All steps of a part take one tunnel. NULL: there is none. */
+static struct inlet *inlet_of(struct crossing *crossing, uint32_t index) {
+    struct leg *leg = &crossing->legs[index];
+    if (leg->inlet != 0) {
+        return inlet_find(crossing->connection, leg->inlet);
+    }
+    struct forward_link *link = link_of(crossing, index);
+    struct inlet *inlet = link == NULL ? NULL : inlet_to(crossing->connection, link);
+    leg->inlet = inlet == NULL ? 0 : inlet->number;
+    return inlet;
+}
+
+/* Adds DECIDE, which names the other shards that write. */
+static void add_decision(const struct crossing *crossing, struct inlet *inlet, struct span id) {
+    const struct plan *plan = &crossing->plan;
+    struct buffer shards = BUFFER_EMPTY;
+    for (uint32_t i = crossing->coordinator.decider + 1; i < plan->parts_count; i++) {
+        if (crossing->parts[i].writes) {
+            buffer_append(&shards, plan->map->shards[plan->parts[i].shard].id, MAP_ID_BYTES);
+        }
+    }
+    step_add(inlet, STEP_DECIDE, id, buffer_span(&shards));
+    buffer_free(&shards);
+}
+
+/* Sends a step to a part's shard, with the part's queue if the shard lacks that. */
+static void send_step(struct crossing *crossing, uint32_t index, enum coordinator_step step) {
+    static const enum step first_steps[] = {
+        [COORDINATOR_READ] = STEP_READ, [COORDINATOR_CHECK] = STEP_CHECK,
+        [COORDINATOR_PIN] = STEP_PIN,   [COORDINATOR_PIN_AND_PREPARE] = STEP_PIN,
+        [COORDINATOR_LOOK] = STEP_LOOK, [COORDINATOR_RUN] = STEP_RUN,
+    };
+    const struct span none = span_of("", 0);
+    const struct span id = span_of(crossing->legs[crossing->coordinator.decider].id, PROMISE_ID_BYTES);
+    struct leg *leg = &crossing->legs[index];
+    struct inlet *inlet = inlet_of(crossing, index);
+    leg->step = step;
+    leg->replies = 0;
+    if (inlet == NULL || !flight_has_landed(&inlet->flight)) {
+        report(crossing, index, COORDINATOR_HAS_FAILED);
+        return;
+    }
+    inlet_begin(inlet, &listener, 0);
+    inlet->has_watches |= crossing->coordinator.way == COORDINATOR_WATCHES;
+    if (step == COORDINATOR_CHECK) {
+        step_begin_part(inlet, crossing->uses_watches);
+    } else if (!leg->has_commands) {
+        reply_append(step_begin_part(inlet, crossing->uses_watches),
+                     &crossing->plan.parts[index].commands);
+        leg->has_commands = true;
+    }
+    if ((crossing->connection->flags & CONNECTION_CACHING) != 0) {
+        inlet_add_word(inlet, TUNNEL_CACHING, 0);
+    }
+    if (step == COORDINATOR_DECIDE) {
+        add_decision(crossing, inlet, id);
+    } else if (step == COORDINATOR_COMMIT) {
+        step_add(inlet, STEP_COMMIT, id, none);
+    } else if (step != COORDINATOR_PREPARE) {
+        step_add(inlet, first_steps[step], none, none);
+    }
+    if (step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE) {
+        step_add(inlet, STEP_PREPARE, id, none);
+    }
+    if (step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE ||
+        step == COORDINATOR_DECIDE) {
+        step_add_keep(inlet);
+    }
+    inlet_send(inlet);
+}
+
+/* Whether the shards have pinned all slots together. A slot that has just moved may lack a pin. */
+static bool has_all_slots(const struct crossing *crossing) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
+        count += crossing->legs[i].slots_count;
+    }
+    return count == crossing->plan.map->slots_owned;
+}
+
+/* Sends the steps that are due. */
+static void send_steps(struct crossing *crossing) {
+    struct coordinator *coordinator = &crossing->coordinator;
+    uint32_t index;
+    enum coordinator_step step;
+    while (coordinator_next(coordinator, &index, &step)) {
+        const bool needs_all_pins = coordinator->phase > COORDINATOR_PINNING &&
+                                    coordinator->phase <= COORDINATOR_DECIDING;
+        if (crossing->plan.needs_all_slots && needs_all_pins && !has_all_slots(crossing)) {
+            report(crossing, index, COORDINATOR_HAS_FAILED);
+        } else {
+            send_step(crossing, index, step);
+        }
+    }
+}
+
+/* ---- the end of a try ---- */
+
+/* Tells the shards that still hold something for the try to let go. */
+static void unpin_all(const struct crossing *crossing) {
+    for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
+        const struct leg *leg = &crossing->legs[i];
+        struct inlet *inlet = leg->is_over ? NULL : inlet_find(crossing->connection, leg->inlet);
+        if (inlet != NULL) {
+            inlet_begin_words(inlet);
+            inlet_add_word(inlet, TUNNEL_UNPIN, 0);
+            inlet_send_words(inlet);
+        }
+    }
+}
+
+/* Notes in which tunnels WATCH has run. */
+static void note_watches(const struct crossing *crossing) {
+    struct connection *connection = crossing->connection;
+    const struct plan *plan = &crossing->plan;
+    const struct queued_command *watch = &plan->commands[0].command;
+    for (uint32_t i = 1; i < watch->args_count; i++) {
+        const struct plan_part *part = plan_part_of_key(plan, connection->database, watch->args[i]);
+        forwarded_exec_note_watch(connection, crossing->legs[part - plan->parts].inlet,
+                                  watch->args[i]);
+    }
+}
+
+/* Makes the reply of EXEC. If the queue has commands for the front, the shards' replies wait for
+ * them in the transaction. Returns whether the client's output has the reply. */
+static bool answer_exec(struct crossing *crossing) {
+    struct connection *connection = crossing->connection;
+    struct transaction *transaction = connection->transaction;
+    struct plan *plan = &crossing->plan;
+    bool needs_front = false;
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        needs_front |= plan->commands[i].merge == MERGE_FRONT;
+        connection->home->node->script_texts->note_run(connection->home->node,
+                                                       &plan->commands[i].command);
+    }
+    struct reply *out = needs_front ? forwarded_exec_begin_answers(connection) : &connection->reply;
+    if (!needs_front) {
+        reply_array(out, plan->commands_count);
+    }
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        if (plan->commands[i].merge != MERGE_FRONT) {
+            plan_merge(plan, &plan->commands[i], out);
+        }
+    }
+    for (uint32_t i = 0; needs_front && i < plan->commands_count; i++) {
+        if (plan->commands[i].merge != MERGE_FRONT) {
+            forwarded_exec_mark_answered(connection, &transaction->commands[i]);
+        }
+    }
+    if (!needs_front) {
+        transaction_drop(connection->home, connection);
+    }
+    return !needs_front;
+}
+
+/* Gives the client the reply of a try that has succeeded. */
+static void succeed(struct crossing *crossing) {
+    struct connection *connection = crossing->connection;
+    const struct reply_mark mark = reply_mark_here(&connection->reply);
+    bool is_answered = true;
+    if (crossing->coordinator.way == COORDINATOR_WATCHES) {
+        note_watches(crossing);
+        reply_ok(&connection->reply);
+    } else if (crossing->plan.is_exec) {
+        is_answered = answer_exec(crossing);
+    } else {
+        plan_merge(&crossing->plan, &crossing->plan.commands[0], &connection->reply);
+    }
+    for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
+        struct inlet *inlet = inlet_find(connection, crossing->legs[i].inlet);
+        if (inlet != NULL) {
+            inlet->to->outage = (struct outage){.since_ms = 0};
+            inlet->has_watches &= !crossing->plan.is_exec;
+            if (crossing->parts[i].writes) {
+                written_shards_note(inlet);
+            }
+        }
+    }
+    crossing_free(connection);
+    forwarder_finish(connection, is_answered ? &mark : NULL);
+}
+
+/* Ends a try that has not succeeded. */
+static void fail(struct crossing *crossing) {
+    struct connection *connection = crossing->connection;
+    struct transaction *transaction = connection->transaction;
+    const bool is_in_doubt = crossing->coordinator.phase == COORDINATOR_IN_DOUBT;
+    const bool had_no_pins = crossing->coordinator.way == COORDINATOR_READS;
+    const bool is_changed = had_no_pins && crossing->legs[crossing->failed_part].has_failed;
+    struct forward_link *link = link_of(crossing, crossing->failed_part);
+    struct buffer error = crossing->error;
+    const bool must_close = crossing->is_closed || (is_in_doubt && error.length == 0);
+    const bool had_watches = crossing->uses_watches && transaction != NULL && transaction->tunnels_count > 0;
+    crossing->error = BUFFER_EMPTY;
+    unpin_all(crossing);
+    crossing_free(connection);
+    if (had_watches) {
+        transaction->has_lost_watch = true;
+    }
+    if (must_close) {
+        forwarder_hang_up(connection, is_in_doubt);
+    } else if (error.length != 0) {
+        forwarder_refuse(connection, error.bytes, is_in_doubt);
+    } else if (is_changed || (had_watches && connection_in_multi(connection))) {
+        connection->forwarder->attempt.needs_pins = true;
+        connection->is_diverted = true;
+        forwarder_go_on(connection);
+    } else {
+        forwarder_try_again(connection, link);
+    }
+    buffer_free(&error);
+}
+
+/* ---- the beginning of a try ---- */
+
+/* Whether the shards that the plan leads to are reached through the tunnels in which the client
+ * watches keys. */
+static bool reaches_watches(struct crossing *crossing) {
+    const struct plan *plan = &crossing->plan;
+    const struct transaction *transaction = crossing->connection->transaction;
+    bool reaches = transaction->watched_count == 0;
+    for (uint32_t i = 0; reaches && i < transaction->tunnels_count; i++) {
+        const struct plan_part *part =
+            plan_part_of_shard(plan, plan->map->slots[transaction->tunnels[i].slot].owner);
+        const struct inlet *inlet = inlet_of(crossing, (uint32_t)(part - plan->parts));
+        reaches = inlet != NULL && inlet->number == transaction->tunnels[i].inlet;
+    }
+    return reaches;
+}
+
+/* Whether the client's user may still run each queued command. The shards do not check a part. */
+static bool is_permitted(const struct plan *plan) {
+    const struct connection *connection = plan->connection;
+    for (uint32_t i = 0; (connection->flags & CONNECTION_RESTRICTED) != 0 && i < plan->commands_count;
+         i++) {
+        struct command_attempt attempt = permission_attempt(connection, &plan->commands[i].command);
+        attempt.database = plan->commands[i].database;
+        if (permit_command(connection->user, &attempt).reason != DENIED_NOTHING) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Chooses the cheapest way that gives the request the order of one server. */
+static enum coordinator_way way_of(const struct crossing *crossing) {
+    const struct connection *connection = crossing->connection;
+    const struct plan *plan = &crossing->plan;
+    if (!plan->is_exec && crossing->uses_watches) {
+        return COORDINATOR_WATCHES;
+    }
+    if (plan->carries) {
+        return COORDINATOR_LOOKS_FIRST;
+    }
+    if (plan->is_exec && connection->transaction->tunnels_count > 0) {
+        return COORDINATOR_PINS_FIRST;
+    }
+    const bool names_all_keys = !plan->needs_all_slots && !plan->has_script;
+    return plan->writes || !names_all_keys || connection->forwarder->attempt.needs_pins
+               ? COORDINATOR_PINS
+               : COORDINATOR_READS;
+}
+
+/* Plans a try. False: the request has ended without one, or waits. */
+static bool begin(struct connection *connection) {
+    const struct request *request = &connection->requests->items[connection->requests->next];
+    struct crossing *crossing = memory_alloc_zeroed(sizeof(*crossing));
+    struct plan *plan = &crossing->plan;
+    connection->forwarder->crossing = crossing;
+    connection->last_command = request->command;
+    crossing->connection = connection;
+    plan_make(plan, connection, request);
+    crossing->uses_watches = plan->is_exec || destination_is_watch(request->command);
+    crossing->failed_part = plan->parts_count;
+    crossing->parts = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->parts));
+    crossing->legs = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->legs));
+    const char *error = plan->error != NULL   ? plan->error
+                        : plan->carries       ? CLUSTER_CROSSES_SHARDS
+                        : !is_permitted(plan) ? "NOPERM The user may no longer run a queued command"
+                                              : NULL;
+    if (plan->lacks_owner || error != NULL) {
+        const bool lacks_owner = plan->lacks_owner;
+        crossing_free(connection);
+        if (lacks_owner) {
+            forwarder_try_again(connection, NULL);
+        } else {
+            connection->home->forwarding->figures.crossings++;
+            forwarder_refuse(connection, error, false);
+        }
+        return false;
+    }
+    if (plan->is_exec && !reaches_watches(crossing)) {
+        connection->transaction->has_lost_watch = true;
+        crossing_free(connection);
+        forwarder_go_on(connection);
+        return false;
+    }
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        crossing->parts[i].writes = plan->parts[i].writes;
+    }
+    coordinator_begin(&crossing->coordinator, way_of(crossing), crossing->parts, plan->parts_count);
+    return true;
+}
+
+void crossing_depart(struct connection *connection) {
+    if (connection->forwarder->crossing == NULL && !begin(connection)) {
+        return;
+    }
+    struct crossing *crossing = connection->forwarder->crossing;
+    send_steps(crossing);
+    list_remove(&connection->run_link);
+    if (crossing->coordinator.phase == COORDINATOR_SUCCEEDED) {
+        succeed(crossing);
+    } else if (coordinator_has_ended(&crossing->coordinator)) {
+        fail(crossing);
+    } else {
+        list_push_back(&connection->home->forwarding->waiting, &connection->run_link);
+    }
+}

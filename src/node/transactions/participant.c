@@ -1,0 +1,290 @@
+/* The participant's words and pins. participant_steps.c has what each step does. */
+#include "node/transactions/participant.h"
+
+#include "base/bytes.h"
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "node/forwarding/destination.h"
+#include "node/forwarding/outlet.h"
+#include "node/transactions/resolver.h"
+#include "node/worker/deadlines.h"
+#include "node/worker/gate.h"
+#include "node/worker/hot/read_leases.h"
+#include "node/worker/session/transactions.h"
+
+/* `keep` looks again after this time, in case no report wakes the worker. */
+#define KEEP_LOOK_MS 20
+
+/* ---- lifecycle ---- */
+
+/* The tunnel's participant, which is made if there is none. */
+static struct participant *participant_of(struct connection *connection) {
+    struct outlet *outlet = connection->outlet;
+    if (outlet->participant == NULL) {
+        outlet->participant = memory_alloc_zeroed(sizeof(*outlet->participant));
+        outlet->participant->connection = connection;
+        list_push_back(&connection->home->forwarding->participants, &outlet->participant->link);
+    }
+    return outlet->participant;
+}
+
+void participant_release(const struct node *node, struct participant *participant) {
+    struct pins *pins = node->keyspace->pins;
+    if (participant->holder == 0) {
+        return;
+    }
+    for (size_t at = 0; at < participant->slots.length; at += sizeof(uint16_t)) {
+        uint_least64_t holder = participant->holder;
+        atomic_compare_exchange_strong(&pins->holders[bytes_load_u16(participant->slots.bytes + at)],
+                                       &holder, 0);
+    }
+    atomic_fetch_sub(&pins->count, 1);
+    participant->holder = 0;
+    pin_waits_wake(node);
+    if (participant->is_prepared) {
+        participant->is_prepared = false;
+        resolver_wake(node); /* The record has no tunnel any more. */
+    }
+}
+
+void participant_finish(struct worker *worker, struct connection *connection) {
+    struct participant *participant = connection->outlet->participant;
+    if (participant == NULL) {
+        return;
+    }
+    if (connection->transaction != NULL && (connection->transaction->is_part || participant->uses_watches)) {
+        transaction_drop(worker, connection);
+    }
+    if (connection->transaction == NULL) {
+        connection->transaction = participant->aside;
+        participant->aside = NULL;
+    }
+    participant->uses_watches = false;
+    participant->has_decided = false;
+    participant_release(worker->node, participant);
+}
+
+void participant_free(struct connection *connection) {
+    struct participant *participant = connection->outlet->participant;
+    if (participant == NULL) {
+        return;
+    }
+    participant_finish(connection->home, connection);
+    if (connection->transaction != NULL) {
+        transaction_drop(connection->home, connection);
+    }
+    if (participant->awaits_reports) {
+        gate_await_end(connection->home->node);
+    }
+    list_remove(&participant->link);
+    buffer_free(&participant->first);
+    buffer_free(&participant->second);
+    buffer_free(&participant->slots);
+    memory_free(participant);
+    connection->outlet->participant = NULL;
+}
+
+void participants_cron(struct forwarding *forwarding) {
+    const struct node *node = forwarding->worker->node;
+    const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    LIST_FOR_EACH(link, &forwarding->participants) {
+        struct participant *participant = LIST_ENTRY(link, struct participant, link);
+        /* The front is not to blame while the shard itself is slow to keep a record. */
+        if (!participant->connection->is_away && !participant->is_keeping &&
+            now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms) {
+            participant_release(node, participant);
+        }
+    }
+}
+
+/* ---- words ---- */
+
+void participant_begin_part(struct connection *connection, bool uses_watches) {
+    struct participant *participant = participant_of(connection);
+    if (!uses_watches && !participant_has_part(connection) && participant->aside == NULL) {
+        participant->aside = connection->transaction;
+        connection->transaction = NULL;
+    }
+    struct transaction *transaction = transaction_of(connection);
+    participant->uses_watches = uses_watches;
+    transaction_close(transaction);
+    transaction->is_open = true;
+    transaction->is_part = true;
+}
+
+void participant_queue(struct connection *connection, const struct request *request) {
+    struct queued_command command = destination_command(connection, request);
+    if (UNLIKELY(command.command == NULL)) {
+        /* The front and the records use a command's own name, whatever rename-command says. */
+        command.command = command_table_named(connection->home->node->commands, command.args[0]);
+    }
+    connection->transaction->is_aborted |=
+        command.command == NULL || !command_arity_fits(command.command->command, command.args_count) ||
+        (command.command->command->rules & RULE_NEVER_QUEUED) != 0 ||
+        !transaction_queue(connection->transaction, &command);
+}
+
+bool participant_take_step(struct connection *connection, struct request *request) {
+    const struct span *args = request_args(connection, request) + 2;
+    struct forwarding *forwarding = connection->home->forwarding;
+    if (args[0].length != 1 || !participant_knows_step((enum step)args[0].bytes[0])) {
+        return false;
+    }
+    if (!participant_has_part(connection) || !connection_in_multi(connection)) {
+        participant_begin_part(connection, false);
+        connection->transaction->is_aborted = true; /* An earlier step has ended the part. */
+    }
+    struct participant *participant = connection->outlet->participant;
+    participant->step = (enum step)args[0].bytes[0];
+    buffer_clear(&participant->first);
+    buffer_append_span(&participant->first, args[1]);
+    buffer_clear(&participant->second);
+    buffer_append_span(&participant->second, args[2]);
+    if (forwarding->exec == NULL) {
+        forwarding->exec =
+            command_table_named(connection->home->node->commands, span_of_string(TUNNEL_EXEC));
+    }
+    for (uint32_t i = 0; request->has_blocks && i < request->args_count; i++) {
+        block_release(connection->requests->blocks[i]);
+        connection->requests->blocks[i] = NULL;
+    }
+    request_args(connection, request)[0] = span_of_string(TUNNEL_EXEC);
+    request->args_count = 1;
+    request->command = forwarding->exec;
+    request->is_step = true;
+    return true;
+}
+
+/* Whether the log is safe up to the position from all that an automatic failover may lose: each heir
+ * has it, or the disk if there is no heir. Replicas with a read lease must have applied it. */
+static bool is_kept(struct node *node, uint64_t position) {
+    struct oplog *log = node_state(node)->log;
+    const bool has_disk = log != NULL && node_state(node)->log_gates;
+    const uint64_t at_heirs = quorum_kept(&node->quorum, has_disk && oplog_syncs_always(log));
+    if (log == NULL) {
+        return at_heirs == UINT64_MAX;
+    }
+    if (at_heirs == UINT64_MAX && has_disk && oplog_synced_position(log) < position) {
+        oplog_sync_soon(log);
+        return false;
+    }
+    return at_heirs >= position && (!has_disk || oplog_safe_position(log) >= position) &&
+           read_leases_have(node, position);
+}
+
+enum participant_keeping participant_keep(struct connection *connection) {
+    struct worker *worker = connection->home;
+    struct node *node = worker->node;
+    const struct node_state *state = node_state(node);
+    struct participant *participant = participant_of(connection);
+    if (state->busy_error != NULL) {
+        return PARTICIPANT_WAITS; /* The script's effects must reach the log together. */
+    }
+    if (!participant->awaits_reports) {
+        participant->awaits_reports = true;
+        gate_await_begin(node);
+    }
+    if (!participant->is_keeping || participant->kept_log != state->log) {
+        gate_add(worker);
+        gate_follow(worker);
+        participant->is_keeping = true;
+        participant->kept_log = state->log;
+        participant->kept_position = worker->appended;
+    }
+    atomic_store(&worker->awaits_quorum, true);
+    atomic_store(&worker->awaits_log, true);
+    const bool is_primary =
+        forwarding_is_fit(worker) && participant_shard(node)->epoch == participant->epoch;
+    if (is_primary && !is_kept(node, participant->kept_position)) {
+        deadlines_add(worker, deadline_us_in(KEEP_LOOK_MS));
+        return PARTICIPANT_WAITS;
+    }
+    participant->is_keeping = false;
+    participant->stepped_ms = clock_monotonic_us() / US_PER_MS;
+    if (participant->has_decided) {
+        participant_finish(worker, connection);
+    }
+    return is_primary ? PARTICIPANT_KEPT : PARTICIPANT_NOT_PRIMARY;
+}
+
+/* ---- admission ---- */
+
+bool participant_will_pin(const struct connection *connection) {
+    return participant_has_part(connection) && connection->outlet->participant->step == STEP_PIN;
+}
+
+bool participant_needs_admission(const struct connection *connection) {
+    const enum step step = connection->outlet->participant->step;
+    return step == STEP_PIN || step == STEP_READ || step == STEP_CHECK;
+}
+
+bool participant_writes_records(const struct connection *connection) {
+    const enum step step = connection->outlet->participant->step;
+    return step == STEP_PREPARE || step == STEP_DECIDE || step == STEP_COMMIT ||
+           step == STEP_ABORT || step == STEP_FORGET;
+}
+
+struct pin_check {
+    const struct cluster *cluster;
+    bool is_held;
+    bool is_marked;
+    bool has_anchor;
+};
+
+static void check_slot(void *context, uint16_t slot) {
+    struct pin_check *check = context;
+    check->is_held |= check->cluster->holds.levels[slot] >= SLOT_HOLD_WRITES;
+    check->is_marked |= !slot_set_has(&check->cluster->plain, slot);
+    check->has_anchor |= slot == SLOT_ANCHOR;
+}
+
+enum participant_admission participant_admit_pin(const struct connection *connection) {
+    struct pin_check check = {.cluster = connection->home->node->cluster};
+    pin_waits_each_slot(connection, check_slot, &check);
+    return check.is_held     ? PARTICIPANT_IS_HELD
+           : check.is_marked ? PARTICIPANT_IS_MARKED
+                             : PARTICIPANT_MAY_PIN;
+}
+
+uint64_t participant_stores(const struct connection *connection) {
+    const struct node *node = connection->home->node;
+    const struct participant *participant = connection->outlet->participant;
+    const enum step step = participant->step;
+    if (step == STEP_READ || step == STEP_CHECK) {
+        return 0;
+    }
+    if (step == STEP_PIN) {
+        struct pin_check check = {.cluster = node->cluster};
+        pin_waits_each_slot(connection, check_slot, &check);
+        return check.has_anchor ? node_all_workers(node) : 0;
+    }
+    const bool names_record =
+        (step == STEP_COMMIT || step == STEP_ABORT) && participant->second.length != 0;
+    if (names_record || step == STEP_LIST || step == STEP_ASK || step == STEP_FORGET) {
+        return node_all_workers(node);
+    }
+    uint64_t stores = 0;
+    for (size_t at = 0; at < participant->slots.length; at += sizeof(uint16_t)) {
+        stores |= node_store_bit(node, bytes_load_u16(participant->slots.bytes + at));
+    }
+    return stores;
+}
+
+bool participant_has_slot(const struct connection *connection, uint16_t slot) {
+    const struct participant *participant =
+        connection->outlet == NULL ? NULL : connection->outlet->participant;
+    size_t low = 0;
+    size_t high = participant == NULL || !participant->is_running
+                      ? 0
+                      : participant->slots.length / sizeof(uint16_t);
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        const uint16_t found = bytes_load_u16(participant->slots.bytes + middle * sizeof(uint16_t));
+        if (found == slot) {
+            return true;
+        }
+        low = found < slot ? middle + 1 : low;
+        high = found < slot ? high : middle;
+    }
+    return false;
+}

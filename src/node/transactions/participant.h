@@ -1,0 +1,104 @@
+/* Participant: a shard's side of transactions over shards, in one tunnel. It runs the steps of
+ * step_words.h. Each step is an EXEC, so it has the locks of its stores and passes the gates.
+ *
+ *   pin -> [look ...] -> run
+ *                     -> decide -> keep
+ *                     -> prepare -> keep -> commit
+ *
+ * Invariants
+ *  1. PIN does all of EXEC's admission. The later steps wait for a pause and for a busy script, and
+ *     are refused only where the node may not serve as a primary.
+ *  2. A pin ends with its tunnel, at `unpin`, when the shard's epoch changes, when another shard asks
+ *     for its decision, or after cluster-node-timeout without a step. A record's pins end only with
+ *     the record.
+ *  3. A part runs at the time of its pin, and in one group with its record's deletion, or with its
+ *     decision.
+ *
+ * Thread: the worker that has the connection, unless a function says otherwise.
+ */
+#ifndef TARN_TRANSACTIONS_PARTICIPANT_H
+#define TARN_TRANSACTIONS_PARTICIPANT_H
+
+#include "node/forwarding/forwarding.h"
+#include "node/transactions/step_words.h"
+
+/* An outlet has one from its first step on. */
+struct participant {
+    bool uses_watches;  /* the part has the client's own watched keys */
+    struct transaction *aside; /* else these, or NULL */
+    enum step step; /* that the next EXEC runs */
+    struct buffer first; /* its arguments */
+    struct buffer second;
+
+    uint64_t holder;     /* of the pin; 0: there is none */
+    struct buffer slots; /* of the pin or the part: core/transactions/promise.h */
+    uint64_t epoch;      /* of the shard, at the last step */
+    uint64_t pin_epoch;  /* likewise, at the pin */
+    int64_t time_ms;     /* of the pin, since the epoch */
+    bool is_prepared;
+    bool has_decided;
+    int64_t stepped_ms; /* monotonic: the last step */
+
+    bool is_running;    /* its queue runs now */
+
+    /* Of `keep`. */
+    bool is_keeping;
+    bool awaits_reports; /* replicas have been asked to report at once, for the tunnel's life */
+    const struct oplog *kept_log;
+    uint64_t kept_position;
+    struct list link;        /* in forwarding.participants. Home's */
+    struct connection *connection;
+};
+
+/* Whether the connection's queue is a part, so that its EXEC is a step. */
+static inline bool participant_has_part(const struct connection *connection) {
+    return connection->transaction != NULL && UNLIKELY(connection->transaction->is_part);
+}
+
+/* ---- the words, at home ---- */
+
+void participant_begin_part(struct connection *connection, bool uses_watches);
+/* Adds a command to the part. Any worker. */
+void participant_queue(struct connection *connection, const struct request *request);
+/* Notes the step, and turns its request into EXEC. False: the word makes no sense. */
+bool participant_take_step(struct connection *connection, struct request *request);
+enum participant_keeping { PARTICIPANT_KEPT, PARTICIPANT_WAITS, PARTICIPANT_NOT_PRIMARY };
+/* `keep`. While the answer is WAITS, the worker is woken when it may be another one. */
+enum participant_keeping participant_keep(struct connection *connection);
+/* The tunnel is freed. */
+void participant_free(struct connection *connection);
+/* Ends the pins of this worker's tunnels that have had no step for too long. */
+void participants_cron(struct forwarding *forwarding);
+
+/* ---- for the steps ---- */
+
+bool participant_knows_step(enum step step);
+/* `unpin`. Ends the transaction in this tunnel: its queue, its watched keys and its pin. */
+void participant_finish(struct worker *worker, struct connection *connection);
+/* Ends the pin, if there is one. */
+void participant_release(const struct node *node, struct participant *participant);
+
+static inline const struct map_shard *participant_shard(const struct node *node) {
+    const struct cluster *cluster = node->cluster;
+    return &cluster->map->shards[cluster->map->nodes[cluster->myself].shard];
+}
+
+/* ---- EXEC of a part ---- */
+
+/* Whether the step is admitted as any EXEC is. The others belong to a transaction that is under
+ * way. */
+bool participant_needs_admission(const struct connection *connection);
+bool participant_will_pin(const struct connection *connection);
+/* Whether the step may write to the log, whatever its queue has. */
+bool participant_writes_records(const struct connection *connection);
+/* For PIN, behind EXEC's own admission by the map. */
+enum participant_admission { PARTICIPANT_MAY_PIN, PARTICIPANT_IS_HELD, PARTICIPANT_IS_MARKED };
+enum participant_admission participant_admit_pin(const struct connection *connection);
+/* The stores (bits) that the step needs beside those of its queue and watched keys. */
+uint64_t participant_stores(const struct connection *connection);
+/* Runs the step, in place of EXEC. */
+void participant_run(struct session *session);
+/* Whether the slot is one of the part that the connection runs. */
+bool participant_has_slot(const struct connection *connection, uint16_t slot);
+
+#endif

@@ -1,0 +1,59 @@
+/* Pin waits: which slots a request needs, and its wait while a transaction over shards has pinned
+ * one of them (core/store/pins.h).
+ *
+ *  1. A request waits for all of its slots at once, and holds nothing meanwhile.
+ *  2. A request that waits marks its slots with its ticket, the time at which it began to wait. No
+ *     younger transaction pins a marked slot. So nothing starves.
+ *  3. A mark lapses unless its request renews it. So a request that goes elsewhere, or whose client
+ *     leaves, need not take its marks back.
+ *  4. A request that has waited for cluster-forward-timeout gets an error. That happens only while
+ *     the shard that decides a transaction is down.
+ *
+ * Thread: the worker that has the connection.
+ */
+#ifndef TARN_TRANSACTIONS_PIN_WAITS_H
+#define TARN_TRANSACTIONS_PIN_WAITS_H
+
+#include "core/store/pins.h"
+
+#define PIN_WAITS_LOOK_MS 5  /* a waiting request looks again after this time at the latest */
+#define PIN_WAITS_MARK_MS 25 /* a mark lapses after this time */
+
+#define PIN_TIMEOUT_MS_MIN 1000
+
+#define PIN_WAITS_TOO_LONG                                                                         \
+    "PINNED The keys belong to a transaction over several shards, and the shard that decides it "  \
+    "does not answer. CLUSTER TRANSACTIONS lists it"
+
+struct connection;
+struct node;
+struct queued_command;
+struct request;
+struct worker;
+
+/* Of a node. Zeroed at first. */
+struct pin_waits {
+    atomic_uint_least64_t sleepers;     /* bits: workers with requests that wait */
+    atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
+    atomic_uint_least64_t last_holder;
+    atomic_bool needs_resolver; /* resolver.h */
+};
+
+/* Calls `visit` with each slot that a transaction over shards pins for the connection's queue and
+ * watched keys. A slot may come several times. */
+void pin_waits_each_slot(const struct connection *connection,
+                         void (*visit)(void *context, uint16_t slot), void *context);
+
+enum pin_wait { PIN_WAIT_NONE, PIN_WAIT_GOES_ON, PIN_WAIT_IS_TOO_LONG };
+
+/* Whether the request must wait. `will_pin`: it is a PIN, which also waits behind older marks. */
+enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
+                              const struct request *request, bool will_pin);
+/* Whether a command that cannot wait needs a pinned slot that is not the connection's own: a command
+ * of a script, or a blocked one. `connection` is NULL for the latter. */
+bool pin_waits_bar(const struct node *node, const struct connection *connection, uint32_t database,
+                   const struct queued_command *command);
+/* Pins have ended: wakes the workers whose requests wait. Any thread. */
+void pin_waits_wake(const struct node *node);
+
+#endif

@@ -1,0 +1,358 @@
+#include "node/transactions/plan.h"
+
+#include "base/memory.h"
+#include "node/worker/databases.h"
+
+#define SCRIPT_CROSSES_SHARDS                                                                      \
+    "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, or " \
+    "keep them in a whole database"
+#define NEEDS_ONE_SHARD                                                                            \
+    "CROSSSLOT This command needs all keys of its databases on one shard. Use it with whole "      \
+    "databases"
+
+/* How a command is cut if it needs several shards. */
+struct cut {
+    const char *name;
+    uint32_t step; /* arguments for each key; 0: each shard gets the whole command */
+    enum merge merge;
+    const char *piece; /* the command that the shards run, if that is another one */
+};
+
+static const struct cut cuts[] = {
+    {"mget", 1, MERGE_VALUES, NULL},   {"mset", 2, MERGE_FIRST, NULL},
+    {"del", 1, MERGE_SUM, NULL},       {"unlink", 1, MERGE_SUM, NULL},
+    {"exists", 1, MERGE_SUM, NULL},    {"touch", 1, MERGE_SUM, NULL},
+    {"flushall", 0, MERGE_FIRST, NULL}, {"flushdb", 0, MERGE_FIRST, NULL},
+    {"dbsize", 0, MERGE_SUM, NULL},    {"keys", 0, MERGE_NAMES, NULL},
+    {"randomkey", 0, MERGE_ANY, NULL}, {"watch", 1, MERGE_FIXED, "exists"},
+};
+
+/* ---- the shards of a request ---- */
+
+/* The shards that some commands need. */
+struct reach {
+    const struct map *map;
+    uint64_t shards[MAP_NODES_MAX / 64];
+    uint32_t count;
+    bool lacks_owner;
+};
+
+static void reach_slot(void *context, uint16_t slot) {
+    struct reach *reach = context;
+    const uint16_t shard = reach->map->slots[slot].owner;
+    if (shard == MAP_NOBODY) {
+        reach->lacks_owner = true;
+    } else if ((reach->shards[shard / 64] >> shard % 64 & 1) == 0) {
+        reach->shards[shard / 64] |= UINT64_C(1) << shard % 64;
+        reach->count++;
+    }
+}
+
+/* Whether the command is about all keys of a spread database, or swaps such a database. */
+static bool needs_all_slots(const struct plan *plan, const struct plan_command *planned) {
+    const struct cluster *cluster = plan->connection->home->node->cluster;
+    const struct command *row = planned->command.command->command;
+    uint32_t named[2];
+    if (databases_named(plan->connection, &planned->command, named) == 2) {
+        return named[0] != named[1] &&
+               !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]));
+    }
+    return destination_is_about_database(row) &&
+           ((row->rules & RULE_FLUSHES_ALL) != 0 || !cluster_keeps_whole(cluster, planned->database));
+}
+
+/* Adds the shards of one command about data. */
+static void reach_command(const struct plan *plan, const struct plan_command *planned,
+                          struct reach *reach) {
+    struct reach own = {.map = plan->map};
+    if (needs_all_slots(plan, planned)) {
+        for (uint16_t shard = 0; shard < plan->map->shards_count; shard++) {
+            const bool has_slots = plan->map->shards[shard].slots != 0;
+            own.shards[shard / 64] |= (uint64_t)has_slots << shard % 64;
+            own.count += has_slots;
+        }
+    } else if (!destination_is_about_database(planned->command.command->command)) {
+        cluster_each_owning_slot(plan->connection, planned->database, &planned->command, reach_slot,
+                                 &own);
+    }
+    if (own.count == 0 && !own.lacks_owner) {
+        reach_slot(&own, SLOT_ANCHOR);
+    }
+    reach->lacks_owner |= own.lacks_owner;
+    reach->count = 0;
+    for (size_t i = 0; i < MAP_NODES_MAX / 64; i++) {
+        reach->shards[i] |= own.shards[i];
+        reach->count += (uint32_t)__builtin_popcountll(reach->shards[i]);
+    }
+}
+
+/* Lists the request's commands, each with its database. */
+static void list_commands(struct plan *plan, const struct request *request) {
+    const struct connection *connection = plan->connection;
+    const struct transaction *transaction = connection->transaction;
+    plan->is_exec = (request->command->command->rules & RULE_RUNS_QUEUE) != 0;
+    plan->commands_count = plan->is_exec ? transaction->commands_count : 1;
+    plan->commands = memory_alloc_zeroed((plan->commands_count + 1) * sizeof(*plan->commands));
+    uint32_t database = connection->database;
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        struct plan_command *planned = &plan->commands[i];
+        planned->command =
+            plan->is_exec ? transaction->commands[i] : destination_command(connection, request);
+        planned->database = database;
+        reply_init(&planned->fixed, connection->reply.protocol);
+        database = databases_behind(connection, &planned->command, database);
+    }
+}
+
+/* Makes an empty part for each shard that the commands or the watched keys need. */
+static void make_parts(struct plan *plan) {
+    const struct transaction *transaction = plan->connection->transaction;
+    struct reach reach = {.map = plan->map};
+    for (uint32_t i = 0; plan->is_exec && i < transaction->tunnels_count; i++) {
+        reach_slot(&reach, transaction->tunnels[i].slot);
+    }
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        if (destination_is_about_data(plan->commands[i].command.command->command)) {
+            reach_command(plan, &plan->commands[i], &reach);
+        }
+    }
+    plan->lacks_owner = reach.lacks_owner;
+    plan->parts = memory_alloc_zeroed((reach.count + 1) * sizeof(*plan->parts));
+    for (uint16_t shard = 0; shard < plan->map->shards_count; shard++) {
+        if ((reach.shards[shard / 64] >> shard % 64 & 1) != 0) {
+            struct plan_part *part = &plan->parts[plan->parts_count++];
+            part->shard = shard;
+            part->database = plan->connection->database;
+            reply_init(&part->commands, 2);
+            reply_init(&part->answers, 2);
+        }
+    }
+}
+
+void plan_make(struct plan *plan, const struct connection *connection,
+               const struct request *request) {
+    *plan = (struct plan){.connection = connection,
+                          .map = map_borrow(connection->home->node->cluster->map)};
+    list_commands(plan, request);
+    make_parts(plan);
+    for (uint32_t i = 0; i < plan->commands_count && !plan->lacks_owner; i++) {
+        plan_cut(plan, &plan->commands[i]);
+    }
+}
+
+void plan_free(struct plan *plan) {
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        reply_free(&plan->parts[i].commands);
+        reply_free(&plan->parts[i].answers);
+        buffer_free(&plan->parts[i].shown);
+    }
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        reply_free(&plan->commands[i].fixed);
+    }
+    memory_free(plan->parts);
+    memory_free(plan->commands);
+    buffer_free(&plan->pieces);
+    map_return(plan->map);
+}
+
+/* ---- parts ---- */
+
+struct plan_part *plan_part_of_shard(const struct plan *plan, uint16_t shard) {
+    uint32_t low = 0;
+    uint32_t high = plan->parts_count;
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        if (plan->parts[middle].shard < shard) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < plan->parts_count && plan->parts[low].shard == shard ? &plan->parts[low] : NULL;
+}
+
+struct plan_part *plan_part_of_key(const struct plan *plan, uint32_t database, struct span key) {
+    const uint16_t slot = database >= plan->map->spread_databases ? SLOT_ANCHOR : slot_of_key(key);
+    return plan_part_of_shard(plan, plan->map->slots[slot].owner);
+}
+
+struct reply *plan_add(struct plan *plan, const struct plan_piece *piece) {
+    struct plan_part *part = piece->part;
+    if (part->database != piece->database) {
+        reply_array(&part->commands, 2);
+        reply_bulk_string(&part->commands, "select");
+        reply_bulk_integer(&part->commands, piece->database);
+        buffer_append_byte(&part->shown, false);
+        part->database = piece->database;
+    }
+    if (piece->of != NULL) {
+        const uint16_t index = (uint16_t)(part - plan->parts);
+        if (piece->of->pieces_count++ == 0) {
+            piece->of->first_piece = (uint32_t)(plan->pieces.length / sizeof(index));
+        }
+        buffer_append(&plan->pieces, &index, sizeof(index));
+    }
+    buffer_append_byte(&part->shown, piece->of != NULL);
+    part->writes |= piece->writes;
+    plan->writes |= piece->writes;
+    reply_array(&part->commands, piece->args_count);
+    return &part->commands;
+}
+
+void plan_add_name(struct plan *plan, uint32_t database, struct span key) {
+    struct reply *out = plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, database, key),
+                                                            .database = database,
+                                                            .args_count = 2});
+    reply_bulk_string(out, "type");
+    reply_bulk(out, key);
+}
+
+void plan_clear_parts(struct plan *plan) {
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        struct plan_part *part = &plan->parts[i];
+        reply_clear(&part->commands);
+        buffer_clear(&part->shown);
+        part->database = plan->connection->database;
+        part->writes = false;
+    }
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        plan->commands[i].pieces_count = 0;
+    }
+    buffer_clear(&plan->pieces);
+    plan->writes = false;
+}
+
+/* ---- cutting ---- */
+
+/* Appends an argument. A large one is not copied. */
+static void add_argument(struct reply *out, const struct queued_command *command, uint32_t i) {
+    if (command->blocks != NULL && command->blocks[i] != NULL) {
+        reply_bulk_block(out, command->blocks[i], 0, command->args[i].length);
+    } else {
+        reply_bulk(out, command->args[i]);
+    }
+}
+
+/* The piece of a command for one part. */
+static struct plan_piece piece_of(const struct plan *plan, struct plan_command *planned,
+                                  struct plan_part *part) {
+    const unsigned flags = queued_command_flags(plan->connection->home, &planned->command);
+    return (struct plan_piece){
+        .part = part,
+        .database = planned->database,
+        .args_count = planned->command.args_count,
+        .writes = (flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0,
+        .of = planned,
+    };
+}
+
+/* Adds the whole command to a part. EVALSHA becomes EVAL, so that a record has the script's text. */
+static void add_whole(struct plan *plan, struct plan_command *planned, struct plan_part *part) {
+    const struct node *node = plan->connection->home->node;
+    const struct queued_command *command = &planned->command;
+    const struct plan_piece piece = piece_of(plan, planned, part);
+    struct reply *out = plan_add(plan, &piece);
+    struct buffer text = BUFFER_EMPTY;
+    uint32_t i = 0;
+    if (node->script_texts->find(node, command, &text)) {
+        reply_bulk_string(out, (command->command->command->flags & COMMAND_READONLY) != 0 ? "eval_ro"
+                                                                                         : "eval");
+        reply_bulk(out, buffer_span(&text));
+        i = 2;
+    }
+    buffer_free(&text);
+    for (; i < command->args_count; i++) {
+        add_argument(out, command, i);
+    }
+}
+
+/* Gives each shard the command with its own keys, which begin at the first argument. */
+static void add_by_key(struct plan *plan, struct plan_command *planned, const struct cut *cut) {
+    const struct queued_command *command = &planned->command;
+    uint32_t *counts = memory_alloc_zeroed(plan->parts_count * sizeof(*counts));
+    uint16_t *parts = memory_alloc(command->args_count * sizeof(*parts));
+    for (uint32_t i = 1; i < command->args_count; i += cut->step) {
+        parts[i] = (uint16_t)(plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts);
+        counts[parts[i]] += cut->step;
+    }
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        if (counts[i] != 0) {
+            struct plan_piece piece = piece_of(plan, planned, &plan->parts[i]);
+            piece.args_count = 1 + counts[i];
+            reply_bulk_string(plan_add(plan, &piece), cut->piece != NULL ? cut->piece : cut->name);
+        }
+    }
+    for (uint32_t i = 1; i < command->args_count; i++) {
+        add_argument(&plan->parts[parts[i - (i - 1) % cut->step]].commands, command, i);
+    }
+    memory_free(parts);
+    memory_free(counts);
+}
+
+/* The row of `cuts` for the command, or NULL. */
+static const struct cut *cut_of(const struct command_entry *entry) {
+    for (size_t i = 0; i < sizeof(cuts) / sizeof(cuts[0]); i++) {
+        if (strcmp(entry->full_name, cuts[i].name) == 0) {
+            return &cuts[i];
+        }
+    }
+    return NULL;
+}
+
+/* Cuts a command that needs several shards. */
+static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
+    const struct queued_command *command = &planned->command;
+    const struct command *row = command->command->command;
+    const struct cut *cut = cut_of(command->command);
+    if (cut == NULL && (row->rules & RULE_RUNS_SCRIPT) != 0) {
+        plan->error = SCRIPT_CROSSES_SHARDS;
+    } else if (cut == NULL && needs_all_slots(plan, planned)) {
+        plan->error = NEEDS_ONE_SHARD;
+    } else if (cut == NULL && row->session != NULL) {
+        plan->error = CLUSTER_CROSSES_SHARDS;
+    } else if (cut == NULL) {
+        planned->merge = MERGE_CARRIES;
+        plan->carries = true;
+    } else if (cut->step == 0) {
+        planned->merge = cut->merge;
+        for (uint32_t i = 0; i < plan->parts_count; i++) {
+            if (plan->map->shards[plan->parts[i].shard].slots != 0) {
+                add_whole(plan, planned, &plan->parts[i]);
+            }
+        }
+    } else if ((command->args_count - 1) % cut->step != 0) {
+        planned->merge = MERGE_FIXED;
+        reply_clear(&planned->fixed);
+        reply_error_format(&planned->fixed, "ERR wrong number of arguments for '%s' command",
+                           cut->name);
+        for (uint32_t i = 1; i < command->args_count; i += cut->step) {
+            plan_add_name(plan, planned->database, command->args[i]); /* No part may be empty. */
+        }
+    } else {
+        planned->merge = cut->merge;
+        add_by_key(plan, planned, cut);
+    }
+}
+
+void plan_cut(struct plan *plan, struct plan_command *planned) {
+    const struct command *row = planned->command.command->command;
+    if (!destination_is_about_data(row)) {
+        planned->merge = MERGE_FRONT;
+        return;
+    }
+    struct reach reach = {.map = plan->map};
+    reach_command(plan, planned, &reach);
+    plan->needs_all_slots |= needs_all_slots(plan, planned);
+    plan->has_script |= (row->rules & RULE_RUNS_SCRIPT) != 0;
+    if (reach.count > 1 || destination_is_watch(planned->command.command)) {
+        cut_over_shards(plan, planned);
+        return;
+    }
+    planned->merge = MERGE_FIRST;
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        const uint16_t shard = plan->parts[i].shard;
+        if ((reach.shards[shard / 64] >> shard % 64 & 1) != 0) {
+            add_whole(plan, planned, &plan->parts[i]);
+        }
+    }
+}

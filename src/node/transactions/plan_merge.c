@@ -1,0 +1,122 @@
+/* How the reply of a command is made of the replies to its pieces. */
+#include "base/memory.h"
+#include "node/transactions/plan.h"
+
+/* The reply to one piece, among its part's answers. */
+struct piece {
+    const struct reply *answers;
+    struct reply_mark begin;
+    struct reply_mark end;
+};
+
+/* Moves behind the line at the mark, and returns the line's number, or 0. */
+static int64_t take_line(const struct reply *reply, struct reply_mark *at) {
+    const char *line = reply->buffer.bytes + at->at;
+    const char *end =
+        at->at >= reply->buffer.length ? NULL : memchr(line, '\r', reply->buffer.length - at->at);
+    int64_t number = 0;
+    if (end != NULL) {
+        at->at += (size_t)(end - line) + 2;
+        number = number_parse(span_of(line + 1, (size_t)(end - line) - 1), &number) ? number : 0;
+    }
+    return number;
+}
+
+void plan_take_answers(struct plan_part *part, const struct reply *reply) {
+    reply_clear(&part->answers);
+    reply_append(&part->answers, reply);
+    part->next = (struct reply_mark){.at = 0};
+    part->taken = 0;
+    take_line(&part->answers, &part->next);
+}
+
+/* Takes the part's next reply that is a piece. */
+static struct piece take_piece(struct plan_part *part) {
+    struct piece piece = {.answers = &part->answers};
+    do {
+        piece.begin = part->next;
+        part->next = reply_skip(&part->answers, part->next);
+    } while (!part->shown.bytes[part->taken++]);
+    piece.end = part->next;
+    return piece;
+}
+
+/* The first byte of the piece's reply, or 0 if the shard has left the reply out. */
+static char first_byte_of(const struct piece *piece) {
+    return piece->begin.at == piece->end.at ? '\0' : piece->answers->buffer.bytes[piece->begin.at];
+}
+
+static void append_piece(struct reply *out, const struct piece *piece) {
+    reply_append_part(out, piece->answers, piece->begin, piece->end);
+}
+
+/* MGET: takes each key's value from its shard's array. `pieces` is by part. */
+static void merge_values(const struct plan *plan, const struct plan_command *planned,
+                         struct piece *pieces, struct reply *out) {
+    const struct queued_command *command = &planned->command;
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        if (pieces[i].answers != NULL) {
+            take_line(pieces[i].answers, &pieces[i].begin);
+        }
+    }
+    reply_array(out, command->args_count - 1);
+    for (uint32_t i = 1; i < command->args_count; i++) {
+        struct piece *piece =
+            &pieces[plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts];
+        piece->end = reply_skip(piece->answers, piece->begin);
+        append_piece(out, piece);
+        piece->begin = piece->end;
+    }
+}
+
+/* Adds the numbers of the pieces up. With MERGE_NAMES they are the counts of arrays, whose elements
+ * follow. */
+static void merge_counts(const struct plan *plan, enum merge merge, struct piece *pieces,
+                         struct reply *out) {
+    int64_t sum = 0;
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        sum += pieces[i].answers == NULL ? 0 : take_line(pieces[i].answers, &pieces[i].begin);
+    }
+    reply_header(out, merge == MERGE_SUM ? ':' : '*', sum);
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        if (pieces[i].answers != NULL) {
+            append_piece(out, &pieces[i]);
+        }
+    }
+}
+
+/* Whether the piece is the name of a key, and not nil. */
+static bool is_name(const struct piece *piece) {
+    return first_byte_of(piece) == '$' && piece->answers->buffer.bytes[piece->begin.at + 1] != '-';
+}
+
+void plan_merge(struct plan *plan, const struct plan_command *planned, struct reply *out) {
+    const bool is_by_part = planned->pieces_count > 1 || planned->merge != MERGE_FIRST;
+    struct piece *pieces = is_by_part ? memory_alloc_zeroed(plan->parts_count * sizeof(*pieces)) : NULL;
+    struct piece chosen = {.answers = NULL};
+    uint32_t names = 0;
+    for (uint32_t i = 0; i < planned->pieces_count; i++) {
+        uint16_t index;
+        memcpy(&index, plan->pieces.bytes + (planned->first_piece + i) * sizeof(index), sizeof(index));
+        const struct piece piece = take_piece(&plan->parts[index]);
+        if (is_by_part) {
+            pieces[index] = piece;
+        }
+        const bool is_drawn = planned->merge == MERGE_ANY && is_name(&piece) &&
+                              random_below(&plan->connection->home->random, ++names) == 0;
+        if (i == 0 || (first_byte_of(&chosen) != '-' && (first_byte_of(&piece) == '-' || is_drawn))) {
+            chosen = piece;
+        }
+    }
+    if (chosen.answers != NULL &&
+        (first_byte_of(&chosen) == '-' || planned->merge == MERGE_FIRST || planned->merge == MERGE_ANY)) {
+        append_piece(out, &chosen);
+    } else if (planned->merge == MERGE_FIXED) {
+        reply_append(out, &planned->fixed);
+    } else if (planned->merge == MERGE_VALUES) {
+        merge_values(plan, planned, pieces, out);
+    } else {
+        merge_counts(plan, planned->merge, pieces, out);
+    }
+    memory_free(pieces);
+}

@@ -1,0 +1,74 @@
+/* Step words: what a front or a resolver says to a shard in a transaction over shards. They are
+ * words of a tunnel (node/forwarding/tunnel_words.h).
+ *
+ *   WORD   ARGUMENTS      REPLY  MEANING
+ *   part   0 or 1         no     begins a queue, in place of any other. The commands that follow
+ *                                join it, without a reply and without a check of the user. With 0,
+ *                                the client's watched keys are put aside until the part has ended
+ *   exec   step, two more yes    runs a step with that queue, as EXEC would: locks, gates and all
+ *   keep                  yes    "+OK" when all that the log has now is kept. Ends DECIDE's pin
+ *   unpin                 no     ends the pin, the queue and the watched keys
+ *
+ * The steps. Arguments that a step does not use are empty. A step that needs a pin or a record
+ * answers nil if that is gone, and does nothing.
+ *
+ *   STEP     FIRST   SECOND  REPLY              WHAT THE SHARD DOES
+ *   read     -       -       the queue's        watches the queue's keys, and runs the queue
+ *   check    -       -       +OK, or nil        waits for pins on the watched keys, and compares
+ *   pin      -       -       id, count of       admits the queue, checks the watched keys, and pins
+ *                            slots (2); or nil  the slots of both. The queue stays
+ *   look     -       -       the queue's        runs the queue. The pin stays
+ *   run      -       -       the queue's        runs the queue, and unpins
+ *   prepare  id      -       +OK                logs the queue as a record. The queue stays
+ *   decide   id      shards  the queue's        runs the queue, and logs the decision with it
+ *   commit   id      slot    the queue's        runs the queue, deletes the record, and unpins
+ *   abort    id      slot    +OK                deletes the record
+ *   list     -       -       entries            lists parts without a tunnel, and decisions
+ *   ask      ids     -       a verdict for each id, then the ids of all of the shard's own parts
+ *   forget   ids     -       +OK                deletes decisions
+ *
+ * `slot` is that of the record, in 2 bytes. The tunnel that has prepared a part need not name it.
+ * A reply that is not the queue's, +OK or nil is one bulk string. An entry of `list`:
+ *
+ *   OFFSET  SIZE  MEANING
+ *   0       39    name of the record (core/transactions/promise.h)
+ *   39      2     its slot
+ *   41      8     length of its value, which follows
+ */
+#ifndef TARN_TRANSACTIONS_STEP_WORDS_H
+#define TARN_TRANSACTIONS_STEP_WORDS_H
+
+#include "core/transactions/promise.h"
+
+#define TUNNEL_PART "part"
+#define TUNNEL_EXEC "exec"
+#define TUNNEL_KEEP "keep"
+#define TUNNEL_UNPIN "unpin"
+
+#define STEP_ARGS 3 /* of `exec` */
+#define STEP_PIN_BYTES (PROMISE_ID_BYTES + sizeof(uint16_t))
+#define STEP_ENTRY_BYTES (PROMISE_NAME_BYTES + sizeof(uint16_t) + sizeof(uint64_t))
+
+/* A step travels as this one byte. */
+enum step {
+    STEP_READ = 'r',
+    STEP_CHECK = 'k',
+    STEP_PIN = 'p',
+    STEP_LOOK = 'l',
+    STEP_RUN = 'u',
+    STEP_PREPARE = 'P',
+    STEP_DECIDE = 'D',
+    STEP_COMMIT = 'C',
+    STEP_ABORT = 'A',
+    STEP_LIST = 'L',
+    STEP_ASK = '?',
+    STEP_FORGET = 'F',
+};
+
+enum verdict {
+    VERDICT_COMMIT = 'c',
+    VERDICT_ABORT = 'a',
+    VERDICT_NONE = '?', /* the node is not that shard's primary, or its map is too old to tell */
+};
+
+#endif
