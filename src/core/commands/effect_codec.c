@@ -125,18 +125,6 @@ static uint64_t take_varint(struct reading *reading) {
     return number;
 }
 
-static bool event_is_known(unsigned event) {
-    switch (event) {
-    case EVENT_NONE:
-#define EVENT_CASE(number, word, name, class) case EVENT_##word##_ID:
-        EVENT_ROWS(EVENT_CASE)
-#undef EVENT_CASE
-        return true;
-    default:
-        return false;
-    }
-}
-
 static uint32_t take_database(struct reading *reading, unsigned flags) {
     if ((flags & EFFECT_FLAG_DATABASE) == 0) {
         return 0;

@@ -15,6 +15,11 @@ static const struct event_row event_rows[] = {
 #undef EVENT_ROW
 };
 
+bool event_is_known(unsigned number) {
+    return number == EVENT_NONE ||
+           (number < sizeof(event_rows) / sizeof(event_rows[0]) && event_rows[number].name != NULL);
+}
+
 static const struct event_row *row_of(enum event event) {
     ASSERT((size_t)event < sizeof(event_rows) / sizeof(event_rows[0]));
     ASSERT(event_rows[event].name != NULL);

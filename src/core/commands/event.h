@@ -120,6 +120,8 @@ static inline bool event_is_unasked(enum event event) {
     return event == EVENT_EXPIRED_ID || event == EVENT_EVICTED_ID || event == EVENT_HEXPIRED_ID;
 }
 
+/* The number, which came from outside, is an event's or EVENT_NONE. */
+bool event_is_known(unsigned number);
 const char *event_name(enum event event);
 enum event_class event_class_of(enum event event);
 

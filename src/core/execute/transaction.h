@@ -23,7 +23,7 @@ struct watching_tunnel {
 };
 
 struct transaction {
-    bool is_part; /* of a transaction over shards: node/transactions/participant.h */
+    bool is_part;           /* of a transaction over shards: node/transactions/participant.h */
     bool is_open;           /* between MULTI and EXEC */
     bool is_aborted;        /* a command was refused when it was queued */
     bool has_selected;      /* for a user with rules: a SELECT is queued, and ... */
@@ -41,8 +41,8 @@ struct transaction {
     /* Of a transaction that another node runs: node/forwarding/forwarded_exec.h. */
     struct watching_tunnel *tunnels; /* in which keys are watched */
     uint32_t tunnels_count;
-    bool has_lost_watch;      /* EXEC cannot run where the keys are watched */
-    struct reply *answers;    /* the owner's replies to the queue, once it has run it; or NULL */
+    bool has_lost_watch;   /* EXEC cannot run where the keys are watched */
+    struct reply *answers; /* the owner's replies to the queue, once it has run it; or NULL */
 };
 
 void transaction_init(struct transaction *transaction);

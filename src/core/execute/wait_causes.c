@@ -19,8 +19,9 @@ static const struct {
     [WAIT_FOR_LOADING] = {"loading", "The node was loading its data after a start."},
     [WAIT_FOR_CLUSTER] = {"cluster", "The node had to hear from the voters first. Look at the "
                                      "network, and at tarn_cluster_weakness in INFO cluster."},
-    [WAIT_FOR_TRANSACTION] = {"transaction", "Transactions over several shards had pinned the keys. "
-                                             "CLUSTER TRANSACTIONS lists those that are open."},
+    [WAIT_FOR_TRANSACTION] = {"transaction",
+                              "Transactions over several shards had pinned the keys. "
+                              "CLUSTER TRANSACTIONS lists those that are open."},
 };
 
 const char *wait_cause_name(enum wait_cause cause) {

@@ -39,8 +39,9 @@ static bool step_of(const struct coordinator *coordinator, uint32_t index,
         *step = coordinator->phase == COORDINATOR_READING ? COORDINATOR_READ : COORDINATOR_CHECK;
         return true;
     case COORDINATOR_PINNING:
-        *step = is_later_writer && coordinator->way == COORDINATOR_PINS ? COORDINATOR_PIN_AND_PREPARE
-                                                                        : COORDINATOR_PIN;
+        *step = is_later_writer && coordinator->way == COORDINATOR_PINS
+                    ? COORDINATOR_PIN_AND_PREPARE
+                    : COORDINATOR_PIN;
         return true;
     case COORDINATOR_LOOKING:
         *step = COORDINATOR_LOOK;

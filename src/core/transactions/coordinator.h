@@ -48,7 +48,7 @@ enum coordinator_step {
 
 /* What has become of a step. */
 enum coordinator_event {
-    COORDINATOR_HAS_PIN,  /* of PIN_AND_PREPARE, whose end is still to come */
+    COORDINATOR_HAS_PIN, /* of PIN_AND_PREPARE, whose end is still to come */
     COORDINATOR_IS_DONE,
     COORDINATOR_HAS_FAILED, /* the step has changed no key, and has decided nothing */
     COORDINATOR_IS_LOST,    /* the step may have run */

@@ -172,7 +172,8 @@ static void state_settle(struct cluster_seat *seat) {
     struct cluster *face = &seat->face;
     face->endpoint = (enum map_endpoint)options->preferred_endpoint_type;
     face->allows_cross_slot = options->allow_cross_slot;
-    face->pin_timeout_ms = options->node_timeout_ms < PIN_TIMEOUT_MS_MIN ? PIN_TIMEOUT_MS_MIN : options->node_timeout_ms;
+    face->pin_timeout_ms = options->node_timeout_ms < PIN_TIMEOUT_MS_MIN ? PIN_TIMEOUT_MS_MIN
+                                                                         : options->node_timeout_ms;
     face->state = (struct redirect_state){
         .is_ok = is_covered(seat),
         .lacks_leader = atomic_load(&seat->lacks_leader),

@@ -1,6 +1,7 @@
 #include "node/forwarding/destination.h"
 
 #include "base/hash/hash.h"
+#include "core/commands/sort/sort_pattern.h"
 #include "node/forwarding/command_reach.h"
 #include "node/worker/databases.h"
 #include "node/worker/tracking/tracking_commands.h"
@@ -55,12 +56,34 @@ bool destination_is_about_database(const struct command *row) {
            (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0;
 }
 
+bool destination_finds_keys(const struct connection *connection, uint32_t database,
+                            const struct queued_command *command) {
+    const struct cluster *cluster = connection->home->node->cluster;
+    const struct command *row = command->command->command;
+    if (LIKELY(row->reads_any_key == NULL) || cluster_keeps_whole(cluster, database) ||
+        !row->reads_any_key(command->args, command->args_count)) {
+        return false;
+    }
+    const struct map *map = cluster->map;
+    const uint16_t shard = map->slots[slot_of_key(command->args[1])].owner;
+    bool finds = false;
+    for (uint32_t i = 2; i < command->args_count; i++) {
+        const struct sort_pattern pattern = sort_pattern_parse(command->args[i]);
+        uint16_t slot = 0;
+        finds |= pattern.has_star &&
+                 (!sort_pattern_find_slot(&pattern, &slot) || map->slots[slot].owner != shard);
+    }
+    return finds && shard != MAP_NOBODY && map->shards[shard].slots != map->slots_owned;
+}
+
 /* Notes what one command about data needs if it runs in this database. A command whose keys cannot
  * be found needs nothing. */
 static void add_command(struct search *search, uint32_t database,
                         const struct queued_command *command) {
     const struct command *row = command->command->command;
-    if (!destination_is_about_database(row)) {
+    if (destination_finds_keys(search->connection, database, command)) {
+        search->found.kind = DESTINATION_SHARDS;
+    } else if (!destination_is_about_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
                cluster_keeps_whole(search->cluster, database)) {
@@ -116,8 +139,8 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
         return needs_shard;
     }
     const bool is_of_data = row->reach == REACH_DATABASE || row->reach == REACH_ALL_DATA;
-    const bool needs_more =
-        needs_several(search->cluster, database, row->reach) && !(is_queued && row->is_queued_anywhere);
+    const bool needs_more = needs_several(search->cluster, database, row->reach) &&
+                            !(is_queued && row->is_queued_anywhere);
     if (needs_more && is_queued && destination_is_about_database(command->command->command)) {
         add_all_slots(search);
     } else if (needs_more) {
@@ -172,7 +195,8 @@ struct destination destination_of(const struct worker *worker, const struct conn
     const struct command *row = request->command->command;
     const uint32_t database =
         connection_in_multi(connection) ? databases_of_queue(connection) : connection->database;
-    if (LIKELY(request_has_one_key(request) && row->databases.first == 0)) {
+    if (LIKELY(request_has_one_key(request) && row->databases.first == 0 &&
+               row->reads_any_key == NULL)) {
         add_slot(&search, cluster_owning_slot(search.cluster, database, request->first_slot));
         return search.found;
     }

@@ -57,6 +57,11 @@ bool destination_is_about_data(const struct command *row);
 /* Whether such a command is about all keys of the selected database, as DBSIZE is. */
 bool destination_is_about_database(const struct command *row);
 
+/* Whether the command reads keys that it does not name, and that may be on any shard: SORT with a
+ * pattern. */
+bool destination_finds_keys(const struct connection *connection, uint32_t database,
+                            const struct queued_command *command);
+
 static inline bool destination_is_watch(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_BY_KEYS) != 0 &&
            (entry->command->rules & RULE_NEVER_QUEUED) != 0;

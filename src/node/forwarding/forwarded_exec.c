@@ -11,8 +11,8 @@
 
 bool forwarded_exec_has_lost_watch(const struct inlet *inlet) {
     struct transaction *transaction = inlet->connection->transaction;
-    transaction->has_lost_watch |=
-        transaction->watched_count > 0 || transaction->tunnels_count > (inlet_watches(inlet) ? 1 : 0);
+    transaction->has_lost_watch |= transaction->watched_count > 0 ||
+                                   transaction->tunnels_count > (inlet_watches(inlet) ? 1 : 0);
     return transaction->has_lost_watch;
 }
 
@@ -74,10 +74,11 @@ void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, st
             return;
         }
     }
-    transaction->tunnels = memory_realloc(
-        transaction->tunnels, (transaction->tunnels_count + 1) * sizeof(*transaction->tunnels));
+    transaction->tunnels = memory_realloc(transaction->tunnels, (transaction->tunnels_count + 1) *
+                                                                    sizeof(*transaction->tunnels));
     transaction->tunnels[transaction->tunnels_count++] = (struct watching_tunnel){
-        .inlet = inlet, .slot = cluster_owning_slot(cluster, connection->database, slot_of_key(key))};
+        .inlet = inlet,
+        .slot = cluster_owning_slot(cluster, connection->database, slot_of_key(key))};
 }
 
 static bool runs_at_owner(const struct command_entry *entry) {
@@ -95,14 +96,15 @@ void forwarded_exec_mark_answered(const struct connection *connection,
                                   struct queued_command *queued) {
     struct forwarding *forwarding = connection->home->forwarding;
     if (forwarding->echo == NULL) {
-        forwarding->echo = command_table_named(connection->home->node->commands, span_of_string("echo"));
+        forwarding->echo =
+            command_table_named(connection->home->node->commands, span_of_string("echo"));
     }
     queued_command_free(queued);
     *queued = (struct queued_command){.command = forwarding->echo};
 }
 
-/* Keeps the owner's replies for the run of EXEC at the front, but for those of the commands that the
- * front runs again. */
+/* Keeps the owner's replies for the run of EXEC at the front, but for those of the commands that
+ * the front runs again. */
 static void keep_answers(struct connection *connection, const struct reply *reply) {
     struct transaction *transaction = connection->transaction;
     struct reply *answers = forwarded_exec_begin_answers(connection);

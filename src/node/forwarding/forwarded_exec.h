@@ -31,8 +31,8 @@ bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *reques
                                const struct reply *reply);
 /* The client watches the key, and perhaps others, in the inlet with this number. */
 void forwarded_exec_note_watch(struct connection *connection, uint32_t inlet, struct span key);
-/* Other nodes have run the queue, but for commands that the front is still to run. Returns the place
- * for the replies that are there, in their order. */
+/* Other nodes have run the queue, but for commands that the front is still to run. Returns the
+ * place for the replies that are there, in their order. */
 struct reply *forwarded_exec_begin_answers(struct connection *connection);
 /* A queued command has its reply there. It loses its arguments, and becomes ECHO, which needs no
  * store. */

@@ -7,6 +7,7 @@
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
+#include "node/transactions/awaiting.h"
 #include "node/transactions/crossing.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
@@ -51,6 +52,7 @@ static void end_attempt(struct connection *connection) {
     struct attempt *attempt = &connection->forwarder->attempt;
     set_blocked(connection, NULL);
     buffer_free(&attempt->note);
+    buffer_free(&attempt->marks);
     buffer_free(&attempt->cause);
     *attempt = (struct attempt){.has_waited = false};
     connection->is_diverted = false;
@@ -65,6 +67,7 @@ void forwarder_free(struct connection *connection) {
     fanout_free(connection);
     written_shards_free(&forwarder->written);
     crossing_free(connection);
+    awaiting_free(connection);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
@@ -279,7 +282,16 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     }
 }
 
-/* The request has blocked at the owner. The client counts as blocked, and may leave. */
+void forwarder_block(struct inlet *inlet) {
+    struct connection *connection = inlet->connection;
+    set_blocked(connection, inlet);
+    list_remove(&connection->run_link);
+    list_push_back(&connection->home->blocked, &connection->run_link);
+    connection_mark_output(connection);
+    connection_resume_reading(connection);
+}
+
+/* The request has blocked at the owner. */
 static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
     struct connection *connection = inlet->connection;
     struct attempt *attempt = &connection->forwarder->attempt;
@@ -289,11 +301,7 @@ static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note)
     buffer_append_span(&attempt->note, note);
     inlet->to->outage.since_ms = 0;
     connection->is_diverted = true;
-    set_blocked(connection, inlet);
-    list_remove(&connection->run_link);
-    list_push_back(&connection->home->blocked, &connection->run_link);
-    connection_mark_output(connection);
-    connection_resume_reading(connection);
+    forwarder_block(inlet);
 }
 
 /* Lets the client go on, or routes a refused request anew. The owner's first hint, to ask the
@@ -466,7 +474,8 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
 
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
-    const bool is_crossing = connection->forwarder->crossing != NULL;
+    const bool is_crossing =
+        connection->forwarder->crossing != NULL || connection->forwarder->awaiting != NULL;
     if (connection->closes || (!is_crossing && !has_passed_gates(worker, connection))) {
         return;
     }

@@ -24,6 +24,7 @@
 #include "node/forwarding/written_shards.h"
 
 struct fanout;
+struct awaiting;
 struct crossing;
 struct forward_link;
 struct inlet;
@@ -38,6 +39,7 @@ struct attempt {
     bool has_waited;             /* it has blocked at an owner ... */
     int64_t wait_due_ms;         /* ... until this time, monotonic; 0: without end ... */
     struct buffer note;          /* ... and with this call_waiting.note */
+    struct buffer marks;         /* ... or, over several shards, with these last ids of streams */
     struct buffer cause;         /* the first error of a command that a forwarded EXEC has queued */
 };
 
@@ -49,6 +51,7 @@ struct forwarder {
     int64_t due_ms;           /* monotonic: the end of a pause */
     struct attempt attempt;
     struct crossing *crossing; /* the try of a request over several shards, or NULL */
+    struct awaiting *awaiting; /* the wait of such a request between two tries, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     struct fanout *fanout;     /* of the next request, or NULL */
@@ -68,6 +71,9 @@ void forwarder_depart(struct connection *connection);
 /* The connection waits no longer: the worker looks at its next request. */
 void forwarder_go_on(struct connection *connection);
 
+/* The client's request waits in this inlet. The client counts as blocked, and may leave. */
+void forwarder_block(struct inlet *inlet);
+
 /* How a try of the next request ends. Each lets the connection go on, or pause. */
 
 /* The request has its reply, which begins at the mark. NULL: the worker looks at it again. */
@@ -76,8 +82,8 @@ void forwarder_finish(struct connection *connection, const struct reply_mark *ma
 void forwarder_refuse(struct connection *connection, const char *error, bool may_have_run);
 /* The client gets its earlier replies, and is closed. is_unknown: a write may have run. */
 void forwarder_hang_up(struct connection *connection, bool is_unknown);
-/* The request has not run at the node of `link`, which is NULL for a slot without an owner. Routes it
- * anew after a pause, unless it has waited for too long. The client gets its earlier replies
+/* The request has not run at the node of `link`, which is NULL for a slot without an owner. Routes
+ * it anew after a pause, unless it has waited for too long. The client gets its earlier replies
  * meanwhile. */
 void forwarder_try_again(struct connection *connection, struct forward_link *link);
 

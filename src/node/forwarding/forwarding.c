@@ -8,6 +8,7 @@
 #include "node/forwarding/standing.h"
 #include "node/transactions/participant.h"
 #include "node/transactions/resolver.h"
+#include "node/transactions/scratch.h"
 #include "node/worker/connection/quorum_gate.h"
 
 /* ---- lifecycle ---- */
@@ -47,6 +48,7 @@ void forwarding_free(struct worker *worker) {
     }
     forward_links_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
+    scratch_trim(forwarding, true);
     reply_free(&forwarding->requests);
     memory_free(forwarding->input);
     memory_free(forwarding);
@@ -165,6 +167,7 @@ void forwarding_cron(struct worker *worker) {
     forward_links_cron(worker->forwarding);
     standings_cron(worker->forwarding);
     participants_cron(worker->forwarding);
+    scratch_trim(worker->forwarding, false);
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
         struct connection *connection = LIST_ENTRY(link, struct connection, run_link);

@@ -10,6 +10,7 @@
 #ifndef TARN_FORWARDING_FORWARDING_H
 #define TARN_FORWARDING_FORWARDING_H
 
+#include "core/commands/keyspace/carriage.h"
 #include "core/forwarding/flight.h"
 #include "node/worker/admission.h"
 
@@ -50,6 +51,8 @@ struct forwarding {
     struct resolver *resolver;        /* of worker 0, while it is needed */
     const struct command_entry *exec; /* NULL until it is needed, as the next one */
     const struct command_entry *echo;
+    struct command_entry carriage[CARRIAGE_COMMANDS]; /* likewise zeroed */
+    struct scratch *scratch;
 
     struct list outlets;   /* that have input for their connection: outlet.h */
     struct reply requests; /* room in which a flight is put together */

@@ -67,8 +67,7 @@ bool inlet_watches(const struct inlet *inlet) {
 
 bool inlet_is_idle(const struct inlet *inlet) {
     return flight_has_landed(&inlet->flight) && !inlet_watches(inlet) &&
-           inlet->connection->forwarder->crossing == NULL &&
-           !mirror_stands(&inlet->mirror) &&
+           inlet->connection->forwarder->crossing == NULL && !mirror_stands(&inlet->mirror) &&
            inlet->connection->home->steady_ms - inlet->used_ms >= INLET_IDLE_MS;
 }
 

@@ -38,8 +38,8 @@ struct outlet {
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
     struct participant *participant; /* NULL until the first step of a transaction over shards */
-    char *missing_user; /* that the front has named, or NULL */
-    bool resumes;       /* the next request has waited before: tunnel_words.h */
+    char *missing_user;              /* that the front has named, or NULL */
+    bool resumes;                    /* the next request has waited before: tunnel_words.h */
     int64_t resumed_timeout_ms;
     struct buffer resumed_note;
 };

@@ -16,7 +16,6 @@
 #include "node/worker/session/transactions.h"
 #include "node/worker/waiter.h"
 
-
 /* Requests take the short way only while nothing of the outlet's state concerns them. */
 static void follow_state(struct connection *connection) {
     const struct outlet *outlet = connection->outlet;
@@ -267,8 +266,8 @@ bool outlet_allows(const struct worker *worker, const struct connection *connect
                destination_shard_digest(own->map, own->map->nodes[own->myself].shard);
     }
     /* Admission redirects a request with keys. A queued command is judged with its EXEC. */
-    if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request->is_step || request_has_one_key(request) ||
-        request_is_queued(connection, request)) {
+    if ((mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ASKING)) != 0 || request->is_step ||
+        request_has_one_key(request) || request_is_queued(connection, request)) {
         return true;
     }
     const struct cluster *cluster = worker->node->cluster;
@@ -346,6 +345,10 @@ static enum forwarding_outcome take_any_word(struct worker *worker, struct conne
     }
     if (request->args_count == 2 && span_is(name, TUNNEL_KEEP)) {
         return take_keep(worker, connection);
+    }
+    if (request->args_count > 2 + STEP_ARGS && span_is(name, CARRIAGE_AWAIT)) {
+        participant_take_await(connection, request);
+        return FORWARDING_RUNS_HERE;
     }
     if (request->args_count == 2 + STEP_ARGS && span_is(name, TUNNEL_EXEC) &&
         participant_take_step(connection, request)) {

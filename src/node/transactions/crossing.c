@@ -5,7 +5,8 @@
 #include "core/transactions/coordinator.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/forwarder.h"
-#include "node/transactions/plan.h"
+#include "node/transactions/awaiting.h"
+#include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/session/transactions.h"
@@ -14,10 +15,10 @@
 struct leg {
     uint32_t inlet; /* its number; 0: no step has been sent */
     enum coordinator_step step;
-    uint32_t replies;  /* to that step so far */
-    bool has_failed;   /* one of them has said so */
-    bool has_commands; /* the shard has the part's current queue */
-    bool is_over;      /* the shard holds nothing for the try any more */
+    uint32_t replies;          /* to that step so far */
+    bool has_failed;           /* one of them has said so */
+    bool has_commands;         /* the shard has the part's current queue */
+    bool is_over;              /* the shard holds nothing for the try any more */
     char id[PROMISE_ID_BYTES]; /* that its pin has given */
     uint16_t slots_count;      /* that it has pinned */
 };
@@ -25,6 +26,7 @@ struct leg {
 struct crossing {
     struct connection *connection;
     struct plan plan;
+    struct carrying *carrying; /* NULL: no command carries data */
     struct coordinator coordinator;
     struct coordinator_part *parts;
     struct leg *legs;
@@ -37,6 +39,7 @@ struct crossing {
 void crossing_free(struct connection *connection) {
     struct crossing *crossing = connection->forwarder->crossing;
     if (crossing != NULL) {
+        carrying_free(crossing->carrying);
         plan_free(&crossing->plan);
         buffer_free(&crossing->error);
         memory_free(crossing->parts);
@@ -147,8 +150,9 @@ static struct forward_link *link_of(const struct crossing *crossing, uint32_t in
         forwarding->map == plan->map
             ? plan->parts[index].shard
             : map_find_shard(forwarding->map, plan->map->shards[plan->parts[index].shard].id);
-    return shard == MAP_NOBODY ? NULL
-                               : forward_link_to(forwarding, forwarding->map->shards[shard].primary);
+    return shard == MAP_NOBODY
+               ? NULL
+               : forward_link_to(forwarding, forwarding->map->shards[shard].primary);
 }
 
 /* The inlet for a part's next step. All steps of a part take one tunnel. NULL: there is none. */
@@ -184,7 +188,8 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
         [COORDINATOR_LOOK] = STEP_LOOK, [COORDINATOR_RUN] = STEP_RUN,
     };
     const struct span none = span_of("", 0);
-    const struct span id = span_of(crossing->legs[crossing->coordinator.decider].id, PROMISE_ID_BYTES);
+    const struct span id =
+        span_of(crossing->legs[crossing->coordinator.decider].id, PROMISE_ID_BYTES);
     struct leg *leg = &crossing->legs[index];
     struct inlet *inlet = inlet_of(crossing, index);
     leg->step = step;
@@ -219,6 +224,9 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
         step == COORDINATOR_DECIDE) {
         step_add_keep(inlet);
     }
+    if (!crossing->parts[index].writes) {
+        inlet->flight.writes = 0;
+    }
     inlet_send(inlet);
 }
 
@@ -231,15 +239,38 @@ static bool has_all_slots(const struct crossing *crossing) {
     return count == crossing->plan.map->slots_owned;
 }
 
+/* Plans the next look, or the final parts, of a request that carries data. */
+static void replan(struct crossing *crossing) {
+    const struct plan *plan = &crossing->plan;
+    const enum carrying_outcome outcome = carrying_step(crossing->carrying);
+    if (outcome == CARRYING_REFUSES) {
+        crossing->connection->home->forwarding->figures.crossings++;
+        buffer_format(&crossing->error, "%s%c", plan->error, '\0');
+        crossing->failed_part = 0;
+        coordinator_give_up(&crossing->coordinator);
+        return;
+    }
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        crossing->legs[i].has_commands = false;
+        crossing->parts[i].writes = plan->parts[i].writes;
+        crossing->parts[i].looks = outcome == CARRYING_LOOKS && plan->parts[i].shown.length != 0;
+    }
+    coordinator_plan(&crossing->coordinator);
+}
+
 /* Sends the steps that are due. */
 static void send_steps(struct crossing *crossing) {
     struct coordinator *coordinator = &crossing->coordinator;
     uint32_t index;
     enum coordinator_step step;
-    while (coordinator_next(coordinator, &index, &step)) {
-        const bool needs_all_pins = coordinator->phase > COORDINATOR_PINNING &&
-                                    coordinator->phase <= COORDINATOR_DECIDING;
-        if (crossing->plan.needs_all_slots && needs_all_pins && !has_all_slots(crossing)) {
+    for (;;) {
+        if (!coordinator_next(coordinator, &index, &step)) {
+            if (coordinator->phase != COORDINATOR_PLANNING) {
+                return;
+            }
+            replan(crossing);
+        } else if (crossing->plan.needs_all_slots && coordinator->phase > COORDINATOR_PINNING &&
+                   coordinator->phase <= COORDINATOR_DECIDING && !has_all_slots(crossing)) {
             report(crossing, index, COORDINATOR_HAS_FAILED);
         } else {
             send_step(crossing, index, step);
@@ -306,7 +337,14 @@ static bool answer_exec(struct crossing *crossing) {
     return !needs_front;
 }
 
-/* Gives the client the reply of a try that has succeeded. */
+/* Whether the reply at the mark is nil. */
+static bool is_nil(const struct reply *reply, struct reply_mark mark) {
+    const char *text = reply->buffer.bytes + mark.at;
+    return text[0] == '_' || ((text[0] == '$' || text[0] == '*') && text[1] == '-');
+}
+
+/* Gives the client the reply of a try that has succeeded. A blocking command that has found nothing
+ * waits instead. */
 static void succeed(struct crossing *crossing) {
     struct connection *connection = crossing->connection;
     const struct reply_mark mark = reply_mark_here(&connection->reply);
@@ -324,13 +362,17 @@ static void succeed(struct crossing *crossing) {
         if (inlet != NULL) {
             inlet->to->outage = (struct outage){.since_ms = 0};
             inlet->has_watches &= !crossing->plan.is_exec;
-            if (crossing->parts[i].writes) {
-                written_shards_note(inlet);
-            }
         }
     }
+    struct wanted wanted;
+    if (!crossing->plan.is_exec && crossing->carrying != NULL && is_nil(&connection->reply, mark) &&
+        awaiting_is_wanted(connection, &crossing->plan.commands[0].command, &wanted)) {
+        reply_rewind(&connection->reply, mark);
+        awaiting_begin(connection, &wanted, carrying_marks(crossing->carrying));
+    } else {
+        forwarder_finish(connection, is_answered ? &mark : NULL);
+    }
     crossing_free(connection);
-    forwarder_finish(connection, is_answered ? &mark : NULL);
 }
 
 /* Ends a try that has not succeeded. */
@@ -343,7 +385,8 @@ static void fail(struct crossing *crossing) {
     struct forward_link *link = link_of(crossing, crossing->failed_part);
     struct buffer error = crossing->error;
     const bool must_close = crossing->is_closed || (is_in_doubt && error.length == 0);
-    const bool had_watches = crossing->uses_watches && transaction != NULL && transaction->tunnels_count > 0;
+    const bool had_watches =
+        crossing->uses_watches && transaction != NULL && transaction->tunnels_count > 0;
     crossing->error = BUFFER_EMPTY;
     unpin_all(crossing);
     crossing_free(connection);
@@ -384,8 +427,8 @@ static bool reaches_watches(struct crossing *crossing) {
 /* Whether the client's user may still run each queued command. The shards do not check a part. */
 static bool is_permitted(const struct plan *plan) {
     const struct connection *connection = plan->connection;
-    for (uint32_t i = 0; (connection->flags & CONNECTION_RESTRICTED) != 0 && i < plan->commands_count;
-         i++) {
+    for (uint32_t i = 0;
+         (connection->flags & CONNECTION_RESTRICTED) != 0 && i < plan->commands_count; i++) {
         struct command_attempt attempt = permission_attempt(connection, &plan->commands[i].command);
         attempt.database = plan->commands[i].database;
         if (permit_command(connection->user, &attempt).reason != DENIED_NOTHING) {
@@ -427,8 +470,12 @@ static bool begin(struct connection *connection) {
     crossing->failed_part = plan->parts_count;
     crossing->parts = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->parts));
     crossing->legs = memory_alloc_zeroed((plan->parts_count + 1) * sizeof(*crossing->legs));
+    if (plan->carries && plan->error == NULL && !plan->lacks_owner) {
+        crossing->carrying = carrying_new(plan);
+        carrying_set_first_marks(crossing->carrying,
+                                 buffer_span(&connection->forwarder->attempt.marks));
+    }
     const char *error = plan->error != NULL   ? plan->error
-                        : plan->carries       ? CLUSTER_CROSSES_SHARDS
                         : !is_permitted(plan) ? "NOPERM The user may no longer run a queued command"
                                               : NULL;
     if (plan->lacks_owner || error != NULL) {
@@ -456,7 +503,14 @@ static bool begin(struct connection *connection) {
 }
 
 void crossing_depart(struct connection *connection) {
-    if (connection->forwarder->crossing == NULL && !begin(connection)) {
+    if (connection->forwarder->awaiting != NULL) {
+        awaiting_depart(connection);
+        return;
+    }
+    if (connection->forwarder->crossing == NULL && connection->forwarder->attempt.has_waited) {
+        connection_close_if_left(connection); /* An element that it took would be lost. */
+    }
+    if (connection->closes || (connection->forwarder->crossing == NULL && !begin(connection))) {
         return;
     }
     struct crossing *crossing = connection->forwarder->crossing;

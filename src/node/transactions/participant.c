@@ -12,14 +12,33 @@
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/session/transactions.h"
 
+#include <stdio.h>
+
 /* `keep` looks again after this time, in case no report wakes the worker. */
 #define KEEP_LOOK_MS 20
 
 /* ---- lifecycle ---- */
 
+/* Fills in what a worker needs for steps. The commands of carriage count as DUMP, RESTORE and BLPOP
+ * in the statistics. */
+static void know_commands(struct forwarding *forwarding) {
+    static const char *const kin[CARRIAGE_COMMANDS] = {"dump", "restore", "blpop"};
+    const struct command_table *table = forwarding->worker->node->commands;
+    forwarding->exec = command_table_named(table, span_of_string(TUNNEL_EXEC));
+    for (size_t i = 0; i < CARRIAGE_COMMANDS; i++) {
+        struct command_entry *entry = &forwarding->carriage[i];
+        entry->command = &carriage_commands[i];
+        entry->number = command_table_named(table, span_of_string(kin[i]))->number;
+        snprintf(entry->full_name, sizeof(entry->full_name), "%s", entry->command->name);
+    }
+}
+
 /* The tunnel's participant, which is made if there is none. */
 static struct participant *participant_of(struct connection *connection) {
     struct outlet *outlet = connection->outlet;
+    if (connection->home->forwarding->exec == NULL) {
+        know_commands(connection->home->forwarding);
+    }
     if (outlet->participant == NULL) {
         outlet->participant = memory_alloc_zeroed(sizeof(*outlet->participant));
         outlet->participant->connection = connection;
@@ -35,8 +54,8 @@ void participant_release(const struct node *node, struct participant *participan
     }
     for (size_t at = 0; at < participant->slots.length; at += sizeof(uint16_t)) {
         uint_least64_t holder = participant->holder;
-        atomic_compare_exchange_strong(&pins->holders[bytes_load_u16(participant->slots.bytes + at)],
-                                       &holder, 0);
+        atomic_compare_exchange_strong(
+            &pins->holders[bytes_load_u16(participant->slots.bytes + at)], &holder, 0);
     }
     atomic_fetch_sub(&pins->count, 1);
     participant->holder = 0;
@@ -52,7 +71,8 @@ void participant_finish(struct worker *worker, struct connection *connection) {
     if (participant == NULL) {
         return;
     }
-    if (connection->transaction != NULL && (connection->transaction->is_part || participant->uses_watches)) {
+    if (connection->transaction != NULL &&
+        (connection->transaction->is_part || participant->uses_watches)) {
         transaction_drop(worker, connection);
     }
     if (connection->transaction == NULL) {
@@ -99,6 +119,33 @@ void participants_cron(struct forwarding *forwarding) {
 
 /* ---- words ---- */
 
+/* The command of a part that has this name, whatever rename-command says; or NULL. */
+static const struct command_entry *command_named(const struct connection *connection,
+                                                 struct span name) {
+    const struct forwarding *forwarding = connection->home->forwarding;
+    for (size_t i = 0; i < CARRIAGE_COMMANDS; i++) {
+        if (span_is(name, carriage_commands[i].name)) {
+            return &forwarding->carriage[i];
+        }
+    }
+    return command_table_named(connection->home->node->commands, name);
+}
+
+void participant_take_await(struct connection *connection, struct request *request) {
+    participant_of(connection);
+    request->command = command_named(connection, span_of_string(CARRIAGE_AWAIT));
+    request->is_trusted = true;
+    struct span *args = request_args(connection, request);
+    struct block **blocks = request->has_blocks ? connection->requests->blocks : NULL;
+    request->args_count--;
+    for (uint32_t i = 0; i < request->args_count; i++) {
+        args[i] = args[i + 1];
+        if (blocks != NULL) {
+            blocks[i] = blocks[i + 1];
+        }
+    }
+}
+
 void participant_begin_part(struct connection *connection, bool uses_watches) {
     struct participant *participant = participant_of(connection);
     if (!uses_watches && !participant_has_part(connection) && participant->aside == NULL) {
@@ -115,11 +162,11 @@ void participant_begin_part(struct connection *connection, bool uses_watches) {
 void participant_queue(struct connection *connection, const struct request *request) {
     struct queued_command command = destination_command(connection, request);
     if (UNLIKELY(command.command == NULL)) {
-        /* The front and the records use a command's own name, whatever rename-command says. */
-        command.command = command_table_named(connection->home->node->commands, command.args[0]);
+        command.command = command_named(connection, command.args[0]);
     }
     connection->transaction->is_aborted |=
-        command.command == NULL || !command_arity_fits(command.command->command, command.args_count) ||
+        command.command == NULL ||
+        !command_arity_fits(command.command->command, command.args_count) ||
         (command.command->command->rules & RULE_NEVER_QUEUED) != 0 ||
         !transaction_queue(connection->transaction, &command);
 }
@@ -140,10 +187,6 @@ bool participant_take_step(struct connection *connection, struct request *reques
     buffer_append_span(&participant->first, args[1]);
     buffer_clear(&participant->second);
     buffer_append_span(&participant->second, args[2]);
-    if (forwarding->exec == NULL) {
-        forwarding->exec =
-            command_table_named(connection->home->node->commands, span_of_string(TUNNEL_EXEC));
-    }
     for (uint32_t i = 0; request->has_blocks && i < request->args_count; i++) {
         block_release(connection->requests->blocks[i]);
         connection->requests->blocks[i] = NULL;
@@ -152,11 +195,12 @@ bool participant_take_step(struct connection *connection, struct request *reques
     request->args_count = 1;
     request->command = forwarding->exec;
     request->is_step = true;
+    request->is_trusted = true;
     return true;
 }
 
-/* Whether the log is safe up to the position from all that an automatic failover may lose: each heir
- * has it, or the disk if there is no heir. Replicas with a read lease must have applied it. */
+/* Whether the log is safe up to the position from all that an automatic failover may lose: each
+ * heir has it, or the disk if there is no heir. Replicas with a read lease must have applied it. */
 static bool is_kept(struct node *node, uint64_t position) {
     struct oplog *log = node_state(node)->log;
     const bool has_disk = log != NULL && node_state(node)->log_gates;

@@ -8,9 +8,9 @@
  * Invariants
  *  1. PIN does all of EXEC's admission. The later steps wait for a pause and for a busy script, and
  *     are refused only where the node may not serve as a primary.
- *  2. A pin ends with its tunnel, at `unpin`, when the shard's epoch changes, when another shard asks
- *     for its decision, or after cluster-node-timeout without a step. A record's pins end only with
- *     the record.
+ *  2. A pin ends with its tunnel, at `unpin`, when the shard's epoch changes, when another shard
+ *     asks for its decision, or after cluster-node-timeout without a step. A record's pins end only
+ *     with the record.
  *  3. A part runs at the time of its pin, and in one group with its record's deletion, or with its
  *     decision.
  *
@@ -24,10 +24,10 @@
 
 /* An outlet has one from its first step on. */
 struct participant {
-    bool uses_watches;  /* the part has the client's own watched keys */
+    bool uses_watches;         /* the part has the client's own watched keys */
     struct transaction *aside; /* else these, or NULL */
-    enum step step; /* that the next EXEC runs */
-    struct buffer first; /* its arguments */
+    enum step step;            /* that the next EXEC runs */
+    struct buffer first;       /* its arguments */
     struct buffer second;
 
     uint64_t holder;     /* of the pin; 0: there is none */
@@ -39,14 +39,14 @@ struct participant {
     bool has_decided;
     int64_t stepped_ms; /* monotonic: the last step */
 
-    bool is_running;    /* its queue runs now */
+    bool is_running; /* its queue runs now */
 
     /* Of `keep`. */
     bool is_keeping;
     bool awaits_reports; /* replicas have been asked to report at once, for the tunnel's life */
     const struct oplog *kept_log;
     uint64_t kept_position;
-    struct list link;        /* in forwarding.participants. Home's */
+    struct list link; /* in forwarding.participants. Home's */
     struct connection *connection;
 };
 
@@ -62,6 +62,8 @@ void participant_begin_part(struct connection *connection, bool uses_watches);
 void participant_queue(struct connection *connection, const struct request *request);
 /* Notes the step, and turns its request into EXEC. False: the word makes no sense. */
 bool participant_take_step(struct connection *connection, struct request *request);
+/* Turns the word carry-await into the command of that name. */
+void participant_take_await(struct connection *connection, struct request *request);
 enum participant_keeping { PARTICIPANT_KEPT, PARTICIPANT_WAITS, PARTICIPANT_NOT_PRIMARY };
 /* `keep`. While the answer is WAITS, the worker is woken when it may be another one. */
 enum participant_keeping participant_keep(struct connection *connection);

@@ -48,8 +48,8 @@ static void finish(const struct stepping *stepping) {
 }
 
 /* Writes a record of the transaction, or deletes it if the value is NULL. */
-static void emit(const struct stepping *stepping, enum record_kind kind, const struct promise_id *id,
-                 uint16_t slot, const struct span *value) {
+static void emit(const struct stepping *stepping, enum record_kind kind,
+                 const struct promise_id *id, uint16_t slot, const struct span *value) {
     struct worker *worker = stepping->session->worker;
     char name[PROMISE_NAME_BYTES];
     struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
@@ -271,7 +271,8 @@ static bool take_part(const struct stepping *stepping, struct promise_id *id) {
         !promise_slots_are_valid(buffer_span(slots)) || (is_named && participant->holder != 0)) {
         return false;
     }
-    const struct record *record = find(stepping->node, RECORD_PART, id, bytes_load_u16(slots->bytes));
+    const struct record *record =
+        find(stepping->node, RECORD_PART, id, bytes_load_u16(slots->bytes));
     struct promise_part part;
     if (record == NULL || !promise_part_read(record->value, &part) ||
         (!is_named && !span_equal(part.slots, buffer_span(slots)))) {

@@ -26,8 +26,9 @@ static void visit_slot(void *context, uint16_t slot) {
     walk->visit(walk->context, slot);
 }
 
-/* Visits the slots of one command. A command that changes or reads keys which it does not name needs
- * all slots of the shard. Outside of a transaction over shards, KEYS and its like need none. */
+/* Visits the slots of one command. A command that changes or reads keys which it does not name
+ * needs all slots of the shard. Outside of a transaction over shards, KEYS and its like need
+ * none. */
 static void walk_command(struct walk *walk, uint32_t database,
                          const struct queued_command *command) {
     const struct cluster *cluster = walk->connection->home->node->cluster;
@@ -95,15 +96,15 @@ static void walk_request(struct walk *walk, const struct request *request) {
 
 struct wait {
     const struct node *node;
-    uint64_t mark;  /* the request's own */
+    uint64_t mark; /* the request's own */
     bool will_pin;
     bool is_barred;
 };
 
 /* Whether the slot has a mark in force that is older than the request's own. */
 static bool has_older_mark(const struct wait *wait, uint16_t slot) {
-    const uint64_t mark = atomic_load_explicit(&wait->node->cluster->pin_waits.marks[slot],
-                                               memory_order_relaxed);
+    const uint64_t mark =
+        atomic_load_explicit(&wait->node->cluster->pin_waits.marks[slot], memory_order_relaxed);
     return mark != 0 && mark >> RENEWAL_BITS < wait->mark >> RENEWAL_BITS &&
            ((wait->mark - mark + PIN_WAITS_LOOK_MS) & RENEWAL_MASK) < PIN_WAITS_MARK_MS;
 }
@@ -139,13 +140,15 @@ enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connecti
     const int64_t ticket_us = has_waited ? connection->pin_ticket_us : now_us;
     struct wait wait = {
         .node = node,
-        .mark = (uint64_t)ticket_us << RENEWAL_BITS | ((uint64_t)(now_us / US_PER_MS) & RENEWAL_MASK),
+        .mark =
+            (uint64_t)ticket_us << RENEWAL_BITS | ((uint64_t)(now_us / US_PER_MS) & RENEWAL_MASK),
         .will_pin = will_pin,
     };
     struct walk walk = {
         .connection = connection, .pins = will_pin, .visit = look_at_slot, .context = &wait};
     walk_request(&walk, request);
-    const bool is_too_long = (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout;
+    const bool is_too_long =
+        (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout;
     if (!wait.is_barred || is_too_long) {
         if (has_waited) {
             walk.visit = unmark_slot;
@@ -168,7 +171,8 @@ void pin_waits_wake(const struct node *node) {
     atomic_uint_least64_t *sleepers = &node->cluster->pin_waits.sleepers;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         struct worker *worker = node->workers[i];
-        if (worker != NULL && atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed)) {
+        if (worker != NULL &&
+            atomic_load_explicit(&worker->has_passed_over, memory_order_relaxed)) {
             loop_wake(worker->loop); /* A blocked command may have its key now. */
         }
     }

@@ -49,8 +49,8 @@ enum pin_wait { PIN_WAIT_NONE, PIN_WAIT_GOES_ON, PIN_WAIT_IS_TOO_LONG };
 /* Whether the request must wait. `will_pin`: it is a PIN, which also waits behind older marks. */
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin);
-/* Whether a command that cannot wait needs a pinned slot that is not the connection's own: a command
- * of a script, or a blocked one. `connection` is NULL for the latter. */
+/* Whether a command that cannot wait needs a pinned slot that is not the connection's own: a
+ * command of a script, or a blocked one. `connection` is NULL for the latter. */
 bool pin_waits_bar(const struct node *node, const struct connection *connection, uint32_t database,
                    const struct queued_command *command);
 /* Pins have ended: wakes the workers whose requests wait. Any thread. */

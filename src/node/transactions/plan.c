@@ -4,7 +4,8 @@
 #include "node/worker/databases.h"
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
-    "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, or " \
+    "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
+    "or "                                                                                          \
     "keep them in a whole database"
 #define NEEDS_ONE_SHARD                                                                            \
     "CROSSSLOT This command needs all keys of its databases on one shard. Use it with whole "      \
@@ -19,12 +20,12 @@ struct cut {
 };
 
 static const struct cut cuts[] = {
-    {"mget", 1, MERGE_VALUES, NULL},   {"mset", 2, MERGE_FIRST, NULL},
-    {"del", 1, MERGE_SUM, NULL},       {"unlink", 1, MERGE_SUM, NULL},
-    {"exists", 1, MERGE_SUM, NULL},    {"touch", 1, MERGE_SUM, NULL},
+    {"mget", 1, MERGE_VALUES, NULL},    {"mset", 2, MERGE_FIRST, NULL},
+    {"del", 1, MERGE_SUM, NULL},        {"unlink", 1, MERGE_SUM, NULL},
+    {"exists", 1, MERGE_SUM, NULL},     {"touch", 1, MERGE_SUM, NULL},
     {"flushall", 0, MERGE_FIRST, NULL}, {"flushdb", 0, MERGE_FIRST, NULL},
-    {"dbsize", 0, MERGE_SUM, NULL},    {"keys", 0, MERGE_NAMES, NULL},
-    {"randomkey", 0, MERGE_ANY, NULL}, {"watch", 1, MERGE_FIXED, "exists"},
+    {"dbsize", 0, MERGE_SUM, NULL},     {"keys", 0, MERGE_NAMES, NULL},
+    {"randomkey", 0, MERGE_ANY, NULL},  {"watch", 1, MERGE_FIXED, "exists"},
 };
 
 /* ---- the shards of a request ---- */
@@ -57,21 +58,23 @@ static bool needs_all_slots(const struct plan *plan, const struct plan_command *
         return named[0] != named[1] &&
                !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]));
     }
-    return destination_is_about_database(row) &&
-           ((row->rules & RULE_FLUSHES_ALL) != 0 || !cluster_keeps_whole(cluster, planned->database));
+    return destination_is_about_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
+                                                  !cluster_keeps_whole(cluster, planned->database));
 }
 
 /* Adds the shards of one command about data. */
 static void reach_command(const struct plan *plan, const struct plan_command *planned,
                           struct reach *reach) {
     struct reach own = {.map = plan->map};
-    if (needs_all_slots(plan, planned)) {
+    if (needs_all_slots(plan, planned) ||
+        destination_finds_keys(plan->connection, planned->database, &planned->command)) {
         for (uint16_t shard = 0; shard < plan->map->shards_count; shard++) {
             const bool has_slots = plan->map->shards[shard].slots != 0;
             own.shards[shard / 64] |= (uint64_t)has_slots << shard % 64;
             own.count += has_slots;
         }
-    } else if (!destination_is_about_database(planned->command.command->command)) {
+    }
+    if (!destination_is_about_database(planned->command.command->command)) {
         cluster_each_owning_slot(plan->connection, planned->database, &planned->command, reach_slot,
                                  &own);
     }
@@ -192,7 +195,7 @@ struct reply *plan_add(struct plan *plan, const struct plan_piece *piece) {
         }
         buffer_append(&plan->pieces, &index, sizeof(index));
     }
-    buffer_append_byte(&part->shown, piece->of != NULL);
+    buffer_append_byte(&part->shown, piece->of != NULL || piece->is_taken);
     part->writes |= piece->writes;
     plan->writes |= piece->writes;
     reply_array(&part->commands, piece->args_count);
@@ -200,9 +203,10 @@ struct reply *plan_add(struct plan *plan, const struct plan_piece *piece) {
 }
 
 void plan_add_name(struct plan *plan, uint32_t database, struct span key) {
-    struct reply *out = plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, database, key),
-                                                            .database = database,
-                                                            .args_count = 2});
+    struct reply *out =
+        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, database, key),
+                                            .database = database,
+                                            .args_count = 2});
     reply_bulk_string(out, "type");
     reply_bulk(out, key);
 }
@@ -246,7 +250,8 @@ static struct plan_piece piece_of(const struct plan *plan, struct plan_command *
     };
 }
 
-/* Adds the whole command to a part. EVALSHA becomes EVAL, so that a record has the script's text. */
+/* Adds the whole command to a part. EVALSHA becomes EVAL, so that a record has the script's
+ * text. */
 static void add_whole(struct plan *plan, struct plan_command *planned, struct plan_part *part) {
     const struct node *node = plan->connection->home->node;
     const struct queued_command *command = &planned->command;
@@ -255,8 +260,8 @@ static void add_whole(struct plan *plan, struct plan_command *planned, struct pl
     struct buffer text = BUFFER_EMPTY;
     uint32_t i = 0;
     if (node->script_texts->find(node, command, &text)) {
-        reply_bulk_string(out, (command->command->command->flags & COMMAND_READONLY) != 0 ? "eval_ro"
-                                                                                         : "eval");
+        reply_bulk_string(
+            out, (command->command->command->flags & COMMAND_READONLY) != 0 ? "eval_ro" : "eval");
         reply_bulk(out, buffer_span(&text));
         i = 2;
     }
@@ -272,7 +277,8 @@ static void add_by_key(struct plan *plan, struct plan_command *planned, const st
     uint32_t *counts = memory_alloc_zeroed(plan->parts_count * sizeof(*counts));
     uint16_t *parts = memory_alloc(command->args_count * sizeof(*parts));
     for (uint32_t i = 1; i < command->args_count; i += cut->step) {
-        parts[i] = (uint16_t)(plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts);
+        parts[i] =
+            (uint16_t)(plan_part_of_key(plan, planned->database, command->args[i]) - plan->parts);
         counts[parts[i]] += cut->step;
     }
     for (uint32_t i = 0; i < plan->parts_count; i++) {

@@ -11,10 +11,10 @@
  *   not about data, such as PING    none: the front runs it
  *
  * Any other command with keys on several shards carries data from one to another. Its parts are
- * known only after a look at the pinned keys.
+ * known only after a look at the pinned keys: carrying.h.
  *
- * Lifecycle: plan_make(); plan_take_answers() for each part; plan_merge(); plan_free(). The commands
- * stay the connection's. Thread: the connection's home.
+ * Lifecycle: plan_make(); plan_take_answers() for each part; plan_merge(); plan_free(). The
+ * commands stay the connection's. Thread: the connection's home.
  */
 #ifndef TARN_TRANSACTIONS_PLAN_H
 #define TARN_TRANSACTIONS_PLAN_H
@@ -28,6 +28,7 @@ enum merge {
     MERGE_SUM,
     MERGE_NAMES,
     MERGE_ANY,
+    MERGE_STREAMS,
     MERGE_FIXED,   /* the reply is known already */
     MERGE_CARRIES, /* the command is not cut yet */
 };
@@ -44,10 +45,10 @@ struct plan_command {
 struct plan_part {
     uint16_t shard;
     bool writes;
-    struct reply commands; /* as requests */
-    uint32_t database;     /* behind the commands so far */
-    struct buffer shown;   /* a byte for each command: whether its reply is a piece */
-    struct reply answers;  /* the shard's replies to the commands */
+    struct reply commands;  /* as requests */
+    uint32_t database;      /* behind the commands so far */
+    struct buffer shown;    /* a byte for each command: whether its reply is a piece */
+    struct reply answers;   /* the shard's replies to the commands */
     struct reply_mark next; /* the first of them that has not been taken ... */
     size_t taken;           /* ... and how many have */
 };
@@ -85,6 +86,7 @@ struct plan_piece {
     uint32_t database;
     uint32_t args_count;
     bool writes;
+    bool is_taken;           /* the caller takes its reply: plan_take_string() */
     struct plan_command *of; /* whose reply is made of this one, too; NULL: nobody takes it */
 };
 
@@ -100,6 +102,9 @@ void plan_clear_parts(struct plan *plan);
 
 /* Keeps the shard's reply to the part's queue, which is an array. */
 void plan_take_answers(struct plan_part *part, const struct reply *reply);
+/* Takes the reply to the part's next command with is_taken, and returns its first byte. The bytes
+ * of a string are appended to `out`, unless that is NULL. */
+char plan_take_string(struct plan_part *part, struct buffer *out);
 /* Appends the reply of a command. Commands are merged in their order. */
 void plan_merge(struct plan *plan, const struct plan_command *command, struct reply *out);
 

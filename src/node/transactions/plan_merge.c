@@ -50,6 +50,55 @@ static void append_piece(struct reply *out, const struct piece *piece) {
     reply_append_part(out, piece->answers, piece->begin, piece->end);
 }
 
+char plan_take_string(struct plan_part *part, struct buffer *out) {
+    struct piece piece = take_piece(part);
+    const char type = first_byte_of(&piece);
+    const int64_t length = take_line(piece.answers, &piece.begin);
+    if (type == '$' && length > 0 && out != NULL) {
+        const struct reply_block *block = piece.begin.blocks_count < piece.end.blocks_count
+                                              ? &piece.answers->blocks[piece.begin.blocks_count]
+                                              : NULL;
+        buffer_append(out,
+                      block != NULL ? block->block->bytes + block->offset
+                                    : piece.answers->buffer.bytes + piece.begin.at,
+                      (size_t)length);
+    }
+    return type;
+}
+
+/* The part of a command's piece. */
+static struct plan_part *part_of_piece(const struct plan *plan, const struct plan_command *planned,
+                                       uint32_t i) {
+    uint16_t index;
+    memcpy(&index, plan->pieces.bytes + (planned->first_piece + i) * sizeof(index), sizeof(index));
+    return &plan->parts[index];
+}
+
+/* XREAD: joins the streams that have answered, in their order, unless one has an error. */
+static void merge_streams(struct plan *plan, const struct plan_command *planned,
+                          struct reply *out) {
+    const struct reply_mark mark = reply_mark_here(out);
+    struct piece error = {.answers = NULL};
+    size_t count = 0;
+    for (uint32_t i = 0; i < planned->pieces_count; i++) {
+        struct piece piece = take_piece(part_of_piece(plan, planned, i));
+        if (first_byte_of(&piece) == '-') {
+            error = error.answers == NULL ? piece : error;
+        } else if (take_line(piece.answers, &piece.begin) > 0) {
+            append_piece(out, &piece);
+            count++;
+        }
+    }
+    if (error.answers != NULL) {
+        reply_rewind(out, mark);
+        append_piece(out, &error);
+    } else if (count == 0) {
+        reply_null_array(out);
+    } else {
+        (out->protocol == 3 ? reply_map_at : reply_array_at)(out, mark, count);
+    }
+}
+
 /* MGET: takes each key's value from its shard's array. `pieces` is by part. */
 static void merge_values(const struct plan *plan, const struct plan_command *planned,
                          struct piece *pieces, struct reply *out) {
@@ -91,25 +140,30 @@ static bool is_name(const struct piece *piece) {
 }
 
 void plan_merge(struct plan *plan, const struct plan_command *planned, struct reply *out) {
+    if (planned->merge == MERGE_STREAMS) {
+        merge_streams(plan, planned, out);
+        return;
+    }
     const bool is_by_part = planned->pieces_count > 1 || planned->merge != MERGE_FIRST;
-    struct piece *pieces = is_by_part ? memory_alloc_zeroed(plan->parts_count * sizeof(*pieces)) : NULL;
+    struct piece *pieces =
+        is_by_part ? memory_alloc_zeroed(plan->parts_count * sizeof(*pieces)) : NULL;
     struct piece chosen = {.answers = NULL};
     uint32_t names = 0;
     for (uint32_t i = 0; i < planned->pieces_count; i++) {
-        uint16_t index;
-        memcpy(&index, plan->pieces.bytes + (planned->first_piece + i) * sizeof(index), sizeof(index));
-        const struct piece piece = take_piece(&plan->parts[index]);
+        struct plan_part *part = part_of_piece(plan, planned, i);
+        const struct piece piece = take_piece(part);
         if (is_by_part) {
-            pieces[index] = piece;
+            pieces[part - plan->parts] = piece;
         }
         const bool is_drawn = planned->merge == MERGE_ANY && is_name(&piece) &&
                               random_below(&plan->connection->home->random, ++names) == 0;
-        if (i == 0 || (first_byte_of(&chosen) != '-' && (first_byte_of(&piece) == '-' || is_drawn))) {
+        if (i == 0 ||
+            (first_byte_of(&chosen) != '-' && (first_byte_of(&piece) == '-' || is_drawn))) {
             chosen = piece;
         }
     }
-    if (chosen.answers != NULL &&
-        (first_byte_of(&chosen) == '-' || planned->merge == MERGE_FIRST || planned->merge == MERGE_ANY)) {
+    if (chosen.answers != NULL && (first_byte_of(&chosen) == '-' || planned->merge == MERGE_FIRST ||
+                                   planned->merge == MERGE_ANY)) {
         append_piece(out, &chosen);
     } else if (planned->merge == MERGE_FIXED) {
         reply_append(out, &planned->fixed);

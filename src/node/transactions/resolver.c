@@ -90,13 +90,15 @@ static void resolver_make(struct forwarding *forwarding) {
 }
 
 void resolver_wake(const struct node *node) {
-    if (!atomic_exchange(&node->cluster->pin_waits.needs_resolver, true) && node->workers[0] != NULL) {
+    if (!atomic_exchange(&node->cluster->pin_waits.needs_resolver, true) &&
+        node->workers[0] != NULL) {
         loop_wake(node->workers[0]->loop);
     }
 }
 
 void resolver_cron(struct worker *worker) {
-    const struct resolver *resolver = worker->forwarding == NULL ? NULL : worker->forwarding->resolver;
+    const struct resolver *resolver =
+        worker->forwarding == NULL ? NULL : worker->forwarding->resolver;
     if (atomic_load(&worker->node->keyspace->pins->records) != 0 && forwarding_is_fit(worker)) {
         forwarding_of(worker);
         resolver_wake(worker->node);
@@ -276,8 +278,9 @@ static bool is_needless(const struct resolver *resolver, const struct item *item
             question != NULL && question->is_answered ? open_parts_of(question) : span_of("", 0);
         is_done = question == NULL ||
                   (question->is_answered &&
-                   (ids.length == 0 || bsearch(item->id_bytes.bytes, ids.bytes, ids.length / PROMISE_ID_BYTES,
-                                               PROMISE_ID_BYTES, compare_ids) == NULL));
+                   (ids.length == 0 ||
+                    bsearch(item->id_bytes.bytes, ids.bytes, ids.length / PROMISE_ID_BYTES,
+                            PROMISE_ID_BYTES, compare_ids) == NULL));
     }
     return is_done;
 }
@@ -303,7 +306,8 @@ static void add_verdict(const struct resolver *resolver, struct inlet *inlet,
         reply_bulk_integer(commands, part.database);
         buffer_append_span(&commands->buffer, part.commands);
     }
-    step_add(inlet, verdict == VERDICT_COMMIT ? STEP_COMMIT : STEP_ABORT, item->id_bytes, item->slot);
+    step_add(inlet, verdict == VERDICT_COMMIT ? STEP_COMMIT : STEP_ABORT, item->id_bytes,
+             item->slot);
 }
 
 /* Sends the next flight of steps that end parts and decisions. */

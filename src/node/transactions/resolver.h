@@ -6,8 +6,8 @@
  * Invariants
  *  1. A part without a tunnel ends as its decider says. The decider's answer is kept before it
  *     counts, so no transaction gets both answers.
- *  2. A decision is deleted only when each of its shards has listed its parts after the decision was
- *     made, and without this one. That list is kept, too. So a decision outlives all its parts.
+ *  2. A decision is deleted only when each of its shards has listed its parts after the decision
+ *     was made, and without this one. That list is kept, too. So a decision outlives all its parts.
  *  3. A shard that has left the map has no records, since it could not give its last slot away with
  *     any.
  *

@@ -37,7 +37,8 @@ static inline struct span step_bytes_of(const struct reply *reply) {
         return span_of("", 0);
     }
     if (reply->blocks_count != 0) {
-        return span_of(reply->blocks[0].block->bytes + reply->blocks[0].offset, reply->blocks[0].length);
+        return span_of(reply->blocks[0].block->bytes + reply->blocks[0].offset,
+                       reply->blocks[0].length);
     }
     const char *begin = (const char *)memchr(text.bytes, '\n', text.length) + 1;
     return span_of(begin, text.length - (size_t)(begin - text.bytes) - 2);

@@ -7,6 +7,7 @@
  *                                the client's watched keys are put aside until the part has ended
  *   exec   step, two more yes    runs a step with that queue, as EXEC would: locks, gates and all
  *   keep                  yes    "+OK" when all that the log has now is kept. Ends DECIDE's pin
+ *   carry-await ...       yes    the command of core/commands/keyspace/carriage.h
  *   unpin                 no     ends the pin, the queue and the watched keys
  *
  * The steps. Arguments that a step does not use are empty. A step that needs a pin or a record

@@ -661,8 +661,8 @@ for_level(struct worker *worker, struct connection *connection, const struct req
 static inline enum admission for_features(struct worker *worker, struct connection *connection,
                                           const struct request *request) {
     const struct command *command = request->command->command;
-    bool needs_level =
-        command->features != 0 || command->find_features != NULL || command->databases.first != 0 || request->is_step;
+    bool needs_level = command->features != 0 || command->find_features != NULL ||
+                       command->databases.first != 0 || request->is_step;
     return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
 }
 
@@ -733,7 +733,8 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         admission_reject(worker, connection, request->command, "TRYAGAIN A slot is on its way");
         return ADMISSION_REFUSED;
     }
-    if (request_is_queued(connection, request) || !(will_pin || pins_any(worker->node->keyspace->pins)) ||
+    if (request_is_queued(connection, request) ||
+        !(will_pin || pins_any(worker->node->keyspace->pins)) ||
         !(cluster->is_primary || cluster_reads_under_lease(cluster))) {
         return ADMISSION_GRANTED;
     }
@@ -745,8 +746,8 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
     return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, WAIT_FOR_TRANSACTION);
 }
 
-/* Admits a request by the cluster's map, moves and pins. A pause of the front comes first, since its
- * request may be for another shard. */
+/* Admits a request by the cluster's map, moves and pins. A pause of the front comes first, since
+ * its request may be for another shard. */
 static enum admission for_cluster(struct worker *worker, struct connection *connection,
                                   const struct request *request) {
     if (UNLIKELY(connection->face == FACE_STANDALONE) &&
@@ -760,13 +761,14 @@ static enum admission for_cluster(struct worker *worker, struct connection *conn
         return admission;
     }
     const enum admission of_slots = for_slots(worker, connection, request);
-    return of_slots == ADMISSION_GRANTED && (pins_any(worker->node->keyspace->pins) || request->is_step)
+    return of_slots == ADMISSION_GRANTED &&
+                   (pins_any(worker->node->keyspace->pins) || request->is_step)
                ? for_pins(worker, connection, request)
                : of_slots;
 }
 
-/* Admits a step of a transaction over shards that has its pins, or one of a resolver. Such a step is
- * never refused. */
+/* Admits a step of a transaction over shards that has its pins, or one of a resolver. Such a step
+ * is never refused. */
 static enum admission for_later_step(struct worker *worker, const struct connection *connection,
                                      const struct request *request) {
     if (node_state(worker->node)->busy_error != NULL) {
@@ -795,7 +797,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (UNLIKELY(request->is_step) && !participant_needs_admission(connection)) {
         return for_later_step(worker, connection, request);
     }
-    if (UNLIKELY(!request->is_step && !authorise(worker, connection, request))) {
+    if (UNLIKELY(!request->is_trusted && !authorise(worker, connection, request))) {
         return ADMISSION_REFUSED;
     }
     if (UNLIKELY(connection->face == FACE_SENTINEL) && runs_at_sentinel(worker, request)) {
@@ -858,7 +860,8 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
-    if (LIKELY(room == REMOVAL_ROOM) || (request->is_step && !participant_needs_admission(connection)) ||
+    if (LIKELY(room == REMOVAL_ROOM) ||
+        (request->is_step && !participant_needs_admission(connection)) ||
         (flags_of(worker, connection, request) & COMMAND_DENY_OOM) == 0) {
         return ADMISSION_GRANTED;
     }

@@ -69,10 +69,12 @@ static inline bool admission_is_plain(const struct worker *worker,
            !admission_may_refuse(worker) &&
            entry->command->features <=
                atomic_load_explicit(&node->features.allowed, memory_order_relaxed) &&
-           (node->cluster == NULL || (cluster_serves(node->cluster, connection, request) &&
-                                      !cluster_holds_slots(node->cluster) &&
-            !pins_has(node->keyspace->pins,
-                      cluster_owning_slot(node->cluster, connection->database, request->first_slot))));
+           (node->cluster == NULL ||
+            (cluster_serves(node->cluster, connection, request) &&
+             !cluster_holds_slots(node->cluster) &&
+             !pins_has(
+                 node->keyspace->pins,
+                 cluster_owning_slot(node->cluster, connection->database, request->first_slot))));
 }
 
 /* For EXEC on a primary of a cluster: whether its reply may leave only under the lease. */

@@ -10,8 +10,8 @@
 #include "base/io/machine_clock.h"
 #include "core/cluster/map/redirect.h"
 #include "core/execute/transaction.h"
-#include "node/worker/databases.h"
 #include "node/transactions/pin_waits.h"
+#include "node/worker/databases.h"
 #include "node/worker/route.h"
 #include "node/worker/slots/slot_holds.h"
 #include "node/worker/slots/slot_notices.h"
@@ -35,7 +35,7 @@ struct cluster {
     uint32_t stale_seconds[SLOTS]; /* on `clock`: from then on a stale slot's keys are deleted */
     struct slot_holds holds;
     struct pin_waits pin_waits;
-    int64_t pin_timeout_ms; /* a pin without a record ends after so long without a step */
+    int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     struct read_leases *read_leases; /* hot/read_leases.h */
     struct redirect_state state;

@@ -310,6 +310,16 @@ static const struct option rows[] = {
             "is down, before it gets an error. A link to a node that is silent for so long is "
             "closed.",
     },
+    {
+        .name = "cluster-copy-limit",
+        .type = OPTION_MEMORY,
+        .offset = offsetof(struct worker_options, cluster_copy_limit),
+        .min = 0,
+        .max = INT32_MAX,
+        .default_text = "16mb",
+        .help = "Bytes that one request at cluster-standalone-port may copy between shards, as "
+                "RENAME and SUNIONSTORE do. A larger request is refused.",
+    },
     {.name = NULL, .help = "Quorums"},
     {
         .name = "write-quorum",

@@ -52,6 +52,7 @@ struct worker_options {
     int64_t write_quorum;         /* members, the node itself counted, that hold a reply's data */
     int64_t write_quorum_timeout; /* milliseconds; 0 is never */
     int64_t cluster_forward_timeout; /* milliseconds */
+    int64_t cluster_copy_limit;      /* bytes */
     int64_t min_replicas_to_write;   /* 0 is off */
     int64_t min_replicas_max_lag;    /* seconds; 0 is off */
 

@@ -1,5 +1,6 @@
 #include "node/worker/access/permission.h"
 
+#include "core/commands/keyspace/carriage.h"
 #include "node/worker/route.h"
 #include "node/worker/waiter.h"
 
@@ -109,8 +110,12 @@ bool permission_check_request(struct worker *worker, struct connection *connecti
                : check(worker, connection, &attempt, PERMISSION_REQUEST);
 }
 
-/* The user still exists: deleting it closes the connection, and then nobody can take the waiter. */
+/* The user still exists: deleting the user closes the connection, and then nobody can take the
+ * waiter. A wait for a command over several shards takes nothing, and the front checks the user. */
 bool permission_denies_waiter(struct waiter *waiter) {
+    if (carriage_has(waiter->blocked.command.command->command)) {
+        return false;
+    }
     struct command_attempt attempt =
         attempt_of(waiter->home->node, &waiter->blocked.command, waiter->database);
     waiter->denial = permit_command(waiter->user, &attempt);

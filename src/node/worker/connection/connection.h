@@ -81,6 +81,7 @@ struct request {
     bool awaits_store; /* has waited for a busy store */
     bool is_for_node;  /* its client sees one server, and it needs no shard: forwarding.h */
     bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
+    bool is_trusted;   /* the front has checked the user for it */
     bool awaits_pins;  /* has waited for one: pin_waits.h */
     uint8_t tries;     /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;

@@ -215,7 +215,8 @@ static void run_queue(struct session *session, const struct transaction *transac
             const struct reply_mark begin = answered;
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
-        } else if (transaction->is_part || admission_for_user(session->worker, connection, queued)) {
+        } else if (transaction->is_part ||
+                   admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);
         }
         connection_check_reply(session->worker, connection);

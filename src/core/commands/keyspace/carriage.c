@@ -1,0 +1,272 @@
+#include "core/commands/keyspace/carriage.h"
+
+#include "core/commands/effect_codec.h"
+#include "core/commands/stream/stream_effects.h"
+#include "core/commands/wait.h"
+#include "core/store/list/list_value.h"
+#include "core/store/payload/value_codec.h"
+#include "core/store/set/set_value.h"
+#include "core/store/sorted_set/sorted_value.h"
+
+/* So many elements tell how large a value is. */
+#define SAMPLED_ELEMENTS 64
+/* A value takes at most about so many times more memory than its payload has bytes. */
+#define MEMORY_PER_PAYLOAD 8
+
+#define AWAIT_FIRST_KEY 3
+
+/* ---- views ---- */
+
+void carriage_write_effect(struct buffer *out, const struct place *place,
+                           const struct effect *effect) {
+    const struct effect_record record = {
+        .effect = *effect, .key = place->key, .database = place->database, .slot = place->slot};
+    if (effect_write(out, &record)) {
+        buffer_append_span(out, effect->value);
+    }
+}
+
+void carriage_write_value(struct buffer *out, const struct place *place,
+                          const struct entry *entry) {
+    char scratch[NUMBER_TEXT_BYTES_MAX];
+    struct buffer payload = BUFFER_EMPTY;
+    struct effect effect = {.expiry_ms = entry_expiry(entry)};
+    if (value_type_of(entry) == VALUE_STRING) {
+        effect.kind = EFFECT_VALUE_PUT;
+        effect.value = value_string(entry, scratch);
+        effect.is_raw = entry_has(entry, ENTRY_FLAG_RAW);
+        effect.is_text = entry_kind(entry) != ENTRY_INTEGER;
+    } else {
+        value_encode(entry, false, &payload);
+        effect.kind = EFFECT_VALUE_RESTORE;
+        effect.value = buffer_span(&payload);
+        effect.is_table = entry_kind_is_large(entry_kind(entry));
+        effect.number = VALUE_ACCESS_NEW;
+    }
+    carriage_write_effect(out, place, &effect);
+    buffer_free(&payload);
+}
+
+/* Appends an effect that adds one element. */
+static void write_element(struct buffer *out, const struct place *place, enum effect_kind kind,
+                          struct span name, struct span value) {
+    carriage_write_effect(
+        out, place,
+        &(struct effect){
+            .kind = kind, .field = name, .value = value, .expiry_ms = ENTRY_NO_EXPIRY});
+}
+
+/* Appends an effect that makes the smallest value of the entry's type. */
+static void write_stub(struct buffer *out, const struct place *place, const struct entry *entry) {
+    const enum value_type type = value_type_of(entry);
+    const struct span none = span_of("", 0);
+    char score[SCORE_BYTES_MAX];
+    if (type == VALUE_STREAM) {
+        struct buffer numbers = BUFFER_EMPTY;
+        stream_effect_set(&numbers, stream_of(entry));
+        write_element(out, place, EFFECT_STREAM_PUT, none, buffer_span(&numbers));
+        buffer_free(&numbers);
+    } else if (type == VALUE_STRING || type == VALUE_HASH || type == VALUE_EXPIRING_HASH) {
+        write_element(out, place, type == VALUE_STRING ? EFFECT_VALUE_PUT : EFFECT_HASH_PUT, none,
+                      none);
+    } else {
+        write_element(out, place, effect_kind_loading(type), none,
+                      type == VALUE_SORTED_SET ? score_write(score, 0) : none);
+    }
+}
+
+/* Appends `count` elements of one end of a list, and one more, as far as the list has them. Stops
+ * behind `bytes_max`. */
+static void write_end(struct buffer *out, struct place *place, bool is_last, uint64_t count,
+                      size_t bytes_max) {
+    const struct entry *entry = place_entry(place);
+    struct list_reader reader;
+    struct sequence_element element;
+    list_reader_open(&reader, entry, is_last ? list_value_length(entry) - 1 : 0, is_last);
+    for (uint64_t i = 0;
+         i <= count && out->length <= bytes_max && list_reader_next(&reader, &element); i++) {
+        write_element(out, place, is_last ? EFFECT_LIST_PUSH_FIRST : EFFECT_LIST_PUSH_LAST,
+                      span_of("", 0), i == count ? span_of("", 0) : element.bytes);
+    }
+}
+
+/* Appends the member if the set has it, and another name if the set has any other. */
+static void write_member(struct buffer *out, struct place *place, struct span member) {
+    const struct entry *entry = place_entry(place);
+    const struct span none = span_of("", 0);
+    const bool has_member = set_value_has(place->store, entry, member);
+    if (has_member) {
+        write_element(out, place, EFFECT_SET_ADD, member, none);
+    }
+    if (set_value_count(entry) > (has_member ? 1 : 0)) {
+        write_element(out, place, EFFECT_SET_ADD, member.length == 0 ? span_of("-", 1) : none,
+                      none);
+    }
+}
+
+/* Writes the last id of a stream, or "0-0" for anything else. Returns the text. */
+static struct span mark_of(const struct entry *entry, char text[STREAM_ID_TEXT_BYTES_MAX]) {
+    const bool is_stream = entry != NULL && value_type_of(entry) == VALUE_STREAM;
+    return span_of(text, stream_id_format(text, is_stream ? stream_of(entry)->last_id
+                                                          : (struct stream_id){0}));
+}
+
+/* Appends a view of the value at the place. False: it is above the limit. */
+static bool write_view(struct call *call, struct place *place, struct buffer *out) {
+    const struct entry *entry = place_entry(place);
+    const enum carriage_view view =
+        call->args[2].length == 1 ? call->args[2].bytes[0] : CARRIAGE_STUB;
+    const enum value_type type = value_type_of(entry);
+    uint64_t limit = 0;
+    uint64_t count = 0;
+    number_parse_unsigned(call->args[4], &limit);
+    if (view == CARRIAGE_WHOLE) {
+        const size_t least_bytes =
+            type == VALUE_STRING
+                ? value_string_length(entry)
+                : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
+        if (least_bytes <= limit) {
+            carriage_write_value(out, place, entry);
+        }
+        return least_bytes <= limit && out->length <= limit;
+    }
+    if ((view == CARRIAGE_FIRST || view == CARRIAGE_LAST) && type == VALUE_LIST &&
+        number_parse_unsigned(call->args[3], &count)) {
+        write_end(out, place, view == CARRIAGE_LAST, count, count == 1 ? SIZE_MAX : limit);
+    } else if (view == CARRIAGE_MEMBER && type == VALUE_SET) {
+        write_member(out, place, call->args[3]);
+    } else {
+        write_stub(out, place, entry);
+    }
+    if (entry_expiry(entry) != ENTRY_NO_EXPIRY) {
+        carriage_write_effect(
+            out, place,
+            &(struct effect){.kind = EFFECT_KEY_EXPIRE_AT, .expiry_ms = entry_expiry(entry)});
+    }
+    return count <= 1 || out->length <= limit;
+}
+
+/* carry-fetch key view argument limit. Only the whole view counts as a read of the key. */
+static void fetch(struct call *call) {
+    const char view = call->args[2].length == 1 ? call->args[2].bytes[0] : '\0';
+    struct buffer effects = BUFFER_EMPTY;
+    struct place place;
+    char mark[STREAM_ID_TEXT_BYTES_MAX];
+    if (view == CARRIAGE_WHOLE) {
+        call_read(call, call->args[1]);
+    }
+    call_place(call, call->args[1], &place);
+    if (view == CARRIAGE_MARK) {
+        reply_bulk(call->reply, mark_of(place_entry(&place), mark));
+    } else if (place.cell == NULL || write_view(call, &place, &effects)) {
+        reply_bulk(call->reply, buffer_span(&effects));
+    } else {
+        reply_error(call->reply, CARRIAGE_TOO_LARGE);
+    }
+    buffer_free(&effects);
+}
+
+/* ---- applying ---- */
+
+/* Takes one item from the front of `items`. Returns NULL, or what is wrong with the item. */
+static const char *apply_item(struct call *call, struct span *items) {
+    const char kind = items->bytes[0];
+    *items = span_of(items->bytes + 1, items->length - 1);
+    if (kind == CARRIAGE_EVENT && items->length > 0 && items->bytes[0] != EVENT_NONE &&
+        event_is_known((unsigned char)items->bytes[0])) {
+        call_notify(call, (enum event)(unsigned char)items->bytes[0], call->args[1]);
+        *items = span_of(items->bytes + 1, items->length - 1);
+        return NULL;
+    }
+    struct effect_record record;
+    if (kind != CARRIAGE_EFFECT || effect_read(items, &record) != EFFECT_READ_DONE ||
+        (effect_kind_find(record.effect.kind)->parts & EFFECT_PART_KEY) == 0 ||
+        record.database != call->database || !span_equal(record.key, call->args[1]) ||
+        record.slot != slot_of_key(record.key)) {
+        return "an item is damaged";
+    }
+    struct store *store = call_store(call, record.slot);
+    const enum effect_replay_status status = effect_replay_to_store(store, &record);
+    if (status != EFFECT_REPLAY_DONE) {
+        return effect_replay_reason(status);
+    }
+    const struct place place = {.store = store,
+                                .key = record.key,
+                                .hash = store_hash(store, record.key),
+                                .database = record.database,
+                                .slot = record.slot};
+    call_record(call, &place, &record.effect);
+    return NULL;
+}
+
+/* carry-apply key items. */
+static void apply(struct call *call) {
+    struct span items = call->args[2];
+    const char *trouble = NULL;
+    while (items.length > 0 && trouble == NULL) {
+        trouble = apply_item(call, &items);
+    }
+    if (trouble == NULL) {
+        reply_ok(call->reply);
+    } else {
+        reply_error_format(call->reply, "ERR The change from another shard does not fit: %s",
+                           trouble);
+    }
+}
+
+/* ---- waiting ---- */
+
+/* carry-await type timeout-ms key ... mark ... */
+static void await(struct call *call) {
+    const uint32_t count = (call->args_count - AWAIT_FIRST_KEY) / 2;
+    int64_t type = 0;
+    int64_t timeout_ms = 0;
+    if (!call_integer(call, 1, &type, NULL) || !call_timeout_ms(call, 2, &timeout_ms)) {
+        return;
+    }
+    for (uint32_t i = AWAIT_FIRST_KEY; i < AWAIT_FIRST_KEY + count; i++) {
+        char mark[STREAM_ID_TEXT_BYTES_MAX];
+        struct place place;
+        if (!call_looks_at(call, i)) {
+            continue;
+        }
+        call_place(call, call->args[i], &place);
+        const struct entry *entry = place_entry(&place);
+        if (type == VALUE_STREAM ? !span_equal(mark_of(entry, mark), call->args[i + count])
+                                 : entry != NULL) {
+            reply_ok(call->reply);
+            return;
+        }
+    }
+    call_wait(call, &(struct call_wait){.type = (enum value_type)type,
+                                        .minds_removal = type == VALUE_STREAM,
+                                        .first_key = AWAIT_FIRST_KEY,
+                                        .keys_count = count,
+                                        .timeout_ms = timeout_ms});
+}
+
+/* ---- rows ---- */
+
+const struct command carriage_commands[CARRIAGE_COMMANDS] = {
+    {
+        .name = CARRIAGE_FETCH,
+        .arity = 5,
+        .flags = COMMAND_READONLY | COMMAND_SKIP_MONITOR,
+        .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
+        .run = fetch,
+    },
+    {
+        .name = CARRIAGE_APPLY,
+        .arity = 3,
+        .flags = COMMAND_WRITE | COMMAND_SKIP_MONITOR,
+        .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE),
+        .run = apply,
+    },
+    {
+        .name = CARRIAGE_AWAIT,
+        .arity = -(AWAIT_FIRST_KEY + 2),
+        .flags = COMMAND_BLOCKING | COMMAND_SKIP_MONITOR,
+        .keys = {{.flags = KEY_RO, .begin = AWAIT_FIRST_KEY, .last = -1, .step = 1, .limit = 2}},
+        .run = await,
+    },
+};

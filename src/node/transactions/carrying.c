@@ -1,0 +1,544 @@
+#include "node/transactions/carrying.h"
+
+#include "base/memory.h"
+#include "core/commands/keyspace/carriage.h"
+#include "node/transactions/mentions.h"
+#include "node/transactions/scratch.h"
+
+#define NO_MEMORY "OOM there is not enough memory to copy the keys between shards"
+#define AFTER_SCRIPT                                                                               \
+    "CROSSSLOT A command over several shards uses a key that a script of the transaction writes. " \
+    "Give the keys a common hash tag, or keep them in a whole database"
+#define HAS_TOTALS "CROSSSLOT MAXCOUNT and MAXSIZE need all streams on one shard"
+
+/* How a command is carried out. */
+enum way {
+    WAY_CUT,   /* by plan_cut() */
+    WAY_FLUSH, /* likewise, and it runs in the scratch for the commands behind it */
+    WAY_SCRATCH,
+    WAY_FIRST_KEY,
+    WAY_STREAMS,
+};
+
+/* A key that is fetched. */
+struct fetch {
+    uint32_t key; /* in mentions */
+    enum carriage_view view;
+    struct span argument;
+    struct span group; /* of XREADGROUP, which must exist; or without bytes */
+    bool is_for_scratch;
+    /* The answers. */
+    struct buffer effects;
+    bool lacks_group;
+};
+
+struct carrying {
+    struct plan *plan;
+    struct mentions mentions;
+    enum way *ways;     /* by command */
+    uint32_t *fetch_of; /* by mention: its fetch */
+    struct buffer fetches;
+    size_t asked_count;    /* of the fetches: those that the shards have been asked for ... */
+    size_t answered_count; /* ... and have answered */
+    size_t bytes;          /* of all answers */
+    bool finds_keys;       /* a command reads keys that it does not name */
+    struct buffer marks;
+    struct span first_marks;
+
+    /* The items of the key that the scratch has changed last. */
+    struct buffer items;
+    struct buffer items_key;
+    uint32_t items_database;
+    bool items_write;
+};
+
+static size_t fetches_count(const struct carrying *carrying) {
+    return carrying->fetches.length / sizeof(struct fetch);
+}
+
+static struct fetch *fetch_at(const struct carrying *carrying, size_t index) {
+    return (struct fetch *)(void *)carrying->fetches.bytes + index;
+}
+
+static const struct command *row_of(const struct plan_command *planned) {
+    return planned->command.command->command;
+}
+
+static bool is_named(const struct plan_command *planned, const char *name) {
+    return strcmp(row_of(planned)->name, name) == 0;
+}
+
+/* ---- ways and views ---- */
+
+/* The way of a command over several shards whose keys no earlier command has written. */
+static enum way way_of(const struct plan_command *planned) {
+    static const char *const pops[] = {"blpop",    "brpop",    "lmpop", "blmpop",
+                                       "bzpopmin", "bzpopmax", "zmpop", "bzmpop"};
+    for (size_t i = 0; i < sizeof(pops) / sizeof(pops[0]); i++) {
+        if (is_named(planned, pops[i])) {
+            return WAY_FIRST_KEY;
+        }
+    }
+    return is_named(planned, "xread") || is_named(planned, "xreadgroup") ? WAY_STREAMS
+                                                                         : WAY_SCRATCH;
+}
+
+/* The view of its source that LMOVE or one of its kin needs. */
+static void view_source_list(const struct plan_command *planned, struct fetch *fetch) {
+    const struct queued_command *command = &planned->command;
+    const bool is_left = command->args_count > 4 && span_is(command->args[3], "left");
+    uint64_t count = 0;
+    fetch->view = is_left ? CARRIAGE_FIRST : CARRIAGE_LAST;
+    fetch->argument = span_of("1", 1);
+    if (command->args_count > 7 &&
+        number_parse_unsigned(command->args[command->args_count - 2], &count)) {
+        fetch->argument = command->args[command->args_count - 2]; /* LMOVEM */
+    }
+}
+
+/* Chooses the smallest view with which a command does the same as with the whole value. */
+static void choose_view(const struct plan_command *planned, enum way way,
+                        const struct mention *mention, struct fetch *fetch) {
+    const struct queued_command *command = &planned->command;
+    const bool moves_elements = strstr(row_of(planned)->name, "lmove") != NULL ||
+                                strstr(row_of(planned)->name, "rpoplpush") != NULL;
+    if (way == WAY_STREAMS) {
+        fetch->view = CARRIAGE_MARK;
+        for (uint32_t i = 1; is_named(planned, "xreadgroup") && i + 1 < mention->argument; i++) {
+            if (fetch->group.bytes == NULL && span_is(command->args[i], "group")) {
+                fetch->group = command->args[i + 1];
+            }
+        }
+    } else if (moves_elements && mention->argument == 1) {
+        view_source_list(planned, fetch);
+    } else if (is_named(planned, "smove")) {
+        fetch->view = CARRIAGE_MEMBER;
+        fetch->argument = command->args[3];
+    } else if (way == WAY_FIRST_KEY || moves_elements || mention->is_replaced) {
+        fetch->view = CARRIAGE_STUB;
+    }
+}
+
+/* Whether the command may change data. */
+static bool may_write(const struct plan *plan, const struct plan_command *planned) {
+    const unsigned flags = queued_command_flags(plan->connection->home, &planned->command);
+    return (flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+}
+
+/* Whether a command before this one may have changed one of its keys. `written` is by key. */
+static bool follows_write(const struct carrying *carrying, uint32_t command, const bool *written) {
+    const struct mentions *mentions = &carrying->mentions;
+    bool follows = false;
+    for (uint32_t i = mentions->first[command]; i < mentions->first[command + 1]; i++) {
+        follows |= written[mentions->items[i].key];
+    }
+    return follows;
+}
+
+/* Sets a fact of all keys that a command names. */
+static void mark_keys(const struct carrying *carrying, uint32_t command, bool *facts) {
+    const struct mentions *mentions = &carrying->mentions;
+    for (uint32_t i = mentions->first[command]; i < mentions->first[command + 1]; i++) {
+        facts[mentions->items[i].key] = true;
+    }
+}
+
+/* Chooses the ways of the commands over several shards. One that follows a write of its keys must
+ * see that write, which only the scratch can show. */
+static void choose_own_ways(struct carrying *carrying) {
+    const struct plan *plan = carrying->plan;
+    bool *written = memory_alloc_zeroed(carrying->mentions.keys_count + 1);
+    bool has_flushed = false;
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        const struct plan_command *planned = &plan->commands[i];
+        if (planned->merge == MERGE_CARRIES) {
+            carrying->ways[i] =
+                has_flushed || follows_write(carrying, i, written) ? WAY_SCRATCH : way_of(planned);
+        }
+        if (planned->merge != MERGE_FRONT && may_write(plan, planned)) {
+            mark_keys(carrying, i, written);
+            has_flushed |= row_of(planned)->keys[0].flags == 0;
+        }
+    }
+    memory_free(written);
+}
+
+/* Takes each write into the scratch that a later command there depends on. */
+static void choose_earlier_ways(struct carrying *carrying) {
+    struct plan *plan = carrying->plan;
+    bool *needed = memory_alloc_zeroed(carrying->mentions.keys_count + 1);
+    bool has_scratch = false;
+    for (uint32_t i = plan->commands_count; i-- > 0;) {
+        const struct plan_command *planned = &plan->commands[i];
+        const struct command *row = row_of(planned);
+        const bool has_keys = row->keys[0].flags != 0;
+        if (has_scratch && planned->merge != MERGE_FRONT && may_write(plan, planned) &&
+            (!has_keys || carrying->finds_keys || follows_write(carrying, i, needed))) {
+            carrying->ways[i] = has_keys ? WAY_SCRATCH : WAY_FLUSH;
+            plan->error = row->session != NULL || (!has_keys && row->databases.first != 0)
+                              ? AFTER_SCRIPT
+                              : plan->error;
+        }
+        if (carrying->ways[i] == WAY_SCRATCH) {
+            has_scratch = true;
+            mark_keys(carrying, i, needed);
+            carrying->finds_keys |=
+                destination_finds_keys(plan->connection, planned->database, &planned->command);
+        }
+    }
+    memory_free(needed);
+}
+
+/* Adds a fetch of the whole value, and returns it. */
+static struct fetch *add_fetch(struct carrying *carrying, uint32_t key) {
+    const struct fetch fetch = {.key = key, .view = CARRIAGE_WHOLE, .argument = span_of("", 0)};
+    buffer_append(&carrying->fetches, &fetch, sizeof(fetch));
+    return fetch_at(carrying, fetches_count(carrying) - 1);
+}
+
+/* Lists what has to be fetched. A key that the scratch meets twice is fetched whole, and once. */
+static void list_fetches(struct carrying *carrying) {
+    const struct mentions *mentions = &carrying->mentions;
+    uint32_t *in_scratch = memory_alloc_zeroed((mentions->keys_count + 1) * sizeof(*in_scratch));
+    for (uint32_t command = 0; command < carrying->plan->commands_count; command++) {
+        const enum way way = carrying->ways[command];
+        for (uint32_t i = mentions->first[command];
+             way >= WAY_SCRATCH && i < mentions->first[command + 1]; i++) {
+            const struct mention *mention = &mentions->items[i];
+            if (way == WAY_SCRATCH && in_scratch[mention->key] != 0) {
+                fetch_at(carrying, in_scratch[mention->key] - 1)->view = CARRIAGE_WHOLE;
+                continue;
+            }
+            carrying->fetch_of[i] = (uint32_t)fetches_count(carrying);
+            struct fetch *fetch = add_fetch(carrying, mention->key);
+            if (way != WAY_SCRATCH || !carrying->finds_keys) {
+                choose_view(&carrying->plan->commands[command], way, mention, fetch);
+            }
+            if (way == WAY_SCRATCH) {
+                fetch->is_for_scratch = true;
+                in_scratch[mention->key] = carrying->fetch_of[i] + 1;
+                mentions->keys[mention->key].is_fetched = true;
+            }
+        }
+    }
+    memory_free(in_scratch);
+}
+
+/* ---- pins ---- */
+
+/* Adds a command for PIN that names a key, and needs what the real command needs of the node. */
+static void add_stand_in(struct plan *plan, const struct plan_command *planned,
+                         const struct mention *mention, struct scratch_key key) {
+    if (!mention->is_written) {
+        plan_add_name(plan, key.database, key.key);
+        return;
+    }
+    const bool grows = (row_of(planned)->flags & COMMAND_DENY_OOM) != 0;
+    const bool is_added = grows || mention->is_replaced;
+    struct reply *out =
+        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, key.database, key.key),
+                                            .database = key.database,
+                                            .args_count = grows ? 3 : 2,
+                                            .writes = true});
+    reply_bulk_string(out, grows ? "set" : is_added ? "persist" : "del");
+    reply_bulk(out, key.key);
+    if (grows) {
+        reply_bulk_string(out, "");
+    }
+}
+
+struct carrying *carrying_new(struct plan *plan) {
+    struct carrying *carrying = memory_alloc_zeroed(sizeof(*carrying));
+    struct mentions *mentions = &carrying->mentions;
+    carrying->plan = plan;
+    mentions_list(mentions, plan);
+    carrying->ways = memory_alloc_zeroed(plan->commands_count * sizeof(*carrying->ways));
+    carrying->fetch_of =
+        memory_alloc_zeroed((mentions->first[plan->commands_count] + 1) * sizeof(uint32_t));
+    choose_own_ways(carrying);
+    choose_earlier_ways(carrying);
+    list_fetches(carrying);
+    for (uint32_t command = 0; command < plan->commands_count; command++) {
+        const struct plan_command *planned = &plan->commands[command];
+        for (uint32_t i = mentions->first[command];
+             planned->merge == MERGE_CARRIES && i < mentions->first[command + 1]; i++) {
+            add_stand_in(plan, planned, &mentions->items[i],
+                         mentions_key(mentions, mentions->items[i].key));
+        }
+    }
+    for (uint32_t i = 0; carrying->finds_keys && i < plan->parts_count; i++) {
+        plan->needs_all_slots = true;
+        reply_bulk_string(
+            plan_add(plan, &(struct plan_piece){.part = &plan->parts[i], .args_count = 1}),
+            "dbsize");
+    }
+    return carrying;
+}
+
+void carrying_free(struct carrying *carrying) {
+    if (carrying == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < fetches_count(carrying); i++) {
+        buffer_free(&fetch_at(carrying, i)->effects);
+    }
+    mentions_free(&carrying->mentions);
+    buffer_free(&carrying->fetches);
+    buffer_free(&carrying->marks);
+    buffer_free(&carrying->items);
+    buffer_free(&carrying->items_key);
+    memory_free(carrying->ways);
+    memory_free(carrying->fetch_of);
+    memory_free(carrying);
+}
+
+/* ---- looks ---- */
+
+/* Makes the parts of a look at the keys that have not been fetched. */
+static void ask(struct carrying *carrying) {
+    struct plan *plan = carrying->plan;
+    const int64_t limit = plan->connection->home->node->options->cluster_copy_limit;
+    plan_clear_parts(plan);
+    for (; carrying->asked_count < fetches_count(carrying); carrying->asked_count++) {
+        const struct fetch *fetch = fetch_at(carrying, carrying->asked_count);
+        const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
+        struct plan_piece piece = {.part = plan_part_of_key(plan, key.database, key.key),
+                                   .database = key.database,
+                                   .args_count = 5,
+                                   .is_taken = true};
+        const char view = (char)fetch->view;
+        struct reply *out = plan_add(plan, &piece);
+        reply_bulk_string(out, CARRIAGE_FETCH);
+        reply_bulk(out, key.key);
+        reply_bulk(out, span_of(&view, 1));
+        reply_bulk(out, fetch->argument);
+        reply_bulk_integer(out, limit);
+        if (fetch->group.bytes != NULL) {
+            piece.args_count = 6;
+            out = plan_add(plan, &piece);
+            reply_bulk_string(out, "xpending");
+            reply_bulk(out, key.key);
+            reply_bulk(out, fetch->group);
+            reply_bulk_string(out, "-");
+            reply_bulk_string(out, "+");
+            reply_bulk_string(out, "0");
+        }
+    }
+}
+
+/* Keeps what the look has brought. False: that is too much. */
+static bool take_answers(struct carrying *carrying) {
+    struct plan *plan = carrying->plan;
+    bool is_whole = true;
+    for (; carrying->answered_count < carrying->asked_count; carrying->answered_count++) {
+        struct fetch *fetch = fetch_at(carrying, carrying->answered_count);
+        const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
+        struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
+        is_whole &= plan_take_string(part, &fetch->effects) == '$';
+        carrying->bytes += fetch->view == CARRIAGE_WHOLE ? fetch->effects.length : 0;
+        fetch->lacks_group = fetch->group.bytes != NULL && plan_take_string(part, NULL) == '-';
+    }
+    return is_whole &&
+           carrying->bytes <= (uint64_t)plan->connection->home->node->options->cluster_copy_limit;
+}
+
+/* ---- the final parts ---- */
+
+/* Adds carry-apply for the items that have been collected. */
+static void flush_items(struct carrying *carrying) {
+    const struct span key = buffer_span(&carrying->items_key);
+    if (carrying->items.length == 0) {
+        return;
+    }
+    struct plan_part *part = plan_part_of_key(carrying->plan, carrying->items_database, key);
+    struct reply *out =
+        plan_add(carrying->plan, &(struct plan_piece){.part = part,
+                                                      .database = carrying->items_database,
+                                                      .args_count = 3,
+                                                      .writes = carrying->items_write});
+    reply_bulk_string(out, CARRIAGE_APPLY);
+    reply_bulk(out, key);
+    reply_bulk(out, buffer_span(&carrying->items));
+    buffer_clear(&carrying->items);
+    carrying->items_write = false;
+}
+
+/* Collects an item of the scratch. */
+static void take_item(void *context, struct scratch_key key, struct span item, bool writes) {
+    struct carrying *carrying = context;
+    if (key.database != carrying->items_database ||
+        !span_equal(key.key, buffer_span(&carrying->items_key))) {
+        flush_items(carrying);
+        buffer_clear(&carrying->items_key);
+        buffer_append_span(&carrying->items_key, key.key);
+        carrying->items_database = key.database;
+    }
+    buffer_append_span(&carrying->items, item);
+    carrying->items_write |= writes;
+}
+
+/* A command in the scratch has looked a key up. One that has not been fetched needs another
+ * look. */
+static void take_read(void *context, struct scratch_key key) {
+    struct carrying *carrying = context;
+    const uint32_t index = mentions_add_key(&carrying->mentions, key);
+    if (!carrying->mentions.keys[index].is_fetched) {
+        carrying->mentions.keys[index].is_fetched = true;
+        add_fetch(carrying, index)->is_for_scratch = true;
+    }
+}
+
+/* Adds the command with one key in the place of all its keys: the first one that exists. */
+static void add_on_first_key(struct carrying *carrying, uint32_t index) {
+    const struct mentions *mentions = &carrying->mentions;
+    struct plan_command *planned = &carrying->plan->commands[index];
+    const struct queued_command *command = &planned->command;
+    const struct mention *first = &mentions->items[mentions->first[index]];
+    const uint32_t count = mentions->first[index + 1] - mentions->first[index];
+    uint32_t chosen = 0;
+    while (
+        chosen + 1 < count &&
+        fetch_at(carrying, carrying->fetch_of[mentions->first[index] + chosen])->effects.length ==
+            0) {
+        chosen++;
+    }
+    const struct span key = command->args[first[chosen].argument];
+    planned->merge = MERGE_FIRST;
+    struct reply *out = plan_add(
+        carrying->plan,
+        &(struct plan_piece){.part = plan_part_of_key(carrying->plan, planned->database, key),
+                             .database = planned->database,
+                             .args_count = command->args_count,
+                             .writes = true,
+                             .of = planned});
+    for (uint32_t i = 0; i < command->args_count; i++) {
+        reply_bulk(out,
+                   i >= first->argument && i < first->argument + count ? key : command->args[i]);
+    }
+}
+
+/* Adds XREAD or XREADGROUP for one of its streams, after this id. */
+static void add_on_stream(struct plan *plan, struct plan_command *planned, uint32_t first_key,
+                          struct span key, struct span id) {
+    struct reply *out =
+        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, planned->database, key),
+                                            .database = planned->database,
+                                            .args_count = first_key + 2,
+                                            .writes = may_write(plan, planned),
+                                            .of = planned});
+    for (uint32_t i = 0; i < first_key; i++) {
+        reply_bulk(out, planned->command.args[i]);
+        if (i > 0 && i + 2 < first_key && !span_is(planned->command.args[i - 1], "group") &&
+            (span_is(planned->command.args[i], "maxcount") ||
+             span_is(planned->command.args[i], "maxsize"))) {
+            plan->error = HAS_TOTALS;
+        }
+    }
+    reply_bulk(out, key);
+    reply_bulk(out, id);
+}
+
+/* Whether XREADGROUP takes the id. It answers any other one with an error. */
+static bool is_id_of_group(struct span id) {
+    const char *dash = memchr(id.bytes, '-', id.length);
+    const size_t first_length = dash == NULL ? id.length : (size_t)(dash - id.bytes);
+    uint64_t number = 0;
+    return span_is(id, ">") ||
+           (number_parse_unsigned(span_of(id.bytes, first_length), &number) &&
+            (dash == NULL ||
+             number_parse_unsigned(span_of(dash + 1, id.length - first_length - 1), &number)));
+}
+
+/* Adds the command for each stream alone. If one stream is going to answer with an error, only that
+ * one is asked, so that XREADGROUP takes nothing from the others. */
+static void add_on_streams(struct carrying *carrying, uint32_t index) {
+    const struct mentions *mentions = &carrying->mentions;
+    struct plan_command *planned = &carrying->plan->commands[index];
+    const struct span *args = planned->command.args;
+    const uint32_t count = mentions->first[index + 1] - mentions->first[index];
+    const uint32_t first_key = mentions->items[mentions->first[index]].argument;
+    const bool is_of_group = is_named(planned, "xreadgroup");
+    const char *first_mark = carrying->first_marks.bytes;
+    planned->merge = MERGE_STREAMS;
+    buffer_clear(&carrying->marks);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct fetch *fetch =
+            fetch_at(carrying, carrying->fetch_of[mentions->first[index] + i]);
+        buffer_append_span(&carrying->marks, buffer_span(&fetch->effects));
+        buffer_append_byte(&carrying->marks, '\0');
+        if (fetch->lacks_group || (is_of_group && !is_id_of_group(args[first_key + count + i]))) {
+            add_on_stream(carrying->plan, planned, first_key, args[first_key + i],
+                          args[first_key + count + i]);
+            return;
+        }
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct span id = args[first_key + count + i];
+        if (carrying->first_marks.length != 0) {
+            id = span_is(id, "$") || span_is(id, "+") ? span_of_string(first_mark) : id;
+            first_mark += strlen(first_mark) + 1;
+        }
+        add_on_stream(carrying->plan, planned, first_key, args[first_key + i], id);
+    }
+}
+
+/* Makes the parts, with the views that are there. False: they cannot be loaded. */
+static bool make_parts(struct carrying *carrying) {
+    struct plan *plan = carrying->plan;
+    struct scratch *scratch = scratch_begin(
+        plan->connection->home,
+        &(struct scratch_listener){carrying, take_item, carrying->finds_keys ? take_read : NULL});
+    bool is_loaded = true;
+    plan_clear_parts(plan);
+    for (size_t i = 0; i < fetches_count(carrying) && is_loaded; i++) {
+        const struct fetch *fetch = fetch_at(carrying, i);
+        is_loaded = !fetch->is_for_scratch || scratch_load(scratch, buffer_span(&fetch->effects));
+    }
+    for (uint32_t i = 0; i < plan->commands_count && is_loaded; i++) {
+        struct plan_command *planned = &plan->commands[i];
+        const enum way way = carrying->ways[i];
+        if (way == WAY_SCRATCH || way == WAY_FLUSH) {
+            reply_clear(&planned->fixed);
+            planned->merge = MERGE_FIXED;
+            scratch_run(scratch, &(struct scratch_run){.connection = plan->connection,
+                                                       .command = &planned->command,
+                                                       .database = planned->database,
+                                                       .reply = &planned->fixed});
+            flush_items(carrying);
+        }
+        if (way == WAY_FIRST_KEY) {
+            add_on_first_key(carrying, i);
+        } else if (way == WAY_STREAMS) {
+            add_on_streams(carrying, i);
+        } else if (way != WAY_SCRATCH) {
+            plan_cut(plan, planned);
+        }
+    }
+    scratch_end(scratch);
+    return is_loaded;
+}
+
+enum carrying_outcome carrying_step(struct carrying *carrying) {
+    struct plan *plan = carrying->plan;
+    if (!take_answers(carrying)) {
+        plan->error = CARRIAGE_TOO_LARGE;
+    } else if (carrying->asked_count == fetches_count(carrying) && !make_parts(carrying)) {
+        plan->error = NO_MEMORY;
+    }
+    if (plan->error != NULL) {
+        return CARRYING_REFUSES;
+    }
+    if (carrying->asked_count == fetches_count(carrying)) {
+        return CARRYING_IS_DONE;
+    }
+    ask(carrying);
+    return CARRYING_LOOKS;
+}
+
+struct span carrying_marks(const struct carrying *carrying) {
+    return buffer_span(&carrying->marks);
+}
+
+void carrying_set_first_marks(struct carrying *carrying, struct span marks) {
+    carrying->first_marks = marks;
+}
