@@ -244,6 +244,7 @@ static void check_output_limits(struct scene *scene) {
 
 /* Full memory refuses writes only for the keys of that node. */
 static void check_full_memory(struct scene *scene) {
+    EXPECT(scene->client, "+OK", "SET c 0"); /* With a sanitizer, only the stores are counted. */
     node_do(&scene->nodes[FRONT], "CONFIG SET maxmemory 1");
     EXPECT_PART(scene->client, "-OOM", "SET c 1");
     pipeline_expect(scene->client, "SET a 1\nMULTI\nINCR a\nEXEC\n", "+OK +OK +QUEUED [:2]");
