@@ -182,6 +182,13 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         link.close()
 
 
+def _user_of(line: str) -> Tuple[str, str]:
+    """The name and the rules in a line of ACL LIST. Passwords and patterns are sorted, since their order has no
+    meaning."""
+    _, name, *rules = line.split()
+    return name, " ".join(sorted(rules, key=lambda rule: rule if rule[0] in "#~%&" else ""))
+
+
 def _read_settings(node: Node, access: Access) -> None:
     """Fills in the node's users and its SHARED_OPTIONS, as far as the node tells them."""
     link = Link(node.address, access)
@@ -192,9 +199,7 @@ def _read_settings(node: Node, access: Access) -> None:
     finally:
         link.close()
     if isinstance(users, list):
-        # The order of passwords and of key patterns has no meaning. That of the rules for commands has.
-        node.users = {printable(name): printable(b" ".join(sorted(rules, key=lambda rule: (
-            rule if rule[:1] in b"#~%&" else b"")))) for _, name, *rules in map(bytes.split, users)}
+        node.users = dict(_user_of(printable(line)) for line in users)
     if isinstance(options, list):
         node.options = {printable(name): printable(value) for name, value in zip(options[::2], options[1::2])}
 
