@@ -142,12 +142,41 @@ START_TEST(ports_that_cannot_work_are_refused_at_the_start) {
 }
 END_TEST
 
+/* A load balancer sends clients to a node as soon as its port is open, and many begin with PING.
+ * With key-load-delay, the import of an RDB file lasts longer than the test. */
+START_TEST(a_node_that_loads_answers_ping_at_the_standalone_port) {
+    struct server source = server_start("--workers 1", NULL);
+    node_expect_soon(&source, "+OK", "SET key 1");
+    node_expect_soon(&source, "+OK", "SAVE");
+    struct server node = {.port = server_free_port(), .standalone_port = server_free_port()};
+    unit_folder_make(node.folder);
+    ck_assert_int_eq(rename(tls_format("%s/dump.rdb", source.folder).text,
+                            tls_format("%s/dump.rdb", node.folder).text),
+                     0);
+    server_stop(&source);
+    spawn(&node, server_worker_options[_i], "--cluster-enabled yes --key-load-delay 2000000000",
+          NULL);
+    const struct server face = standalone_of(&node);
+    for (bool listens = false; !listens; server_sleep_ms(10)) {
+        ck_assert_msg(waitpid(node.pid, NULL, WNOHANG) == 0, "the node ended at its start");
+        redisContext *client = server_try_connect(&face);
+        listens = client->err == 0;
+        redisFree(client);
+    }
+    ck_assert_str_eq(node_ask(&face, "PING").bytes, "+PONG");
+    node_expect_soon(&node, "-LOADING", "PING");
+    server_kill(&node);
+    server_remove_folder(node.folder);
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         primaries_and_replicas_are_standalone_primaries,
         each_node_reports_the_other_members_as_its_replicas,
         the_ports_stay_open_when_the_main_port_or_the_addresses_change,
         ports_that_cannot_work_are_refused_at_the_start,
+        a_node_that_loads_answers_ping_at_the_standalone_port,
     };
     return unit_run(server_suite("standalone_face", tests, UNIT_COUNT(tests)));
 }

@@ -706,14 +706,21 @@ bool admission_lets_leave(const struct worker *worker, const struct connection *
 }
 
 /* Whether the node's role and disk are no reason to refuse a request that needs no shard. The
- * client takes this node for a primary, and the owner of the keys judges what MULTI queues. */
+ * client takes this node for a primary, and the owner of the keys judges what MULTI queues. A
+ * node that loads can forward, so it answers PING, with which many clients begin. */
 static bool ignores_state(const struct worker *worker, const struct connection *connection,
                           const struct request *request) {
     const struct node *node = worker->node;
-    return request->is_for_node &&
-           (request_is_queued(connection, request) ||
-            (node_is_led(node) && node_state(node)->busy_error == NULL &&
-             (request->command->command->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0));
+    if (!request->is_for_node) {
+        return false;
+    }
+    const struct command *row = request->command->command;
+    const bool is_of_connection =
+        (row->categories & CATEGORY_CONNECTION) != 0 && (row->flags & COMMAND_FAST) != 0;
+    return request_is_queued(connection, request) ||
+           (node_state(node)->busy_error == NULL &&
+            ((node_is_led(node) && (row->flags & (COMMAND_WRITE | COMMAND_READONLY)) == 0) ||
+             (node_has_flag(node, NODE_IS_LOADING) && is_of_connection)));
 }
 
 /* Admits a request by the cluster's map and moves. A pause of the front comes first, since its
