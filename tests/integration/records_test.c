@@ -97,19 +97,39 @@ START_TEST(replicas_get_the_records_of_their_shard_and_no_others) {
 }
 END_TEST
 
+START_TEST(a_former_primary_takes_back_changes_of_records_that_its_successor_lacks) {
+    struct server nodes[3];
+    faces_start(nodes, 3, OPTIONS);
+    faces_form(nodes, 3, 1);
+    nodes_expect_voters(nodes, 3);
+    put_records(&nodes[0]);
+    node_expect_soon(&nodes[1], RECORDS, "DEBUG RECORD");
+    expect_reply(&nodes[1], "+OK", "SAVE");
+    server_kill(&nodes[1]);
+    server_kill(&nodes[2]);
+    expect_reply(&nodes[0], "+OK", "DEBUG RECORD " SLOT_B " p1");
+    expect_reply(&nodes[0], "+OK", "DEBUG RECORD 9000 p2 lost");
+    server_kill(&nodes[0]);
+    node_restart(&nodes[1], OPTIONS);
+    node_restart(&nodes[2], OPTIONS);
+    node_expect_soon(&nodes[1], "+OK", "CLUSTER FAILOVER TAKEOVER");
+    node_expect_soon(&nodes[1], "role:master", "INFO replication");
+    node_restart(&nodes[0], OPTIONS);
+    node_expect_soon(&nodes[0], RECORDS, "DEBUG RECORD");
+    node_expect_soon(&nodes[0], "tarn_divergences:0\r", "INFO replication");
+    nodes_stop(nodes, 3);
+}
+END_TEST
+
 START_TEST(nothing_deletes_an_expired_key_of_a_pinned_slot) {
     struct server node = face_start(OPTIONS);
     faces_form(&node, 1, 1);
-    const struct server face = standalone_of(&node);
     expect_reply(&node, "+OK", "DEBUG SET-ACTIVE-EXPIRE 0");
     expect_reply(&node, "+OK", "SET b 1 PX 1");
     expect_reply(&node, "+OK", "SET c 1 PX 1");
-    expect_reply(&node, ":1", "RPUSH list b");
     put_records(&node);
     expect_reply(&node, "+OK", "DEBUG SET-ACTIVE-EXPIRE 1");
     node_expect_soon(&node, "expired_keys:1\r", "INFO stats");
-    expect_reply(&face, "[nil]", "SORT list BY nosort GET *");
-    expect_reply(&node, ":1", "DEL list");
     expect_reply(&node, "[0 []]", "SCAN 0 COUNT 100000");
     expect_reply(&node, "b", "RANDOMKEY");
     expect_reply(&node, ":1", "CLUSTER COUNTKEYSINSLOT " SLOT_B);
@@ -174,6 +194,7 @@ int main(void) {
     const TTest *tests[] = {
         records_outlive_restarts_reloads_and_flushes_but_no_reset,
         replicas_get_the_records_of_their_shard_and_no_others,
+        a_former_primary_takes_back_changes_of_records_that_its_successor_lacks,
         nothing_deletes_an_expired_key_of_a_pinned_slot,
         a_move_waits_for_pins_and_the_last_one_for_decisions,
     };

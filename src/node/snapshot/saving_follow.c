@@ -92,14 +92,14 @@ static bool frame_is_lost(void *context, const struct history *history,
     return true;
 }
 
-/* Whether the frame has more than digests, records and published messages. One that cannot be read
- * may. */
+/* Whether the frame has more than digests and published messages. One that cannot be read may.
+ * Records count, because only frames that are kept name the slots that must be copied anew. */
 static bool frame_changes_data(const struct oplog_frame *frame) {
     struct span content = frame->content;
     struct effect_record record;
     enum effect_read_status status;
     while ((status = effect_read(&content, &record)) == EFFECT_READ_DONE) {
-        if (effect_changes_data(record.effect.kind)) {
+        if (effect_changes_data(record.effect.kind) || effect_is_of_record(record.effect.kind)) {
             return true;
         }
     }
