@@ -416,7 +416,21 @@ START_TEST(commands_for_all_shards_answer_as_one_server) {
 }
 END_TEST
 
+START_TEST(a_front_stops_cleanly_while_a_question_is_under_way) {
+    struct server nodes[2];
+    faces_start(nodes, 2, server_worker_options[_i]);
+    faces_form(nodes, 2, 2);
+    redisContext *client = standalone_connect(&nodes[0]);
+    client_send(client, "WAIT 1 0");
+    node_expect_soon(&nodes[0], "blocked_clients:1", "INFO clients");
+    server_stop(&nodes[0]);
+    redisFree(client);
+    server_stop(&nodes[1]);
+}
+END_TEST
+
 int main(void) {
-    const TTest *const tests[] = {commands_for_all_shards_answer_as_one_server};
+    const TTest *const tests[] = {commands_for_all_shards_answer_as_one_server,
+                                  a_front_stops_cleanly_while_a_question_is_under_way};
     return unit_run(server_suite("fanout", tests, UNIT_COUNT(tests)));
 }

@@ -67,12 +67,10 @@ void fanout_add_other_nodes(struct fanout *fanout) {
     }
 }
 
-/* Frees the questions, and gives their map back. */
+/* Frees the questions, and gives their map back. The inlets belong to the forwarder. At shutdown
+ * they are gone already, though questions still point to them. */
 static void free_questions(struct fanout *fanout) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
-        if (fanout->questions[i].inlet != NULL) {
-            inlet_free(fanout->questions[i].inlet);
-        }
         reply_free(&fanout->questions[i].answer);
     }
     memory_free(fanout->questions);

@@ -70,8 +70,8 @@ struct fanout {
 /* Runs the next step for the connection's request, and begins a fanout of this kind if there is
  * none. */
 void fanout_depart(struct connection *connection, const struct fanout_kind *kind);
-/* Frees the connection's fanout, if it has one. Questions that are under way end with their
- * tunnels. */
+/* Frees the connection's fanout, if it has one. If questions are under way, the caller frees the
+ * connection's inlets next. */
 void fanout_free(struct connection *connection);
 
 /* ---- for steps: questions ---- */
