@@ -372,6 +372,20 @@ static void check_failover(const struct server *nodes) {
 
 /* ---- a node is down ---- */
 
+/* A node that was late counts again once it answers, also after its figures were reset. */
+static void check_late_node(struct server *nodes) {
+    redisContext *client = standalone_connect(&nodes[3]);
+    redisContext *listener = standalone_connect(&nodes[2]);
+    EXPECT(listener, "[subscribe late :1]", "SUBSCRIBE late");
+    server_pause(&nodes[2]);
+    EXPECT(client, "[late :0]", "PUBSUB NUMSUB late");
+    server_resume(&nodes[2]);
+    EXPECT(client, "+OK", "CONFIG RESETSTAT");
+    expect_soon(client, "[late :1]", "PUBSUB NUMSUB late");
+    redisFree(listener);
+    redisFree(client);
+}
+
 /* Health checks and messages go on without the node. Other commands name the node. */
 static void check_outage(struct server *nodes) {
     redisContext *client = standalone_connect(&nodes[3]);
@@ -409,6 +423,7 @@ START_TEST(commands_for_all_shards_answer_as_one_server) {
     check_move(nodes);
     check_migration(nodes);
     check_failover(nodes);
+    check_late_node(nodes);
     check_outage(nodes);
     server_remove_folder(nodes[2].folder);
     nodes[2] = nodes[NODES - 1];

@@ -188,16 +188,11 @@ static const struct inlet_listener listener = {
 
 /* ---- asking ---- */
 
-/* Whether the link's node has missed a time limit, and has sent nothing since. */
-static bool is_silent(const struct forward_link *link) {
-    return link->figures.received_bytes < link->awaited_bytes;
-}
-
 struct inlet *fanout_begin(struct fanout *fanout, struct question *question, unsigned mode) {
     ASSERT(question->state != QUESTION_UNDER_WAY);
     struct forward_link *link = link_of(fanout, question);
     const bool is_hopeless = link == NULL || (fanout->due_ms != 0 && link->twin == NULL &&
-                                              (is_silent(link) || fanout_is_due(fanout)));
+                                              (link->is_late || fanout_is_due(fanout)));
     struct inlet *inlet = is_hopeless ? NULL : inlet_to(fanout->connection, link);
     if (inlet == NULL) {
         return NULL;
@@ -235,7 +230,7 @@ bool fanout_pause(struct fanout *fanout, struct question *question) {
     ASSERT(fanout->under_way_count == 0);
     struct forward_link *link = link_of(fanout, question);
     if (link == NULL || link->is_denied || fanout_is_due(fanout) ||
-        (fanout->due_ms != 0 && is_silent(link))) {
+        (fanout->due_ms != 0 && link->is_late)) {
         return false;
     }
     const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
@@ -260,7 +255,7 @@ static void abandon_late(struct fanout *fanout) {
     for (uint32_t i = 0; i < fanout->questions_count; i++) {
         struct inlet *inlet = fanout->questions[i].inlet;
         if (inlet != NULL && inlet->to->twin == NULL) {
-            inlet->to->awaited_bytes = inlet->to->figures.received_bytes + 1;
+            inlet->to->is_late = true;
             settle(fanout, &fanout->questions[i],
                    inlet->flight.writes == 0 ? QUESTION_NOT_RUN : QUESTION_UNKNOWN);
             if (mirror_stands(&inlet->mirror)) {

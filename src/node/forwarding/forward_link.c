@@ -328,6 +328,7 @@ static void read_socket(struct forward_link *link) {
         return;
     }
     link->heard_ms = worker->steady_ms;
+    link->is_late = false;
     link->figures.received_bytes += result.bytes;
     if (link->state == LINK_GREETING) {
         take_greeting(link, span_of(input, result.bytes));
