@@ -330,6 +330,10 @@ START_TEST(tls_clients_get_tls_ports_and_a_replica_port_says_that_it_is_one) {
                      "ROLE");
     node_expect_soon(&wide[1].plain_replica, "role:slave\r\n", "INFO replication");
     node_expect_soon(&wide[1].plain_replica, "mode standalone role replica", "HELLO");
+    /* With the section "keyspace", INFO runs in a tunnel. */
+    node_expect_soon(&wide[1].plain_replica, "role:slave\r\n", "INFO replication keyspace");
+    tls_expect_part(tls_ask_as("good", &wide[1].standalone, "INFO server keyspace"),
+                    tls_format("tcp_port:%d\r\n", wide[1].standalone.port).text);
 
     struct tls_client *client = tls_connect(&wide[1].sentinel, "good");
     EXPECT(client->redis, tls_format("[127.0.0.1 %d]", wide[0].standalone.port).text, ADDRESS);

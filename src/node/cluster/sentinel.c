@@ -4,6 +4,7 @@
 #include "base/io/network.h"
 #include "core/cluster/map/sentinel_events.h"
 #include "node/config/parts.h"
+#include "node/forwarding/outlet.h"
 #include "node/worker/pubsub/pubsub.h"
 
 #include <stdio.h>
@@ -46,7 +47,7 @@ void sentinel_look_at(const struct session *session, sentinel_look look, void *c
     char own_host[NETWORK_ADDRESS_BYTES];
     copy_host(own_host, session->connection->own);
     mutex_lock(&seat->mutex);
-    struct sentinel_view view = view_of(seat, transport_is_tls(&session->connection->transport));
+    struct sentinel_view view = view_of(seat, outlet_client_uses_tls(session->connection));
     view.cluster.peers = seat->peers;
     view.own_host = own_host;
     look(&view, context);

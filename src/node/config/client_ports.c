@@ -1,5 +1,7 @@
 #include "node/config/client_ports.h"
 
+#include "node/forwarding/outlet.h"
+
 struct client_port client_port_at(const struct options *options, size_t index) {
     const struct client_port ports[CLIENT_PORTS_COUNT] = {
         {"port", options->server.port, {FACE_OWN, false}, false},
@@ -39,7 +41,7 @@ struct client_port client_port_of(const struct options *options,
             .face = connection->face == FACE_TUNNEL ? FACE_STANDALONE : connection->face,
             .poses_as_replica = connection->poses_as_replica,
         }};
-    return client_port_beside(options, wanted, transport_is_tls(&connection->transport));
+    return client_port_beside(options, wanted, outlet_client_uses_tls(connection));
 }
 
 /* Returns the name of another option that has the same number as the row at `index`, or NULL. Of

@@ -21,7 +21,7 @@ struct client_port {
 struct client_port client_port_at(const struct options *options, size_t index);
 
 /* Returns the row of the port that a client of a standalone, replica or Sentinel port has come
- * through. For a tunnel that is this node's standalone port, whose number may be 0. */
+ * through. For a tunnel that is this node's port of the same kind, whose number may be 0. */
 struct client_port client_port_of(const struct options *options,
                                   const struct connection *connection);
 /* Returns the row that gives the same face as `port` does, with or without TLS. */

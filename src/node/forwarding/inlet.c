@@ -84,6 +84,8 @@ static void add_settings(struct inlet *inlet) {
     reply_bulk_integer(word, connection->reply.protocol);
     reply_bulk_integer(word, (connection->flags & CONNECTION_NO_TOUCH) != 0);
     reply_bulk_integer(word, (connection->flags & CONNECTION_LOCAL) != 0);
+    reply_bulk_integer(word, transport_is_tls(&connection->transport));
+    reply_bulk_integer(word, connection->poses_as_replica);
     reply_bulk_integer(word, quorum.members);
     reply_bulk_integer(word, quorum.readers);
     reply_bulk_integer(word, quorum.timeout_ms);

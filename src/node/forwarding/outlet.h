@@ -36,6 +36,7 @@ struct outlet {
     unsigned mode;           /* enum tunnel_mode */
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
+    bool uses_tls; /* the client does, at its front */
     char *missing_user; /* that the front has named, or NULL */
     bool resumes;       /* the next request has waited before: tunnel_words.h */
     int64_t resumed_timeout_ms;
@@ -55,6 +56,11 @@ extern const struct mux_functions outlet_functions;
 /* Whether the connection is a tunnel whose front only counts. */
 static inline bool outlet_only_counts(const struct connection *connection) {
     return connection->outlet != NULL && (connection->outlet->mode & TUNNEL_COUNTS) != 0;
+}
+/* Whether the connection's client speaks TLS. The client of a tunnel does so at its front. */
+static inline bool outlet_client_uses_tls(const struct connection *connection) {
+    return connection->outlet != NULL ? connection->outlet->uses_tls
+                                      : transport_is_tls(&connection->transport);
 }
 /* The client may have written before, outside of this tunnel. So WAIT needs the whole log. */
 void outlet_assume_write(struct connection *connection);

@@ -76,6 +76,8 @@ static bool take_client(const struct word *word) {
     connection_set_protocol(connection, numbers[CLIENT_WORD_PROTOCOL] == 3 ? 3 : 2);
     set_flag(connection, CONNECTION_NO_TOUCH, numbers[CLIENT_WORD_NO_TOUCH] != 0);
     set_flag(connection, CONNECTION_LOCAL, numbers[CLIENT_WORD_IS_LOCAL] != 0);
+    connection->outlet->uses_tls = numbers[CLIENT_WORD_USES_TLS] != 0;
+    connection->poses_as_replica = numbers[CLIENT_WORD_POSES_AS_REPLICA] != 0;
     const struct quorum_choice choice = {.members = (uint32_t)numbers[CLIENT_WORD_MEMBERS],
                                          .readers = (uint32_t)numbers[CLIENT_WORD_READERS],
                                          .timeout_ms = numbers[CLIENT_WORD_TIMEOUT]};

@@ -69,6 +69,8 @@ enum client_word {
     CLIENT_WORD_PROTOCOL,
     CLIENT_WORD_NO_TOUCH,
     CLIENT_WORD_IS_LOCAL,
+    CLIENT_WORD_USES_TLS, /* this and the next one: the client's port, for INFO and ROLE */
+    CLIENT_WORD_POSES_AS_REPLICA,
     CLIENT_WORD_MEMBERS, /* this and the next two: struct quorum_choice */
     CLIENT_WORD_READERS,
     CLIENT_WORD_TIMEOUT,
