@@ -165,8 +165,7 @@ static const struct option rows[] = {
      .type = OPTION_STRING, .settle = settle_sentinel_name},
     {ROW("sentinel-requirepass", sentinel_requirepass, OPTION_SENSITIVE, "",
          "Password for the Sentinel port. It gives no access to data, and a login as a user does "
-         "as "
-         "well. Without it anybody may ask that port for the addresses of the nodes."),
+         "as well. Without it anybody may ask that port for the addresses of the nodes."),
      .type = OPTION_STRING},
     PORT(
         "sentinel-replica-port", replica_port, OPTION_IMMUTABLE,

@@ -9,8 +9,7 @@
     "ERR A command of this transaction must run on several nodes. Send it outside of MULTI"
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
-    "send "                                                                                        \
-    "it to the cluster port of each primary"
+    "send it to the cluster port of each primary"
 
 /* A destination that is being found. */
 struct search {

@@ -67,9 +67,9 @@ struct forward_link {
     struct replica_identity identity; /* borrowed from the options for each step of the dial */
     int64_t rests_until_ms;           /* monotonic: no dial before then */
     struct outage outage;
-    bool is_late; /* the node has missed a fanout's time limit, and has sent nothing since */
-    bool was_up;            /* since the last dial */
-    bool is_denied;         /* the last dial was refused, and waiting does not help */
+    bool is_late;   /* the node has missed a fanout's time limit, and has sent nothing since */
+    bool was_up;    /* since the last dial */
+    bool is_denied; /* the last dial was refused, and waiting does not help */
     char trouble[FORWARD_LINK_TROUBLE_BYTES]; /* why the link is down, or "" */
     struct forward_link_figures figures;
 };

@@ -36,7 +36,7 @@ struct outlet {
     unsigned mode;           /* enum tunnel_mode */
     int64_t expected_digest; /* with TUNNEL_EXPECTS */
     bool is_refusing;
-    bool uses_tls; /* the client does, at its front */
+    bool uses_tls;      /* the client does, at its front */
     char *missing_user; /* that the front has named, or NULL */
     bool resumes;       /* the next request has waited before: tunnel_words.h */
     int64_t resumed_timeout_ms;

@@ -713,8 +713,8 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     const struct cluster *cluster = worker->node->cluster;
     if (crosses_too_much(&inquiry, cluster)) {
         if (may_cross_slots(cluster, connection)) {
-            return not_local_error(
-                connection); /* Several slots are allowed, but not several shards. */
+            /* Several slots are allowed, but not several shards. */
+            return not_local_error(connection);
         }
         buffer_format(
             text,

@@ -1,9 +1,9 @@
 #include "node/worker/connection/quorum_gate.h"
-#include "node/forwarding/tunnel_words.h"
 
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "node/forwarding/tunnel_words.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"

@@ -1,8 +1,7 @@
 #include "core/cluster/member/balance/balance_gauge.h"
 
-#include "core/cluster/map/map_databases.h"
-
 #include "base/hash/hash.h"
+#include "core/cluster/map/map_databases.h"
 
 /* The time of a command does not include reading its request and sending its reply. */
 #define OPERATION_US 1
