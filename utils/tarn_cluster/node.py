@@ -135,11 +135,27 @@ def parse_nodes(text: str, asked: Address) -> List[Node]:
     return nodes
 
 
+def check_port(link: Link) -> None:
+    """Raises NodeError if the link goes to a standalone port or a Sentinel port. Those ports hide the cluster,
+    but only a node of a cluster has figures of forwarding."""
+    answer = link.ask_each([("INFO", "server", "cluster", "forwarding")])[0]
+    info = parse_info(answer.decode(errors="replace")) if isinstance(answer, bytes) else {}
+    if info.get("redis_mode") == "sentinel":
+        kind = "a Sentinel port"
+    elif info.get("cluster_enabled") == "0" and "tarn_forward_requests" in info:
+        kind = "the standalone port of a cluster's node"
+    else:
+        return
+    raise NodeError(f"{link.address} is {kind}: give the node's `port` or `tls-port`, as in its config file")
+
+
 def read_nodes(link: Link) -> List[Node]:
     """The nodes that one of them knows."""
     try:
         return parse_nodes(link.text("CLUSTER", "NODES"), link.address)
     except NodeError as error:
+        if "cluster support disabled" in str(error) or "unknown command" in str(error):
+            check_port(link)
         if "cluster support disabled" in str(error):
             raise NodeError(f"{link.address} is no node of a cluster: it needs cluster-enabled yes") from None
         raise

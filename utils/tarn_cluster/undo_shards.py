@@ -7,7 +7,7 @@ from typing import AbstractSet, Dict, List, NamedTuple, Sequence
 
 from .cluster import Cluster, read_cluster
 from .link import Access, Address, Link, NodeError
-from .node import Node, parse_info
+from .node import Node, check_port, parse_info
 from .plan import SLOTS
 from .undo_job import UndoJobs
 
@@ -74,10 +74,14 @@ class Shards:
 
 
 def read_info(address: Address, access: Access) -> Dict[str, str]:
-    """The fields of a node's INFO."""
+    """The fields of a node's INFO. A port that hides a cluster is refused, since its node would pass for a single
+    server."""
     link = Link(address, access)
     try:
-        return parse_info(link.text("INFO"))
+        info = parse_info(link.text("INFO"))
+        if info.get("cluster_enabled") != "1":
+            check_port(link)
+        return info
     finally:
         link.close()
 
