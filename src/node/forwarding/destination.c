@@ -10,6 +10,9 @@
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
     "send it to the cluster port of each primary"
+#define SPANS_ALL_DATA                                                                             \
+    "CROSSSLOT This command would use several shards at once, whichever database is selected. "    \
+    "Send it to the cluster port of each primary"
 
 /* A destination that is being found. */
 struct search {
@@ -36,14 +39,15 @@ static void add_slot(void *context, uint16_t slot) {
                          (slot != SLOT_ANCHOR || slot_set_has(&cluster->staying, slot));
 }
 
-/* Notes that the request needs all keys of spread databases. */
-static void add_all_slots(struct search *search) {
+/* Notes that the request needs all keys of spread databases. `error` is the reply if these keys lie
+ * on several shards. */
+static void add_all_slots(struct search *search, const char *error) {
     const struct map *map = search->cluster->map;
     const uint16_t shard = map->slots[SLOT_ANCHOR].owner;
     add_slot(search, SLOT_ANCHOR);
     if (shard != MAP_NOBODY && map->shards[shard].slots != map->slots_owned) {
         search->found.kind = DESTINATION_SHARDS;
-        search->found.error = SPANS_SHARDS;
+        search->found.error = error;
     }
 }
 
@@ -67,11 +71,12 @@ static void add_command(struct search *search, uint32_t database,
     const struct command *row = command->command->command;
     if (!is_about_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
-    } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
-               cluster_keeps_whole(search->cluster, database)) {
+    } else if ((row->rules & RULE_FLUSHES_ALL) != 0) {
+        add_all_slots(search, SPANS_ALL_DATA);
+    } else if (cluster_keeps_whole(search->cluster, database)) {
         add_slot(search, SLOT_ANCHOR);
     } else {
-        add_all_slots(search);
+        add_all_slots(search, SPANS_SHARDS);
     }
 }
 
@@ -108,6 +113,14 @@ static bool needs_several(const struct cluster *cluster, uint32_t database, enum
     }
 }
 
+/* The reply to a command with this reach that needs several nodes and cannot run on them. */
+static const char *error_of_reach(enum reach reach) {
+    if (reach == REACH_ALL_DATA) {
+        return SPANS_ALL_DATA;
+    }
+    return reach == REACH_DATABASE ? SPANS_SHARDS : SPANS_NODES;
+}
+
 /* Notes what any one command needs, alone or in the queue of EXEC. Returns whether the command must
  * run on a primary, also if it has named no slot. */
 static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
@@ -125,7 +138,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
         !(is_queued && row->is_queued_anywhere)) {
         search->found = (struct destination){
             .kind = is_queued || row->fanout == NULL ? DESTINATION_SHARDS : DESTINATION_FANOUT,
-            .error = is_of_data ? SPANS_SHARDS : SPANS_NODES,
+            .error = error_of_reach(row->reach),
             .fanout = row->fanout,
         };
     } else if (row->reach == REACH_KEYS) {
