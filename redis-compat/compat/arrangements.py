@@ -99,7 +99,7 @@ class Front:
             while wanted.encode() not in (reply := connection.command(*words)).raw:
                 if time.monotonic() > deadline:
                     raise Timeout(reply.raw)
-                time.sleep(0.005)
+                time.sleep(0.02)
             connection.end()
         except (OSError, Timeout, Closed, FramingError) as error:
             raise StartError(f"{words} was not answered with {wanted}: {error}\n{self.log_tail()}") from None
