@@ -43,6 +43,7 @@ static void set_blocked(struct connection *connection, struct inlet *inlet) {
                          forwarder->attempt.wait_due_ms != 0 ? change : 0);
     }
     forwarder->blocked_at = inlet;
+    forwarder->is_unblocked = false;
 }
 
 /* The next request is over, so what is known of its tries is forgotten. */
@@ -327,10 +328,15 @@ static void lost(struct inlet *inlet, enum inlet_loss loss) {
 static const struct inlet_listener listener = {
     .reply = take_reply, .waits = take_wait, .landed = landed, .lost = lost};
 
-void forwarder_unblock(struct connection *connection, bool is_error) {
+bool forwarder_unblock(struct connection *connection, bool is_error) {
+    if (connection->forwarder->is_unblocked) {
+        return false;
+    }
+    connection->forwarder->is_unblocked = true;
     mux_signal(&connection->forwarder->blocked_at->tunnel,
                is_error ? MUX_UNBLOCK_ERROR : MUX_UNBLOCK);
     loop_wake(connection->home->loop);
+    return true;
 }
 
 /* ---- for fanouts ---- */

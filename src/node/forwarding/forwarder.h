@@ -43,6 +43,7 @@ struct forwarder {
     struct list inlets;
     uint32_t inlets_opened;
     struct inlet *blocked_at; /* the next request waits there, as BLPOP does; or NULL */
+    bool is_unblocked;        /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;           /* monotonic: the end of a pause */
     struct attempt attempt;
     struct standing *standing; /* standing.h, or NULL */
@@ -79,8 +80,9 @@ void forwarder_end_attempt(struct connection *connection);
 static inline bool forwarder_is_blocked(const struct connection *connection) {
     return connection->forwarder != NULL && connection->forwarder->blocked_at != NULL;
 }
-/* CLIENT UNBLOCK of such a client. Also under a stop of all workers. */
-void forwarder_unblock(struct connection *connection, bool is_error);
+/* CLIENT UNBLOCK of such a client. False: an earlier one is ending the wait. Also under a stop of
+ * all workers. */
+bool forwarder_unblock(struct connection *connection, bool is_error);
 
 /* Closes idle tunnels, and gives back memory. About once a second. */
 void forwarder_sweep(struct connection *connection);

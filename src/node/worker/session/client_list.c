@@ -209,8 +209,7 @@ static bool unblock(const struct node *node, int64_t id, const char *error) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
             if (connection->id == (uint64_t)id && forwarder_is_blocked(connection)) {
-                forwarder_unblock(connection, error != NULL);
-                return true;
+                return forwarder_unblock(connection, error != NULL);
             }
             if (connection->id == (uint64_t)id) {
                 return connection->blocked != NULL && blocking_end(connection, error);
