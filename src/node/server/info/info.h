@@ -31,6 +31,9 @@ void info_server_as(struct buffer *info, struct server *server, const struct tal
                     const struct info_identity *identity);
 void info_server(struct buffer *info, struct server *server, const struct tally *tally);
 void info_clients(struct buffer *info, struct server *server, const struct tally *tally);
+/* The same section, in which so many links to a primary count as clients. */
+void info_clients_with(struct buffer *info, struct server *server, const struct tally *tally,
+                       uint64_t links);
 void info_memory(struct buffer *info, struct server *server, const struct tally *tally);
 void info_stats(struct buffer *info, struct server *server, const struct tally *tally);
 void info_tls(struct buffer *info, struct server *server);

@@ -14,6 +14,8 @@ bool info_append_as_one_server(struct buffer *info, const char *section,
         const struct client_port port = client_port_of(server->options, session->connection);
         info_server_as(info, server, tally, &(struct info_identity){"standalone", port.number});
         info_append_listener(info, server, port, 0);
+    } else if (strcmp(section, "clients") == 0) {
+        info_clients_with(info, server, tally, 0);
     } else if (strcmp(section, "replication") == 0) {
         face_answers_replication(session, info);
     } else if (strcmp(section, "cluster") == 0) {

@@ -82,12 +82,16 @@ void info_server(struct buffer *info, struct server *server, const struct tally 
 }
 
 void info_clients(struct buffer *info, struct server *server, const struct tally *tally) {
+    info_clients_with(info, server, tally, link_clients_counted(server));
+}
+
+void info_clients_with(struct buffer *info, struct server *server, const struct tally *tally,
+                       uint64_t links) {
     const struct node *node = &server->node;
     const struct tally_sums sums = tally->sums;
     struct cluster_figures cluster;
     cluster_figures_read(server->seat, &cluster);
-    info_unsigned(info, "connected_clients",
-                  atomic_load(&node->counters.clients) + link_clients_counted(server));
+    info_unsigned(info, "connected_clients", atomic_load(&node->counters.clients) + links);
     info_unsigned(info, "cluster_connections", cluster.links);
     info_signed(info, "maxclients", server->options->worker.maxclients);
     info_unsigned(info, "client_recent_max_input_buffer", tally->input_max);
