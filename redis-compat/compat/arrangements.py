@@ -12,6 +12,7 @@ from .server import Server, StartError, port_pick
 
 SLOTS = 16384
 FORM_SECONDS_MAX = 120
+ANCHORING_DATABASE = 8
 # A busy machine must not cause a failover, or end a forwarded request.
 NODE_TIMEOUT_MS = 60000
 NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of redis-compat",
@@ -138,6 +139,16 @@ class Front:
         """Deletes all keys, shard by shard."""
         for node in self.primaries:
             node.empty()
+
+    def anchor(self) -> None:
+        """Puts a key into a whole database that no run uses, and waits for the change of the map that follows. Such
+        a change may invalidate tracked keys, so the change must not come in the middle of a run."""
+        connection = Connection(self.port)
+        connection.command("SELECT", ANCHORING_DATABASE)
+        connection.command("SET", "anchor", "stays")
+        connection.end()
+        for node in self.nodes:
+            self.ask_until(node, "tarn_cluster_is_anchored:1", "INFO", "cluster")
 
     def log_tail(self) -> str:
         """The end of each node's log."""

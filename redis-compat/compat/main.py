@@ -371,6 +371,8 @@ def tracking_part(variant, options, differences, tally):
     seed = RANDOM_SEEDS[variant.workers % len(RANDOM_SEEDS)] if options.seed is None else options.seed
     pair = Pair(None if options.self_test else options.server, variant.workers, arrangement=variant.arrangement)
     try:
+        if variant.arrangement.shards > 1:
+            pair.subject.anchor()
         tally.add("tracking", "random operations of clients that track, seed %d [%s]" % (seed, variant),
                   tracking_random.seed_run(pair, variant.protocol, seed, options.steps // TRACKING_STEP_COST,
                                            differences.named("push-order").is_in_force))
