@@ -20,7 +20,7 @@ NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of r
 # Forms the cluster if the options of a case close the default user.
 FORMING_USER = ("--user", "forming", "on", "nopass", "+@all")
 # What precedes a 0 that names a database, in a command or in the pattern of a reply.
-DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=?|\\\[)0(?![\d.])")
+DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=|\\ndb|\\\[)0(?![\d.])")
 
 
 @dataclasses.dataclass(frozen=True)
