@@ -12,6 +12,7 @@ from .server import Server, StartError, port_pick
 
 SLOTS = 16384
 FORM_SECONDS_MAX = 120
+ANCHORING_DATABASE = 8
 # A busy machine must not cause a failover, or end a forwarded request.
 NODE_TIMEOUT_MS = 60000
 NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of redis-compat",
@@ -19,7 +20,7 @@ NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of r
 # Forms the cluster if the options of a case close the default user.
 FORMING_USER = ("--user", "forming", "on", "nopass", "+@all")
 # What precedes a 0 that names a database, in a command or in the pattern of a reply.
-DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=?|\\\[)0(?![\d.])")
+DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=|\\ndb|\\\[)0(?![\d.])")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,7 +100,7 @@ class Front:
             while wanted.encode() not in (reply := connection.command(*words)).raw:
                 if time.monotonic() > deadline:
                     raise Timeout(reply.raw)
-                time.sleep(0.005)
+                time.sleep(0.02)
             connection.end()
         except (OSError, Timeout, Closed, FramingError) as error:
             raise StartError(f"{words} was not answered with {wanted}: {error}\n{self.log_tail()}") from None
@@ -138,6 +139,16 @@ class Front:
         """Deletes all keys, shard by shard."""
         for node in self.primaries:
             node.empty()
+
+    def anchor(self) -> None:
+        """Puts a key into a whole database that no run uses, and waits for the change of the map that follows. Such
+        a change may invalidate tracked keys, so the change must not come in the middle of a run."""
+        connection = Connection(self.port)
+        connection.command("SELECT", ANCHORING_DATABASE)
+        connection.command("SET", "anchor", "stays")
+        connection.end()
+        for node in self.nodes:
+            self.ask_until(node, "tarn_cluster_is_anchored:1", "INFO", "cluster")
 
     def log_tail(self) -> str:
         """The end of each node's log."""

@@ -11,6 +11,9 @@
 #define SPANS_SHARDS                                                                               \
     "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
     "send it to the cluster port of each primary"
+#define SPANS_ALL_DATA                                                                             \
+    "CROSSSLOT This command would use several shards at once, whichever database is selected. "    \
+    "Send it to the cluster port of each primary"
 
 /* A destination that is being found. */
 struct search {
@@ -125,6 +128,14 @@ static bool needs_several(const struct cluster *cluster, uint32_t database, enum
     }
 }
 
+/* The reply to a command with this reach that needs several nodes and cannot run on them. */
+static const char *error_of_reach(enum reach reach) {
+    if (reach == REACH_ALL_DATA) {
+        return SPANS_ALL_DATA;
+    }
+    return reach == REACH_DATABASE ? SPANS_SHARDS : SPANS_NODES;
+}
+
 /* Notes what any one command needs, alone or in the queue of EXEC. Returns whether the command must
  * run on a primary, also if it has named no slot. */
 static bool add_any(struct search *search, uint32_t database, const struct queued_command *command,
@@ -145,7 +156,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     } else if (needs_more) {
         search->found = (struct destination){
             .kind = is_queued || row->fanout == NULL ? DESTINATION_SHARDS : DESTINATION_FANOUT,
-            .error = is_of_data ? SPANS_SHARDS : SPANS_NODES,
+            .error = error_of_reach(row->reach),
             .fanout = row->fanout,
         };
     } else if (row->reach == REACH_KEYS) {
