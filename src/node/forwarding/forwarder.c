@@ -9,6 +9,7 @@
 #include "node/forwarding/standing.h"
 #include "node/transactions/awaiting.h"
 #include "node/transactions/crossing.h"
+#include "node/transactions/scatter.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -69,6 +70,7 @@ void forwarder_free(struct connection *connection) {
     written_shards_free(&forwarder->written);
     crossing_free(connection);
     awaiting_free(connection);
+    scatter_free(connection);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
@@ -134,7 +136,8 @@ static enum forwarding_outcome keep(struct connection *connection, struct reques
 enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
                                        struct request *request) {
     if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
-        connection->forwarder != NULL && connection->forwarder->fanout != NULL) {
+        connection->forwarder != NULL &&
+        (connection->forwarder->fanout != NULL || connection->forwarder->scatter != NULL)) {
         list_push_back(&worker->forwarding->departing, &connection->run_link);
         return FORWARDING_TAKEN;
     }
@@ -210,29 +213,22 @@ void forwarder_hang_up(struct connection *connection, bool is_unknown) {
 
 /* ---- when nobody runs a request ---- */
 
-/* Answers the next request with the error for a node that has not served it. `link` is NULL if its
- * slot has no owner. */
-static void give_up(struct connection *connection, const struct forward_link *link) {
-    struct worker *worker = connection->home;
-    struct buffer error = BUFFER_EMPTY;
+void forwarder_explain(const struct forward_link *link, const char *subject, struct buffer *error) {
     if (link == NULL) {
-        buffer_append_string(&error, "CLUSTERDOWN Hash slot not served");
+        buffer_append_string(error, "CLUSTERDOWN Hash slot not served");
     } else {
-        buffer_append_string(&error, link->is_denied ? "ERR" : "CLUSTERDOWN");
-        buffer_append_string(&error, " The request has not run, because ");
-        forward_link_name(link, &error);
-        buffer_format(&error, " does not serve its keys: %s",
+        buffer_format(error, "%s %s has not run, because ", link->is_denied ? "ERR" : "CLUSTERDOWN",
+                      subject);
+        forward_link_name(link, error);
+        buffer_format(error, " does not serve its keys: %s",
                       link->state == LINK_DOWN && link->trouble[0] != '\0'
                           ? link->trouble
                           : "the node has no lease, is loading, or is moving the keys");
     }
-    buffer_append_byte(&error, '\0');
-    forwarder_refuse(connection, error.bytes, false);
-    buffer_free(&error);
-    worker->forwarding->figures.timeouts++;
+    buffer_append_byte(error, '\0');
 }
 
-void forwarder_try_again(struct connection *connection, struct forward_link *link) {
+bool forwarder_pause(struct connection *connection, struct forward_link *link) {
     struct worker *worker = connection->home;
     const int64_t pause_ms = flight_pause_ms(&(struct flight_failure){
         .of_request = &connection->forwarder->attempt.outage,
@@ -242,13 +238,23 @@ void forwarder_try_again(struct connection *connection, struct forward_link *lin
     });
     set_blocked(connection, NULL);
     if (pause_ms == FLIGHT_GIVE_UP || (link != NULL && link->is_denied)) {
-        give_up(connection, link);
-        return;
+        worker->forwarding->figures.timeouts++;
+        return false;
     }
     worker->forwarding->figures.retries++;
     connection->is_diverted = true;
     forwarding_pause(connection, pause_ms);
     connection_mark_output(connection);
+    return true;
+}
+
+void forwarder_try_again(struct connection *connection, struct forward_link *link) {
+    if (!forwarder_pause(connection, link)) {
+        struct buffer error = BUFFER_EMPTY;
+        forwarder_explain(link, "The request", &error);
+        forwarder_refuse(connection, error.bytes, false);
+        buffer_free(&error);
+    }
 }
 
 /* ---- replies ---- */
@@ -480,6 +486,10 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
 
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
+    if (UNLIKELY(connection->forwarder->scatter != NULL) && !connection->closes) {
+        scatter_depart(connection);
+        return;
+    }
     const bool is_crossing =
         connection->forwarder->crossing != NULL || connection->forwarder->awaiting != NULL;
     if (connection->closes || (!is_crossing && !has_passed_gates(worker, connection))) {
@@ -493,6 +503,11 @@ void forwarder_depart(struct connection *connection) {
                                                : destination_of(worker, connection, request);
     if (UNLIKELY(destination.kind == DESTINATION_FANOUT || connection->forwarder->fanout != NULL)) {
         fanout_depart(connection, destination.fanout);
+        return;
+    }
+    if (UNLIKELY(connection_is_relaxed(connection)) && !is_crossing &&
+        scatter_begin(connection, &destination)) {
+        scatter_depart(connection);
         return;
     }
     if (UNLIKELY(destination.kind == DESTINATION_SHARDS)) {

@@ -28,6 +28,7 @@ struct awaiting;
 struct crossing;
 struct forward_link;
 struct inlet;
+struct scatter;
 struct standing;
 
 /* What is known of the client's next request from its earlier tries. */
@@ -53,6 +54,7 @@ struct forwarder {
     struct attempt attempt;
     struct crossing *crossing; /* the try of a request over several shards, or NULL */
     struct awaiting *awaiting; /* the wait of such a request between two tries, or NULL */
+    struct scatter *scatter;   /* the requests of a relaxed client that are under way, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     struct fanout *fanout;     /* of the next request, or NULL */
@@ -87,6 +89,11 @@ void forwarder_hang_up(struct connection *connection, bool is_unknown);
  * it anew after a pause, unless it has waited for too long. The client gets its earlier replies
  * meanwhile. */
 void forwarder_try_again(struct connection *connection, struct forward_link *link);
+
+/* As forwarder_try_again(), but a request that has waited for too long is left to the caller: false. */
+bool forwarder_pause(struct connection *connection, struct forward_link *link);
+/* Appends the error for such a request, and a zero. `subject` names what has not run. */
+void forwarder_explain(const struct forward_link *link, const char *subject, struct buffer *error);
 
 /* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
 static inline bool connection_has_exec_answers(const struct connection *connection) {

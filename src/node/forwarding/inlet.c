@@ -140,11 +140,7 @@ static void add_command(struct inlet *inlet, const struct queued_command *comman
     struct reply *requests = requests_of(inlet);
     reply_array(requests, command->args_count);
     for (uint32_t i = 0; i < command->args_count; i++) {
-        if (UNLIKELY(command->blocks != NULL) && command->blocks[i] != NULL) {
-            reply_bulk_block(requests, command->blocks[i], 0, command->args[i].length);
-        } else {
-            reply_bulk(requests, command->args[i]);
-        }
+        inlet_add_argument(requests, command, i);
     }
 }
 
@@ -156,6 +152,12 @@ void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command
 void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write) {
     flight_add(&inlet->flight, may_write);
     add_command(inlet, command);
+}
+
+struct reply *inlet_begin_request(struct inlet *inlet, uint32_t count, bool may_write) {
+    flight_add(&inlet->flight, may_write);
+    reply_array(requests_of(inlet), count);
+    return requests_of(inlet);
 }
 
 void inlet_send(struct inlet *inlet) {

@@ -90,6 +90,17 @@ struct reply *inlet_add_word(struct inlet *inlet, const char *word, uint32_t cou
 /* Adds a request whose reply the listener gets as a prelude. */
 void inlet_add_prelude(struct inlet *inlet, const struct queued_command *command);
 void inlet_add_request(struct inlet *inlet, const struct queued_command *command, bool may_write);
+/* Adds a request, and returns where the caller writes its `count` arguments as bulk strings. */
+struct reply *inlet_begin_request(struct inlet *inlet, uint32_t count, bool may_write);
+/* Appends a command's argument as a bulk string. A large argument is not copied. */
+static inline void inlet_add_argument(struct reply *out, const struct queued_command *command,
+                                      uint32_t i) {
+    if (UNLIKELY(command->blocks != NULL) && command->blocks[i] != NULL) {
+        reply_bulk_block(out, command->blocks[i], 0, command->args[i].length);
+    } else {
+        reply_bulk(out, command->args[i]);
+    }
+}
 /* The flight leaves with the tick's write to the link. */
 void inlet_send(struct inlet *inlet);
 

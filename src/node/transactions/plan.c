@@ -1,6 +1,7 @@
 #include "node/transactions/plan.h"
 
 #include "base/memory.h"
+#include "node/forwarding/inlet.h"
 #include "node/worker/databases.h"
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
@@ -228,13 +229,14 @@ void plan_clear_parts(struct plan *plan) {
 
 /* ---- cutting ---- */
 
-/* Appends an argument. A large one is not copied. */
-static void add_argument(struct reply *out, const struct queued_command *command, uint32_t i) {
-    if (command->blocks != NULL && command->blocks[i] != NULL) {
-        reply_bulk_block(out, command->blocks[i], 0, command->args[i].length);
-    } else {
-        reply_bulk(out, command->args[i]);
+bool plan_finds_key_cut(const struct command *row, struct key_cut *cut) {
+    for (size_t i = 0; i < sizeof(cuts) / sizeof(cuts[0]); i++) {
+        if (cuts[i].step != 0 && cuts[i].piece == NULL && strcmp(cuts[i].name, row->name) == 0) {
+            *cut = (struct key_cut){.step = cuts[i].step, .merge = cuts[i].merge};
+            return row->keys[0].flags != 0;
+        }
     }
+    return false;
 }
 
 /* The piece of a command for one part. */
@@ -267,7 +269,7 @@ static void add_whole(struct plan *plan, struct plan_command *planned, struct pl
     }
     buffer_free(&text);
     for (; i < command->args_count; i++) {
-        add_argument(out, command, i);
+        inlet_add_argument(out, command, i);
     }
 }
 
@@ -289,7 +291,7 @@ static void add_by_key(struct plan *plan, struct plan_command *planned, const st
         }
     }
     for (uint32_t i = 1; i < command->args_count; i++) {
-        add_argument(&plan->parts[parts[i - (i - 1) % cut->step]].commands, command, i);
+        inlet_add_argument(&plan->parts[parts[i - (i - 1) % cut->step]].commands, command, i);
     }
     memory_free(parts);
     memory_free(counts);

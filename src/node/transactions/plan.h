@@ -33,6 +33,12 @@ enum merge {
     MERGE_CARRIES, /* the command is not cut yet */
 };
 
+/* How a command whose keys do not depend on each other is cut. */
+struct key_cut {
+    uint32_t step; /* arguments for each key */
+    enum merge merge;
+};
+
 struct plan_command {
     struct queued_command command;
     uint32_t database;
@@ -75,6 +81,9 @@ void plan_make(struct plan *plan, const struct connection *connection,
                const struct request *request);
 void plan_free(struct plan *plan);
 
+/* Whether the command is MGET, MSET, DEL or their like, and how it is cut then. */
+bool plan_finds_key_cut(const struct command *row, struct key_cut *cut);
+
 /* The part of the shard that has this key. */
 struct plan_part *plan_part_of_key(const struct plan *plan, uint32_t database, struct span key);
 /* The part of this shard, or NULL. */
@@ -100,6 +109,8 @@ void plan_cut(struct plan *plan, struct plan_command *command);
 /* Empties all parts, for another round under the same pins. */
 void plan_clear_parts(struct plan *plan);
 
+/* Moves behind the line at the mark, and returns the line's number, or 0. */
+int64_t plan_take_line(const struct reply *reply, struct reply_mark *at);
 /* Keeps the shard's reply to the part's queue, which is an array. */
 void plan_take_answers(struct plan_part *part, const struct reply *reply);
 /* Takes the reply to the part's next command with is_taken, and returns its first byte. The bytes

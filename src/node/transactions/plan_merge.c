@@ -9,8 +9,7 @@ struct piece {
     struct reply_mark end;
 };
 
-/* Moves behind the line at the mark, and returns the line's number, or 0. */
-static int64_t take_line(const struct reply *reply, struct reply_mark *at) {
+int64_t plan_take_line(const struct reply *reply, struct reply_mark *at) {
     const char *line = reply->buffer.bytes + at->at;
     const char *end =
         at->at >= reply->buffer.length ? NULL : memchr(line, '\r', reply->buffer.length - at->at);
@@ -27,7 +26,7 @@ void plan_take_answers(struct plan_part *part, const struct reply *reply) {
     reply_append(&part->answers, reply);
     part->next = (struct reply_mark){.at = 0};
     part->taken = 0;
-    take_line(&part->answers, &part->next);
+    plan_take_line(&part->answers, &part->next);
 }
 
 /* Takes the part's next reply that is a piece. */
@@ -53,7 +52,7 @@ static void append_piece(struct reply *out, const struct piece *piece) {
 char plan_take_string(struct plan_part *part, struct buffer *out) {
     struct piece piece = take_piece(part);
     const char type = first_byte_of(&piece);
-    const int64_t length = take_line(piece.answers, &piece.begin);
+    const int64_t length = plan_take_line(piece.answers, &piece.begin);
     if (type == '$' && length > 0 && out != NULL) {
         const struct reply_block *block = piece.begin.blocks_count < piece.end.blocks_count
                                               ? &piece.answers->blocks[piece.begin.blocks_count]
@@ -84,7 +83,7 @@ static void merge_streams(struct plan *plan, const struct plan_command *planned,
         struct piece piece = take_piece(part_of_piece(plan, planned, i));
         if (first_byte_of(&piece) == '-') {
             error = error.answers == NULL ? piece : error;
-        } else if (take_line(piece.answers, &piece.begin) > 0) {
+        } else if (plan_take_line(piece.answers, &piece.begin) > 0) {
             append_piece(out, &piece);
             count++;
         }
@@ -105,7 +104,7 @@ static void merge_values(const struct plan *plan, const struct plan_command *pla
     const struct queued_command *command = &planned->command;
     for (uint32_t i = 0; i < plan->parts_count; i++) {
         if (pieces[i].answers != NULL) {
-            take_line(pieces[i].answers, &pieces[i].begin);
+            plan_take_line(pieces[i].answers, &pieces[i].begin);
         }
     }
     reply_array(out, command->args_count - 1);
@@ -124,7 +123,7 @@ static void merge_counts(const struct plan *plan, enum merge merge, struct piece
                          struct reply *out) {
     int64_t sum = 0;
     for (uint32_t i = 0; i < plan->parts_count; i++) {
-        sum += pieces[i].answers == NULL ? 0 : take_line(pieces[i].answers, &pieces[i].begin);
+        sum += pieces[i].answers == NULL ? 0 : plan_take_line(pieces[i].answers, &pieces[i].begin);
     }
     reply_header(out, merge == MERGE_SUM ? ':' : '*', sum);
     for (uint32_t i = 0; i < plan->parts_count; i++) {

@@ -88,6 +88,9 @@ struct request {
     size_t bytes; /* of the request on the wire */
 };
 
+/* CLIENT RELAXED: node/transactions/scatter.h. */
+enum client_order { ORDER_OF_SERVER, ORDER_STRICT, ORDER_RELAXED };
+
 /* Requests parsed ahead. Lent from the worker's pool while there are any. */
 struct request_list {
     struct list link;
@@ -255,6 +258,7 @@ struct connection {
     bool poses_as_replica;      /* of FACE_STANDALONE: the client of a sentinel-replica-port */
     bool has_sentinel_password; /* it has given sentinel-requirepass: sentinel_face.h */
     bool is_in_maintenance;     /* it was told of a begin, and not yet of the end: maintenance.h */
+    uint8_t order;              /* enum client_order */
     enum maintenance_wish maintenance;
     int64_t created_ms; /* steady_ms of the worker, as the next one */
     int64_t last_active_ms;

@@ -170,6 +170,17 @@ static void no_touch_command(struct session *session) {
     set_flag(session, CONNECTION_NO_TOUCH);
 }
 
+/* CLIENT RELAXED ON|OFF. The choice holds for this connection, whatever cluster-relaxed says. */
+static void relaxed_command(struct session *session) {
+    const bool is_on = span_is(session->args[2], "on");
+    if (!is_on && !span_is(session->args[2], "off")) {
+        session_reply_syntax_error(session);
+        return;
+    }
+    session->connection->order = is_on ? ORDER_RELAXED : ORDER_STRICT;
+    reply_ok(session->reply);
+}
+
 /* Unknown capabilities are ignored, so that a client can name those of any version. */
 static void capa_command(struct session *session) {
     for (uint32_t i = 2; i < session->args_count; i++) {
@@ -360,6 +371,18 @@ static const struct command client_subcommands[] = {
         .summary = "Says how many servers must hold what the connection is answered, and how many "
                    "must confirm what it reads.",
         .syntax = "<quorum=WRITE members|READ members|TIMEOUT milliseconds> ...",
+    },
+    {
+        .name = "relaxed",
+        .arity = 3,
+        .flags = OWN_FLAGS,
+        .categories = CATEGORY_CONNECTION,
+        .session = relaxed_command,
+        .group = "connection",
+        .since = "8.4.0",
+        .complexity = "O(1)",
+        .summary = "Lets the connection's requests run on several shards at once. Only each key keeps its order.",
+        .syntax = "<enabled=ON|OFF>",
     },
     {
         .name = "reply",

@@ -243,6 +243,7 @@ static void reset_command(struct session *session) {
         ~(unsigned)(CONNECTION_REPLY_OFF | CONNECTION_REPLY_SKIP_NEXT | CONNECTION_NO_TOUCH |
                     CONNECTION_NO_EVICT | CONNECTION_ASKING | CONNECTION_READONLY);
     connection->is_mute = false;
+    connection->order = ORDER_OF_SERVER;
     connection->maintenance = MAINTENANCE_OFF;
     connection->is_in_maintenance = false;
     connection_set_protocol(session->connection, 2);

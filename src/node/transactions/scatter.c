@@ -1,0 +1,369 @@
+#include "node/transactions/scatter.h"
+
+#include "base/memory.h"
+#include "node/forwarding/forwarder.h"
+#include "node/forwarding/inlet.h"
+#include "node/transactions/plan.h"
+
+struct share {
+    uint32_t key;  /* the index of its key among the arguments */
+    uint32_t next; /* the next share of its leg */
+    uint16_t slot;
+    uint8_t request; /* index in the connection's list */
+    bool is_answered;
+    struct reply_mark begin; /* of its reply in scatter.answers; may be empty */
+    struct reply_mark end;
+};
+
+/* The shares that one shard gets in a round, and has not answered yet. */
+struct leg {
+    uint32_t inlet; /* its number; 0: no flight */
+    uint32_t first;
+    uint32_t last;
+    uint32_t count;
+};
+
+struct scatter {
+    struct share *shares; /* in the order of the requests and their keys */
+    uint32_t shares_count;
+    uint32_t first_open; /* all shares before this one are answered */
+    struct key_cut cuts[REQUESTS_MAX]; /* by request; step 0: the request is one share */
+    struct reply answers;
+    struct leg *legs; /* by shard of the round's map */
+    uint32_t flights_count;      /* under way */
+    enum flight_refusal refusal; /* of the last round */
+    enum inlet_loss loss;        /* the worst one so far */
+    bool has_failed;             /* the last round has left one of its shares open */
+    bool goes_singly;            /* MIGRATE is moving a slot, so each round has one share */
+    bool asks;                   /* and goes to the importer of that share's slot */
+};
+
+void scatter_free(struct connection *connection) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    if (scatter != NULL) {
+        reply_free(&scatter->answers);
+        memory_free(scatter->shares);
+        memory_free(scatter->legs);
+        memory_free(scatter);
+        connection->forwarder->scatter = NULL;
+    }
+}
+
+/* ---- the beginning ---- */
+
+/* Finds how a request is cut into shares, and returns their count. 0: a scatter cannot have the
+ * request. */
+static uint32_t count_shares(const struct request *request, struct key_cut *cut) {
+    const struct command *row = request->command->command;
+    *cut = (struct key_cut){.step = 0};
+    if (request_has_one_key(request)) {
+        return request->command->is_plain && row->databases.first == 0 && row->reads_any_key == NULL;
+    }
+    const uint32_t count = request->args_count - 1;
+    return plan_finds_key_cut(row, cut) && count % cut->step == 0 ? count / cut->step : 0;
+}
+
+/* Appends the shares of a request. */
+static void add_shares(struct scatter *scatter, const struct connection *connection, uint32_t index) {
+    const struct request *request = &connection->requests->items[index];
+    const struct span *args = request_args(connection, request);
+    const uint32_t step = scatter->cuts[index].step;
+    if (step == 0) {
+        scatter->shares[scatter->shares_count++] =
+            (struct share){.slot = request->first_slot, .request = (uint8_t)index};
+    }
+    for (uint32_t key = 1; step != 0 && key < request->args_count; key += step) {
+        scatter->shares[scatter->shares_count++] =
+            (struct share){.key = key, .slot = slot_of_key(args[key]), .request = (uint8_t)index};
+    }
+}
+
+bool scatter_begin(struct connection *connection, const struct destination *destination) {
+    const struct worker *worker = connection->home;
+    const struct request_list *list = connection->requests;
+    /* An invalidation must not overtake a reply that waits for another shard's. */
+    if (connection_in_multi(connection) || connection->is_diverted || connection->tracker != NULL ||
+        cluster_keeps_whole(worker->node->cluster, connection->database)) {
+        return false;
+    }
+    struct key_cut cuts[REQUESTS_MAX] = {{.step = 0}};
+    size_t count = 0;
+    uint32_t end = list->next;
+    for (; end < list->count; end++) {
+        const struct request *request = &list->items[end];
+        const uint32_t shares = request->is_known && admission_lets_leave(worker, connection, request)
+                                    ? count_shares(request, &cuts[end])
+                                    : 0;
+        if (shares == 0) {
+            break;
+        }
+        count += shares;
+    }
+    if (end == list->next || (end == list->next + 1 && destination->kind == DESTINATION_SHARD)) {
+        return false;
+    }
+    struct scatter *scatter = memory_alloc_zeroed(sizeof(*scatter));
+    scatter->shares = memory_alloc(count * sizeof(*scatter->shares));
+    memcpy(scatter->cuts, cuts, sizeof(cuts));
+    reply_init(&scatter->answers, connection->reply.protocol);
+    for (uint32_t i = list->next; i < end; i++) {
+        add_shares(scatter, connection, i);
+    }
+    connection->forwarder->scatter = scatter;
+    connection->is_diverted = true;
+    return true;
+}
+
+/* ---- what the shards answer ---- */
+
+/* Takes the reply to the leg's next request. Each key of MGET gets its value. Of any other request,
+ * and of an error, the first share gets the whole reply. */
+static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
+    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    struct reply *answers = &scatter->answers;
+    struct leg *leg = scatter->legs;
+    ASSERT(!is_prelude);
+    while (leg->inlet != inlet->number) {
+        leg++;
+    }
+    const uint8_t request = scatter->shares[leg->first].request;
+    const struct key_cut *cut = &scatter->cuts[request];
+    const bool has_values =
+        cut->step != 0 && cut->merge == MERGE_VALUES && reply->buffer.bytes[0] == '*';
+    struct reply_mark at = reply_mark_here(answers);
+    reply_append(answers, reply);
+    if (has_values) {
+        plan_take_line(answers, &at);
+    }
+    while (leg->count > 0 && scatter->shares[leg->first].request == request) {
+        struct share *share = &scatter->shares[leg->first];
+        share->is_answered = true;
+        share->begin = at;
+        at = has_values ? reply_skip(answers, at) : reply_mark_here(answers);
+        share->end = at;
+        leg->first = share->next;
+        leg->count--;
+    }
+    inlet->to->outage.since_ms = 0;
+}
+
+/* Counts a flight as over. Behind the round's last flight, the scatter goes on in this tick. */
+static void end_flight(struct connection *connection) {
+    if (--connection->forwarder->scatter->flights_count == 0) {
+        list_remove(&connection->run_link);
+        list_push_back(&connection->home->forwarding->departing, &connection->run_link);
+    }
+}
+
+static void landed(struct inlet *inlet, enum flight_refusal refusal) {
+    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    scatter->has_failed |= refusal != FLIGHT_NOT_REFUSED;
+    scatter->refusal = refusal == FLIGHT_ASK ? refusal : scatter->refusal;
+    end_flight(inlet->connection);
+}
+
+static void lost(struct inlet *inlet, enum inlet_loss loss) {
+    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    scatter->has_failed = true;
+    scatter->loss = scatter->loss == INLET_IS_UNKNOWN || loss == INLET_MAY_RETRY ? scatter->loss : loss;
+    end_flight(inlet->connection);
+}
+
+static const struct inlet_listener listener = {.reply = take_reply, .landed = landed, .lost = lost};
+
+/* ---- rounds ---- */
+
+/* The link to the node that gets the share, or NULL if the share's slot has no owner. */
+static struct forward_link *link_of(struct connection *connection, const struct share *share) {
+    struct forwarding *forwarding = connection->home->forwarding;
+    const struct map_slot *slot = &forwarding->map->slots[share->slot];
+    if (slot->owner == MAP_NOBODY) {
+        return NULL;
+    }
+    const bool asks = connection->forwarder->scatter->asks && slot->migrating_to != MAP_NOBODY;
+    return forward_link_to(forwarding,
+                           asks ? slot->migrating_to : forwarding->map->shards[slot->owner].primary);
+}
+
+/* Adds one request to a flight, with the keys of the leg's shares from `*next` on that belong to the
+ * request. Moves `*next` behind these shares, and returns their count, which is at most `left`. */
+static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) {
+    const struct connection *connection = inlet->connection;
+    const struct scatter *scatter = connection->forwarder->scatter;
+    const uint8_t index = scatter->shares[*next].request;
+    const uint32_t step = scatter->cuts[index].step;
+    const struct queued_command whole =
+        destination_command(connection, &connection->requests->items[index]);
+    const bool may_write =
+        (whole.command->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    if (step == 0) {
+        inlet_add_request(inlet, &whole, may_write);
+        *next = scatter->shares[*next].next;
+        return 1;
+    }
+    uint32_t count = 0;
+    for (uint32_t i = *next; count < left && scatter->shares[i].request == index;
+         i = scatter->shares[i].next) {
+        count++;
+    }
+    struct reply *out = inlet_begin_request(inlet, 1 + count * step, may_write);
+    reply_bulk(out, whole.args[0]);
+    for (uint32_t i = 0; i < count; i++, *next = scatter->shares[*next].next) {
+        for (uint32_t j = 0; j < step; j++) {
+            inlet_add_argument(out, &whole, scatter->shares[*next].key + j);
+        }
+    }
+    return count;
+}
+
+/* Sends a leg's flight, unless the link is down. */
+static void send_leg(struct connection *connection, struct leg *leg) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    struct inlet *inlet = inlet_to(connection, link_of(connection, &scatter->shares[leg->first]));
+    if (inlet == NULL) {
+        scatter->has_failed = true;
+        return;
+    }
+    inlet_begin(inlet, &listener, scatter->asks ? TUNNEL_ASKING : 0);
+    for (uint32_t next = leg->first, left = leg->count; left > 0;) {
+        left -= add_request(inlet, &next, left);
+    }
+    inlet_send(inlet);
+    leg->inlet = inlet->number;
+    scatter->flights_count++;
+}
+
+/* Sorts the open shares into legs by the current map, and sends the legs. */
+static void send_round(struct connection *connection) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    const struct map *map = connection->home->forwarding->map;
+    memory_free(scatter->legs);
+    scatter->legs = memory_alloc_zeroed((map->shards_count + 1) * sizeof(*scatter->legs));
+    scatter->has_failed = false;
+    scatter->refusal = FLIGHT_NOT_REFUSED;
+    const uint32_t end = scatter->goes_singly ? scatter->first_open + 1 : scatter->shares_count;
+    for (uint32_t i = scatter->first_open; i < end; i++) {
+        const uint16_t shard = map->slots[scatter->shares[i].slot].owner;
+        if (scatter->shares[i].is_answered || shard == MAP_NOBODY) {
+            scatter->has_failed |= !scatter->shares[i].is_answered;
+            continue;
+        }
+        struct leg *leg = &scatter->legs[shard];
+        *(leg->count++ == 0 ? &leg->first : &scatter->shares[leg->last].next) = i;
+        leg->last = i;
+    }
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        if (scatter->legs[shard].count != 0) {
+            send_leg(connection, &scatter->legs[shard]);
+        }
+    }
+}
+
+/* Answers each open share whose slot has the same owner as the first open one with the error for a
+ * node that has not served the share. */
+static void give_up(struct connection *connection, const struct forward_link *link) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    const struct map *map = connection->home->forwarding->map;
+    const uint16_t shard = map->slots[scatter->shares[scatter->first_open].slot].owner;
+    for (uint32_t i = scatter->first_open; i < scatter->shares_count; i++) {
+        struct share *share = &scatter->shares[i];
+        if (share->is_answered || map->slots[share->slot].owner != shard) {
+            continue;
+        }
+        struct buffer error = BUFFER_EMPTY;
+        forwarder_explain(link, share->key == 0 ? "The request" : "A part of the request", &error);
+        share->is_answered = true;
+        share->begin = reply_mark_here(&scatter->answers);
+        reply_error(&scatter->answers, error.bytes);
+        share->end = reply_mark_here(&scatter->answers);
+        buffer_free(&error);
+    }
+}
+
+/* Prepares the round behind one that has failed. True: the connection pauses first. The owner's
+ * hint to ask the importer is followed at once. */
+static bool pauses(struct connection *connection) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    struct forward_link *link = link_of(connection, &scatter->shares[scatter->first_open]);
+    const bool is_hint = scatter->refusal == FLIGHT_ASK && !scatter->asks;
+    scatter->asks = is_hint && scatter->goes_singly;
+    scatter->goes_singly |= is_hint;
+    scatter->has_failed = false;
+    if (is_hint || forwarder_pause(connection, link)) {
+        return !is_hint;
+    }
+    give_up(connection, link);
+    return false;
+}
+
+/* ---- the end ---- */
+
+/* Appends the reply of the request that has these shares. */
+static void merge(const struct scatter *scatter, const struct share *shares, uint32_t count,
+                  struct reply *out) {
+    const struct reply *answers = &scatter->answers;
+    const struct key_cut *cut = &scatter->cuts[shares->request];
+    const bool is_whole = cut->step == 0 || cut->merge == MERGE_FIRST;
+    const struct share *chosen = is_whole ? shares : NULL;
+    int64_t sum = 0;
+    for (uint32_t i = 0; cut->step != 0 && i < count; i++) {
+        struct reply_mark at = shares[i].begin;
+        if (at.at != shares[i].end.at && answers->buffer.bytes[at.at] == '-') {
+            chosen = &shares[i];
+            break;
+        }
+        sum += cut->merge == MERGE_SUM && at.at != shares[i].end.at ? plan_take_line(answers, &at) : 0;
+    }
+    if (chosen != NULL) {
+        reply_append_part(out, answers, chosen->begin, chosen->end);
+    } else if (cut->merge == MERGE_SUM) {
+        reply_integer(out, sum);
+    } else {
+        reply_array(out, count);
+        for (uint32_t i = 0; i < count; i++) {
+            reply_append_part(out, answers, shares[i].begin, shares[i].end);
+        }
+    }
+}
+
+/* Gives the client the replies of all requests before the first open share. */
+static void answer(struct connection *connection) {
+    const struct scatter *scatter = connection->forwarder->scatter;
+    for (uint32_t first = 0, end = 0; !connection->closes && first < scatter->first_open; first = end) {
+        const uint8_t request = scatter->shares[first].request;
+        while (end < scatter->shares_count && scatter->shares[end].request == request) {
+            end++;
+        }
+        if (end <= scatter->first_open) {
+            const struct reply_mark mark = reply_mark_here(&connection->reply);
+            merge(scatter, &scatter->shares[first], end - first, &connection->reply);
+            connection->last_command = connection->requests->items[request].command;
+            forwarder_finish(connection, &mark);
+        }
+    }
+}
+
+void scatter_depart(struct connection *connection) {
+    struct scatter *scatter = connection->forwarder->scatter;
+    while (scatter->flights_count == 0) {
+        while (scatter->first_open < scatter->shares_count &&
+               scatter->shares[scatter->first_open].is_answered) {
+            scatter->first_open++;
+            scatter->asks = false;
+        }
+        if (scatter->first_open == scatter->shares_count || scatter->loss != INLET_MAY_RETRY) {
+            answer(connection);
+            if (scatter->loss != INLET_MAY_RETRY && !connection->closes) {
+                forwarder_hang_up(connection, scatter->loss == INLET_IS_UNKNOWN);
+            }
+            scatter_free(connection);
+            return;
+        }
+        if (!scatter->has_failed) {
+            send_round(connection);
+        } else if (pauses(connection)) {
+            return;
+        }
+    }
+    list_push_back(&connection->home->forwarding->waiting, &connection->run_link);
+}

@@ -1,0 +1,38 @@
+/* Scatter: the requests of a relaxed client, sent to all of their shards at once. The client gets the
+ * replies in the order of its requests, but only the requests for one key run in that order.
+ *
+ * A scatter is made of shares. A share is a request with one key, or one key of MGET, MSET, DEL and
+ * their like. Any other request ends the row, and begins only when the scatter is answered.
+ *
+ *   round: open shares leave, one flight for each shard -> all flights have landed
+ *          -> no share is open: the replies
+ *          -> a share is refused, or a read is lost: a pause, and another round
+ *          -> a write is lost: the replies before the write, and the client is closed
+ *
+ * Invariants
+ *  1. The shares of one key are in one flight, and an owner that refuses a request refuses all behind
+ *     it. So a key keeps its order, also through a change of the map.
+ *  2. A share with a reply never leaves again.
+ *
+ * Thread: the connection's home.
+ */
+#ifndef TARN_TRANSACTIONS_SCATTER_H
+#define TARN_TRANSACTIONS_SCATTER_H
+
+#include "node/forwarding/destination.h"
+
+/* Whether the client has chosen CLIENT RELAXED, or else the server cluster-relaxed. */
+static inline bool connection_is_relaxed(const struct connection *connection) {
+    return connection->order == ORDER_OF_SERVER ? connection->home->node->options->cluster_relaxed
+                                                : connection->order == ORDER_RELAXED;
+}
+
+/* Makes a scatter of a relaxed client's next requests. False: a flight or a transaction must take
+ * the next request, whose destination is given. */
+bool scatter_begin(struct connection *connection, const struct destination *destination);
+/* Sends a round of the connection's scatter, or ends the scatter. */
+void scatter_depart(struct connection *connection);
+/* Frees the connection's scatter, if there is one. Its tunnels are about to end. */
+void scatter_free(struct connection *connection);
+
+#endif
