@@ -52,6 +52,7 @@ HEALTHY = {
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
     "tarn_forward_timeouts_total": "5+0",
+    "tarn_prepared_transaction_age_seconds": "1+0",
 }
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
@@ -77,6 +78,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnClusterWeakness": ('tarn_cluster_weaknesses{kind="single_copy"}', "1+0"),
     "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
+    "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),
 }
 
 

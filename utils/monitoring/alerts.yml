@@ -179,3 +179,11 @@ groups:
         annotations:
           summary: "Clients of the standalone port get errors for the keys of some shard."
           description: "On {{ $labels.instance }}. See TarnForwardingFails in docs/operations.md."
+      - alert: TarnTransactionStuck
+        expr: "tarn_prepared_transaction_age_seconds > 10"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Slots are pinned by a transaction whose deciding shard does not answer."
+          description: "On {{ $labels.instance }}. See TarnTransactionStuck in docs/operations.md."

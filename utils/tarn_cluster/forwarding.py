@@ -13,6 +13,8 @@ NAMED_MAX = 6                   # addresses in one line
 LINKS_MAX = 12                  # lines of `status`
 NO_PORTS = ("Only cluster clients can use this cluster. For all others, start the nodes with cluster-standalone-port, "
             "and perhaps sentinel-port: see docs/one-server.md")
+# A failover ends an open transaction well within this time.
+STUCK_TRANSACTION_MS = 10_000
 
 
 class Peer(NamedTuple):
@@ -70,7 +72,7 @@ def traffic_lines(cluster: Cluster) -> List[str]:
     def total(name: str) -> int:
         return sum(node.number(f"tarn_forward_{name}") for node in cluster.nodes.values())
     lines = [f"Forwarded so far: {count_text(total('requests'), 'request')}. Routed anew: {total('retries'):,}. "
-             f"Not served: {total('timeouts'):,}. Over several shards: {total('cross_shard_errors'):,}. "
+             f"Not served: {total('timeouts'):,}. Refused for several shards: {total('cross_shard_errors'):,}. "
              f"Clients closed: {total('closed_clients'):,}"]
     for peer in links[:LINKS_MAX]:
         lines.append(f"  {peer.front} to {peer.to}: {count_text(peer.requests, 'request')}, {size_text(peer.bytes)}"
@@ -96,6 +98,11 @@ def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
     for reason, fronts in refused.items():
         yield (f"{_named(fronts)} cannot forward requests to {reason}",
                "see docs/one-server.md, \"Security\"; the next request for that node tries again")
+    for node in nodes:
+        age_ms = node.number("tarn_forward_prepared_age_ms")
+        if age_ms > STUCK_TRANSACTION_MS:
+            yield (f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s",
+                   "bring back the shard that CLUSTER TRANSACTIONS names on that node")
     yield from _differences([node for node in nodes if node.users is not None], lambda node: node.users or {},
                             "the user", "send the same ACL SETUSER or ACL DELUSER to a standalone port")
     yield from _differences([node for node in nodes if node.options is not None], lambda node: node.options or {},

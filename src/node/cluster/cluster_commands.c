@@ -8,6 +8,7 @@
 #include "node/cluster/cluster_slot_stats.h"
 #include "node/cluster/move_commands.h"
 #include "node/config/parts.h"
+#include "node/transactions/open_transactions.h"
 #include "node/worker/gate.h"
 
 #define IS_DISABLED "ERR This instance has cluster support disabled"
@@ -464,6 +465,10 @@ static const struct command cluster_subcommands[] = {
     {MAP_QUESTION("slots", 2, slots_command, "", "3.0.0", "Tells the map by ranges of slots."),
      .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips,
      .deprecated_since = "7.0.0", .replaced_by = "`CLUSTER SHARDS`"},
+    {QUESTION("transactions", 2, open_transactions_command, "", "8.4.0",
+              "Lists the open transactions over shards in which this shard takes part."),
+     .flags = COMMAND_STALE | COMMAND_ALL_WORKERS,
+     .complexity = "O(N) with N the open transactions", .tips = changing_tips},
     {0},
 };
 

@@ -80,6 +80,7 @@ void forward_tally_add(struct forward_tally *tally, const struct worker *worker)
     tally->retries += forwarding->figures.retries;
     tally->timeouts += forwarding->figures.timeouts;
     tally->closed_clients += forwarding->figures.closed_clients;
+    tally->transactions += forwarding->figures.transactions;
     tally->crossings += forwarding->figures.crossings;
     tally->served_requests += forwarding->figures.served;
     LIST_FOR_EACH(at, &forwarding->links) {
@@ -97,6 +98,7 @@ void forward_tally_merge(struct forward_tally *tally, const struct forward_tally
     tally->retries += other->retries;
     tally->timeouts += other->timeouts;
     tally->closed_clients += other->closed_clients;
+    tally->transactions += other->transactions;
     tally->crossings += other->crossings;
     tally->served_requests += other->served_requests;
     tally->served_links += other->served_links;

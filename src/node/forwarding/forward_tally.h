@@ -46,6 +46,7 @@ struct forward_tally {
     uint64_t retries;
     uint64_t timeouts;
     uint64_t closed_clients;
+    uint64_t transactions;
     uint64_t crossings;
     struct forward_traffic traffic; /* the sum of the peers */
     struct buffer peers;            /* of struct forward_peer, one for each node, by rising id */

@@ -90,7 +90,8 @@ void forwarder_hang_up(struct connection *connection, bool is_unknown);
  * meanwhile. */
 void forwarder_try_again(struct connection *connection, struct forward_link *link);
 
-/* As forwarder_try_again(), but a request that has waited for too long is left to the caller: false. */
+/* As forwarder_try_again(), but a request that has waited for too long is left to the caller:
+ * false. */
 bool forwarder_pause(struct connection *connection, struct forward_link *link);
 /* Appends the error for such a request, and a zero. `subject` names what has not run. */
 void forwarder_explain(const struct forward_link *link, const char *subject, struct buffer *error);

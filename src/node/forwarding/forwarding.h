@@ -21,6 +21,7 @@ struct forwarding_figures {
     uint64_t retries;        /* flights that were refused or lost, and routed anew */
     uint64_t timeouts;       /* requests that were answered with an error, since nobody ran them */
     uint64_t closed_clients; /* for a write with an unknown outcome */
+    uint64_t transactions;   /* atomic requests over several shards that have succeeded */
     uint64_t crossings;      /* requests that were refused for keys of several shards */
     uint64_t served;         /* commands that this worker has run for the clients of other nodes */
 };

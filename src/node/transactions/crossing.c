@@ -349,6 +349,7 @@ static void succeed(struct crossing *crossing) {
     struct connection *connection = crossing->connection;
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     bool is_answered = true;
+    connection->home->forwarding->figures.transactions++;
     if (crossing->coordinator.way == COORDINATOR_WATCHES) {
         note_watches(crossing);
         reply_ok(&connection->reply);

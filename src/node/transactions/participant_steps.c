@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
 #include "node/forwarding/outlet.h"
+#include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
 #include "node/worker/databases.h"
 #include "node/worker/session/transactions.h"
@@ -355,6 +356,7 @@ static void list_record(const struct node *node, const struct record *record, st
 
 static bool step_list(const struct stepping *stepping) {
     struct buffer entries = BUFFER_EMPTY;
+    open_transactions_measure(stepping->node);
     each_record(stepping->node, &entries, list_record);
     return answer_with(stepping, &entries);
 }

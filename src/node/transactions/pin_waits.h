@@ -37,6 +37,9 @@ struct pin_waits {
     atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
     atomic_uint_least64_t last_holder;
     atomic_bool needs_resolver; /* resolver.h */
+    /* As of the resolver's last round: open_transactions.h. */
+    atomic_uint prepared_count;
+    atomic_int_least64_t prepared_age_ms;
 };
 
 /* Calls `visit` with each slot that a transaction over shards pins for the connection's queue and

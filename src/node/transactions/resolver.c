@@ -103,6 +103,8 @@ void resolver_cron(struct worker *worker) {
         forwarding_of(worker);
         resolver_wake(worker->node);
     } else if (resolver != NULL && resolver->stage == STAGE_IDLE) {
+        atomic_store(&worker->node->cluster->pin_waits.prepared_count, 0);
+        atomic_store(&worker->node->cluster->pin_waits.prepared_age_ms, 0);
         connection_close(resolver->connection);
     }
 }

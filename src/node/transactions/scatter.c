@@ -26,10 +26,10 @@ struct leg {
 struct scatter {
     struct share *shares; /* in the order of the requests and their keys */
     uint32_t shares_count;
-    uint32_t first_open; /* all shares before this one are answered */
+    uint32_t first_open;               /* all shares before this one are answered */
     struct key_cut cuts[REQUESTS_MAX]; /* by request; step 0: the request is one share */
     struct reply answers;
-    struct leg *legs; /* by shard of the round's map */
+    struct leg *legs;            /* by shard of the round's map */
     uint32_t flights_count;      /* under way */
     enum flight_refusal refusal; /* of the last round */
     enum inlet_loss loss;        /* the worst one so far */
@@ -57,14 +57,16 @@ static uint32_t count_shares(const struct request *request, struct key_cut *cut)
     const struct command *row = request->command->command;
     *cut = (struct key_cut){.step = 0};
     if (request_has_one_key(request)) {
-        return request->command->is_plain && row->databases.first == 0 && row->reads_any_key == NULL;
+        return request->command->is_plain && row->databases.first == 0 &&
+               row->reads_any_key == NULL;
     }
     const uint32_t count = request->args_count - 1;
     return plan_finds_key_cut(row, cut) && count % cut->step == 0 ? count / cut->step : 0;
 }
 
 /* Appends the shares of a request. */
-static void add_shares(struct scatter *scatter, const struct connection *connection, uint32_t index) {
+static void add_shares(struct scatter *scatter, const struct connection *connection,
+                       uint32_t index) {
     const struct request *request = &connection->requests->items[index];
     const struct span *args = request_args(connection, request);
     const uint32_t step = scatter->cuts[index].step;
@@ -91,9 +93,10 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     uint32_t end = list->next;
     for (; end < list->count; end++) {
         const struct request *request = &list->items[end];
-        const uint32_t shares = request->is_known && admission_lets_leave(worker, connection, request)
-                                    ? count_shares(request, &cuts[end])
-                                    : 0;
+        const uint32_t shares =
+            request->is_known && admission_lets_leave(worker, connection, request)
+                ? count_shares(request, &cuts[end])
+                : 0;
         if (shares == 0) {
             break;
         }
@@ -165,7 +168,8 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
 static void lost(struct inlet *inlet, enum inlet_loss loss) {
     struct scatter *scatter = inlet->connection->forwarder->scatter;
     scatter->has_failed = true;
-    scatter->loss = scatter->loss == INLET_IS_UNKNOWN || loss == INLET_MAY_RETRY ? scatter->loss : loss;
+    scatter->loss =
+        scatter->loss == INLET_IS_UNKNOWN || loss == INLET_MAY_RETRY ? scatter->loss : loss;
     end_flight(inlet->connection);
 }
 
@@ -181,12 +185,13 @@ static struct forward_link *link_of(struct connection *connection, const struct 
         return NULL;
     }
     const bool asks = connection->forwarder->scatter->asks && slot->migrating_to != MAP_NOBODY;
-    return forward_link_to(forwarding,
-                           asks ? slot->migrating_to : forwarding->map->shards[slot->owner].primary);
+    return forward_link_to(forwarding, asks ? slot->migrating_to
+                                            : forwarding->map->shards[slot->owner].primary);
 }
 
-/* Adds one request to a flight, with the keys of the leg's shares from `*next` on that belong to the
- * request. Moves `*next` behind these shares, and returns their count, which is at most `left`. */
+/* Adds one request to a flight, with the keys of the leg's shares from `*next` on that belong to
+ * the request. Moves `*next` behind these shares, and returns their count, which is at most
+ * `left`. */
 static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) {
     const struct connection *connection = inlet->connection;
     const struct scatter *scatter = connection->forwarder->scatter;
@@ -312,7 +317,8 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
             chosen = &shares[i];
             break;
         }
-        sum += cut->merge == MERGE_SUM && at.at != shares[i].end.at ? plan_take_line(answers, &at) : 0;
+        sum +=
+            cut->merge == MERGE_SUM && at.at != shares[i].end.at ? plan_take_line(answers, &at) : 0;
     }
     if (chosen != NULL) {
         reply_append_part(out, answers, chosen->begin, chosen->end);
@@ -329,7 +335,8 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
 /* Gives the client the replies of all requests before the first open share. */
 static void answer(struct connection *connection) {
     const struct scatter *scatter = connection->forwarder->scatter;
-    for (uint32_t first = 0, end = 0; !connection->closes && first < scatter->first_open; first = end) {
+    for (uint32_t first = 0, end = 0; !connection->closes && first < scatter->first_open;
+         first = end) {
         const uint8_t request = scatter->shares[first].request;
         while (end < scatter->shares_count && scatter->shares[end].request == request) {
             end++;

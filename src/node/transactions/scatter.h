@@ -1,5 +1,5 @@
-/* Scatter: the requests of a relaxed client, sent to all of their shards at once. The client gets the
- * replies in the order of its requests, but only the requests for one key run in that order.
+/* Scatter: the requests of a relaxed client, sent to all of their shards at once. The client gets
+ * the replies in the order of its requests, but only the requests for one key run in that order.
  *
  * A scatter is made of shares. A share is a request with one key, or one key of MGET, MSET, DEL and
  * their like. Any other request ends the row, and begins only when the scatter is answered.
@@ -10,8 +10,8 @@
  *          -> a write is lost: the replies before the write, and the client is closed
  *
  * Invariants
- *  1. The shares of one key are in one flight, and an owner that refuses a request refuses all behind
- *     it. So a key keeps its order, also through a change of the map.
+ *  1. The shares of one key are in one flight, and an owner that refuses a request refuses all
+ *     behind it. So a key keeps its order, also through a change of the map.
  *  2. A share with a reply never leaves again.
  *
  * Thread: the connection's home.

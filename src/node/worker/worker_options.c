@@ -325,8 +325,10 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, cluster_relaxed),
         .default_text = "no",
-        .help = "At cluster-standalone-port, pipelines, MGET, MSET and DEL go to all of their shards at "
-                "once. That is faster, but they are not atomic, and only each key keeps its order. CLIENT RELAXED chooses for one connection.",
+        .help = "At cluster-standalone-port, pipelines, MGET, MSET and DEL go to all of their "
+                "shards at "
+                "once. That is faster, but they are not atomic, and only each key keeps its order. "
+                "CLIENT RELAXED chooses for one connection.",
     },
     {.name = NULL, .help = "Quorums"},
     {

@@ -54,8 +54,8 @@ struct worker_options {
     int64_t cluster_forward_timeout; /* milliseconds */
     int64_t cluster_copy_limit;      /* bytes */
     bool cluster_relaxed;
-    int64_t min_replicas_to_write;   /* 0 is off */
-    int64_t min_replicas_max_lag;    /* seconds; 0 is off */
+    int64_t min_replicas_to_write; /* 0 is off */
+    int64_t min_replicas_max_lag;  /* seconds; 0 is off */
 
     int64_t busy_reply_threshold;    /* milliseconds */
     int64_t tracking_table_max_keys; /* 0 is no limit */

@@ -47,10 +47,15 @@ void info_forwarding(struct buffer *info, struct server *server, const struct ta
     info_unsigned(info, "tarn_forward_retries", all->retries);
     info_unsigned(info, "tarn_forward_timeouts", all->timeouts);
     info_unsigned(info, "tarn_forward_closed_clients", all->closed_clients);
+    info_unsigned(info, "tarn_forward_transactions", all->transactions);
     info_unsigned(info, "tarn_forward_cross_shard_errors", all->crossings);
     info_unsigned(info, "tarn_forward_served_requests", all->served_requests);
     info_unsigned(info, "tarn_forward_served_links", all->served_links);
     info_unsigned(info, "tarn_forward_served_tunnels", all->served_tunnels);
+    struct pin_waits *pins = &server->node.cluster->pin_waits;
+    info_unsigned(info, "tarn_forward_prepared", atomic_load(&pins->prepared_count));
+    info_unsigned(info, "tarn_forward_prepared_age_ms",
+                  (uint64_t)atomic_load(&pins->prepared_age_ms));
 
     const struct map *map = server->node.cluster->map;
     size_t count = 0;

@@ -381,7 +381,8 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "8.4.0",
         .complexity = "O(1)",
-        .summary = "Lets the connection's requests run on several shards at once. Only each key keeps its order.",
+        .summary = "Lets the connection's requests run on several shards at once. Only each key "
+                   "keeps its order.",
         .syntax = "<enabled=ON|OFF>",
     },
     {
