@@ -240,13 +240,24 @@ static bool step_prepare(const struct stepping *stepping) {
     return true;
 }
 
+/* Whether the bytes are ids of shards that this node's map has. The resolver takes any other shard
+ * for one that has left, and would delete the decision while a new shard still needs it. */
+static bool knows_shards(const struct node *node, struct span ids) {
+    bool knows_all = ids.length % PROMISE_SHARD_BYTES == 0;
+    for (size_t at = 0; knows_all && at < ids.length; at += PROMISE_SHARD_BYTES) {
+        const void *id = ids.bytes + at;
+        knows_all = map_find_shard(node->cluster->map, id) != MAP_NOBODY;
+    }
+    return knows_all;
+}
+
 /* Runs the queue, and logs the decision with it. The pin stays until that is kept. */
 static bool step_decide(const struct stepping *stepping) {
     struct participant *participant = stepping->participant;
     struct promise_id id;
     if (!has_pin(stepping) || !promise_id_read(buffer_span(&participant->first), &id) ||
         id.holder != participant->holder || id.slot != bytes_load_u16(participant->slots.bytes) ||
-        participant->second.length % PROMISE_SHARD_BYTES != 0) {
+        !knows_shards(stepping->node, buffer_span(&participant->second))) {
         return false;
     }
     struct buffer decision = BUFFER_EMPTY;
@@ -388,7 +399,13 @@ static void name_part(const struct node *node, const struct record *record, stru
     }
 }
 
+/* Answers another shard's resolver. False: the resolver's map is old, and this node leads another
+ * shard by now. This node's parts would say nothing about the shard that is meant. */
 static bool step_ask(const struct stepping *stepping) {
+    const void *own = participant_shard(stepping->node)->id;
+    if (!span_equal(buffer_span(&stepping->participant->second), span_of(own, MAP_ID_BYTES))) {
+        return false;
+    }
     const struct span ids = buffer_span(&stepping->participant->first);
     struct buffer answer = BUFFER_EMPTY;
     for (size_t at = 0; at + PROMISE_ID_BYTES <= ids.length; at += PROMISE_ID_BYTES) {

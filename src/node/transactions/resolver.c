@@ -229,7 +229,8 @@ static void ask(struct resolver *resolver) {
             question->is_wanted ? begin_flight(resolver, map->shards[shard].primary) : NULL;
         if (inlet != NULL) {
             question->inlet = inlet->number;
-            add_step(inlet, STEP_ASK, buffer_span(&question->ids), span_of("", 0));
+            const void *id = map->shards[shard].id;
+            add_step(inlet, STEP_ASK, buffer_span(&question->ids), span_of(id, MAP_ID_BYTES));
             step_add_keep(inlet);
             inlet_send(inlet);
         }

@@ -25,11 +25,12 @@
  *   commit   id      slot    the queue's        runs the queue, deletes the record, and unpins
  *   abort    id      slot    +OK                deletes the record
  *   list     -       -       entries            lists parts without a tunnel, and decisions
- *   ask      ids     -       a verdict for each id, then the ids of all of the shard's own parts
+ *   ask      ids     shard   a verdict for each id, then the ids of all of the shard's own parts
  *   forget   ids     -       +OK                deletes decisions
  *
  * `slot` is that of the record, in 2 bytes. The tunnel that has prepared a part need not name it.
- * A reply that is not the queue's, +OK or nil is one bulk string. An entry of `list`:
+ * `decide` answers nil if the map lacks one of the shards, and `ask` if the node is in another
+ * shard. A reply that is not the queue's, +OK or nil is one bulk string. An entry of `list`:
  *
  *   OFFSET  SIZE  MEANING
  *   0       39    name of the record (core/transactions/promise.h)
