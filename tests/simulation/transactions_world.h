@@ -1,0 +1,319 @@
+/* The world of transactions_simulation.c: clients at fronts, shards, and the tunnels between them.
+ *
+ * Each slot has one key, a list. A write appends the number of its try, and a read sees the last
+ * element. A set of slots is a mask. A shard's log is the row of its states. Time is in ticks.
+ */
+#ifndef TARN_TESTS_SIMULATION_TRANSACTIONS_WORLD_H
+#define TARN_TESTS_SIMULATION_TRANSACTIONS_WORLD_H
+
+#include "base/random.h"
+#include "core/transactions/coordinator.h"
+#include "core/transactions/promise.h"
+
+#define SHARDS 4
+#define NEWCOMER (SHARDS - 1) /* the shard that joins during a run */
+#define MEMBERS 2
+#define USED_SLOTS 8
+#define CLIENTS 6
+#define TUNNELS_MAX 96
+#define TRIES_MAX 4096
+#define VERSIONS_MAX 16384
+#define RECORDS_MAX 48
+#define RECORD_VALUE_BYTES_MAX 72
+#define UNKEPT_MAX 32
+#define WORDS_MAX 3
+
+#define PIN_TIMEOUT 300
+#define FAULTS_END 3000
+#define CALM_BEGIN (FAULTS_END + 2 * PIN_TIMEOUT)
+#define REQUESTS_END (CALM_BEGIN + 600)
+#define RUN_END (REQUESTS_END + PIN_TIMEOUT)
+#define NEVER INT32_MAX
+
+/* A safeguard that is removed. */
+enum weakness {
+    WEAKNESS_NONE,
+    WEAKNESS_PREPARE_IS_NOT_KEPT,
+    WEAKNESS_DECISION_IS_NOT_KEPT,
+    WEAKNESS_DECIDER_UNPINS_EARLY,
+    WEAKNESS_VERDICT_IS_NOT_KEPT,
+    WEAKNESS_LIST_IS_NOT_KEPT,
+    WEAKNESS_MOVE_IS_NOT_KEPT,
+    WEAKNESS_MOVE_IGNORES_PINS,
+    WEAKNESS_PINS_IN_ANY_ORDER,
+    WEAKNESS_READER_NEEDS_NO_PIN,
+    WEAKNESS_QUESTION_LEAVES_PIN,
+    WEAKNESS_FORGETS_WITHOUT_LISTS,
+    WEAKNESS_PIN_OUTLIVES_EPOCH,
+    WEAKNESS_NO_SECOND_ROUND,
+    WEAKNESS_CHECK_IGNORES_PINS,
+    WEAKNESS_PIN_IGNORES_WATCHES,
+    WEAKNESS_RECORD_DOES_NOT_PIN,
+    WEAKNESS_LOST_STEP_COUNTS_AS_FAILED,
+    WEAKNESS_RESTART_KEEPS_EPOCH,
+    WEAKNESS_DECIDES_FOR_UNKNOWN_SHARD,
+    WEAKNESSES,
+};
+
+enum fault {
+    FAULT_FAILOVER,   /* the primary dies, and an heir takes over */
+    FAULT_SWITCHOVER, /* likewise, but the former primary keeps its tunnels */
+    FAULT_RESTART,    /* of a shard without heirs */
+    FAULT_LOST_TUNNEL,
+    FAULT_DELAY,
+    FAULT_MOVE,
+    FAULT_DEAD_FRONT,
+    FAULT_PIN_TIMEOUT,
+    FAULTS,
+};
+
+/* The phases that faults meet: those of a coordinator, and then a resolver's question. */
+#define PHASE_RESOLVING COORDINATOR_SUCCEEDED
+#define PHASES (PHASE_RESOLVING + 1)
+
+struct totals {
+    uint64_t met[PHASES][FAULTS];
+    uint64_t ends[COORDINATOR_IN_DOUBT + 1]; /* of tries, by phase */
+    uint64_t resolved[2];                    /* parts that resolvers have aborted, and committed */
+};
+
+/* One try of a request. Number 0 stands for the writer of the empty lists. */
+struct try {
+    uint32_t request;
+    int32_t begin;
+    int32_t end; /* NEVER, unless the client has been answered */
+    bool has_failed;
+    bool has_decision;         /* several shards write */
+    bool is_shown_early;       /* the decider has lost the tunnel before the decision was kept */
+    unsigned writes;           /* slots */
+    unsigned reads;            /* the slots for which `seen` is set */
+    uint32_t seen[USED_SLOTS]; /* the try that had written last */
+};
+
+/* An element of a list. */
+struct version {
+    uint32_t try;
+    uint32_t before;
+};
+
+/* The commands of a part. */
+struct queue {
+    uint32_t try;
+    unsigned slots;
+    unsigned writes;
+};
+
+struct stored_record {
+    char name[PROMISE_NAME_BYTES];
+    char value[RECORD_VALUE_BYTES_MAX];
+    size_t length;
+};
+
+struct state {
+    uint32_t last[USED_SLOTS]; /* versions */
+    unsigned recorded;         /* the slots that records pin */
+    uint32_t records_count;
+    struct stored_record records[RECORDS_MAX];
+};
+
+enum word {
+    WORD_READ,
+    WORD_CHECK,
+    WORD_PIN,
+    WORD_LOOK,
+    WORD_RUN,
+    WORD_PREPARE,
+    WORD_DECIDE,
+    WORD_COMMIT,
+    WORD_ASK,
+    WORD_KEEP,
+};
+
+/* The steps that are under way in a tunnel, and their replies. */
+struct flight {
+    enum word words[WORDS_MAX];
+    uint32_t count; /* 0: nothing is under way */
+    uint32_t next;
+    int32_t arrives;
+    int32_t pin_lands; /* the reply of a PIN that other words follow */
+    int32_t lands;
+    bool has_failed;
+    struct promise_id id;
+    struct promise_id given_id; /* by PIN */
+    unsigned other_writers;     /* of DECIDE: shards */
+    unsigned reads;
+    uint32_t seen[USED_SLOTS];
+};
+
+struct tunnel {
+    bool is_at_front; /* the tunnel is free when neither end has it */
+    bool is_at_shard;
+    int32_t front_loses; /* NEVER while the tunnel is sound */
+    int32_t shard_loses;
+    uint32_t shard;
+    uint32_t member;
+    struct flight flight;
+    struct resolver *resolver; /* that has opened the tunnel, or NULL */
+
+    /* The participant. */
+    struct queue queue;
+    struct promise_id pin; /* holder 0: there is none */
+    unsigned pinned;
+    unsigned watched;
+    uint32_t watched_versions[USED_SLOTS];
+    uint64_t watch_epoch;
+    uint64_t epoch; /* at the last step */
+    int32_t stepped;
+    uint64_t ticket; /* of a step that waits for pins, or 0 */
+    bool has_decided;
+    bool is_keeping;
+    uint32_t kept_position;
+};
+
+struct question {
+    struct tunnel *tunnel;
+    bool is_answered;
+    bool commits[RECORDS_MAX]; /* by index in resolver.listed */
+    bool is_open[RECORDS_MAX]; /* likewise: the shard has a part with that id */
+};
+
+struct resolver {
+    bool is_asking;
+    int32_t due;
+    unsigned known_shards; /* in the map of this round */
+    struct state listed;
+    struct question questions[SHARDS];
+};
+
+struct shard {
+    bool has_heirs;
+    uint64_t epoch;
+    uint32_t primary;
+    int32_t is_down_until;
+    int32_t is_slow_until; /* nothing more is kept until then */
+    int32_t fails;         /* the time of the next failure, or NEVER */
+    enum fault failure;
+    int32_t learns_of_newcomer;
+    uint64_t last_holder[MEMBERS];
+    uint64_t holders[MEMBERS][USED_SLOTS];
+    struct state log[UNKEPT_MAX]; /* a ring, from `kept` to `end` */
+    uint32_t kept;
+    uint32_t end;
+    struct resolver resolver;
+};
+
+struct client {
+    int32_t is_stopped_until;
+    uint32_t owners[USED_SLOTS]; /* the front's map */
+
+    uint32_t request; /* 0: there is none */
+    int32_t request_begin;
+    enum coordinator_way way;
+    unsigned slots;
+    unsigned writes;
+    unsigned watched;
+    struct try watch; /* what WATCH has seen */
+
+    uint32_t try; /* 0: there is none */
+    uint32_t looks_left;
+    struct coordinator coordinator;
+    struct coordinator_part parts[SHARDS];
+    uint32_t shard_of[SHARDS]; /* by part, as is the next one */
+    unsigned slots_of[SHARDS];
+    struct tunnel *tunnels[SHARDS]; /* by shard */
+    struct promise_id ids[SHARDS];  /* likewise */
+};
+
+struct move {
+    unsigned held; /* the slot as a mask; 0: there is no move */
+    uint32_t slot;
+    uint32_t target;
+    bool is_unpinned;
+    uint32_t position;
+};
+
+struct world {
+    struct random random;
+    enum weakness weakness;
+    struct totals *totals;
+    const char *failure;
+    int32_t now;
+    int32_t newcomer_joins;
+    enum coordinator_phase stop_phase; /* the next front in this phase stops. PLANNING: none */
+    uint32_t fault_period;             /* the mean time between two faults */
+    uint32_t requests_count;
+    uint32_t tries_count;
+    uint32_t versions_count;
+    uint32_t tunnels_count; /* no tunnel from this index on has been used */
+    uint64_t last_ticket;
+    uint32_t owners[USED_SLOTS];
+    struct move move;
+    struct client clients[CLIENTS];
+    struct shard shards[SHARDS];
+    struct tunnel tunnels[TUNNELS_MAX];
+    struct try tries[TRIES_MAX];
+    struct version versions[VERSIONS_MAX];
+};
+
+/* Notes the first failure of a run. */
+static inline void expect(struct world *world, bool holds, const char *failure) {
+    if (!holds && world->failure == NULL) {
+        world->failure = failure;
+    }
+}
+
+static inline uint32_t below(struct world *world, uint32_t bound) {
+    return (uint32_t)random_below(&world->random, bound);
+}
+
+/* A time between the next tick and so many ticks from now. */
+static inline int32_t within(struct world *world, uint32_t ticks) {
+    return world->now + 1 + (int32_t)below(world, ticks);
+}
+
+static inline bool has_bit(unsigned mask, uint32_t index) {
+    return (mask >> index & 1U) != 0;
+}
+
+/* The state that the shard's primary has now. */
+static inline struct state *state_of(struct shard *shard) {
+    return &shard->log[shard->end % UNKEPT_MAX];
+}
+
+/* transactions_cluster.c */
+void cluster_begin(struct world *world);
+void cluster_step(struct world *world);
+/* Counts the fault for each try and each question that is under way at the shard. */
+void cluster_count(struct world *world, uint32_t shard, enum fault fault);
+/* The shards that this shard's map has. */
+unsigned cluster_known_shards(const struct world *world, uint32_t shard);
+struct tunnel *tunnel_open(struct world *world, uint32_t shard);
+/* Sends the words that the caller has put into the tunnel's flight. */
+void tunnel_send(struct world *world, struct tunnel *tunnel);
+/* The front lets go of the tunnel, which may be NULL, and clears the pointer. */
+void tunnel_close(struct world *world, struct tunnel **tunnel);
+
+/* transactions_front.c */
+void front_step(struct world *world, struct client *client);
+void front_die(struct world *world, struct client *client);
+
+/* transactions_shard.c */
+void participant_step(struct world *world, struct tunnel *tunnel);
+/* The slots that have a holder at the primary, or a record that pins. */
+unsigned shard_pinned(const struct world *world, struct shard *shard);
+/* Deletes a record if the shard has it. A part runs first if `commits`. False: there is none. */
+bool shard_end_record(struct world *world, uint32_t index, struct span name, bool commits);
+const struct stored_record *state_find(const struct state *state, enum record_kind kind,
+                                       const struct promise_id *id);
+
+/* transactions_resolver.c */
+void resolver_step(struct world *world, uint32_t index);
+/* Gives up the round that is under way. */
+void resolver_reset(struct world *world, struct resolver *resolver);
+/* ASK, at the shard that the tunnel leads to. */
+void resolver_answer(struct world *world, const struct tunnel *tunnel);
+
+/* transactions_history.c: checks the lists at rest against what the clients were told. */
+void history_check(struct world *world);
+
+#endif
