@@ -82,6 +82,7 @@ include tests/unit/core/cluster/map/tests.am
 include tests/unit/core/cluster/member/tests.am
 include tests/unit/core/moves/tests.am
 include tests/unit/core/forwarding/tests.am
+include tests/unit/core/transactions/tests.am
 include tests/unit/tools/tests.am
 include tests/unit/node/worker/tests.am
 include tests/unit/node/scripts/tests.am
