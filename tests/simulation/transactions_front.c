@@ -45,6 +45,7 @@ static void begin_try(struct world *world, struct client *client) {
     try->request = client->request;
     try->begin = world->now;
     try->end = NEVER;
+    try->answered = 0;
     try->writes = client->writes;
     const bool descends =
         world->weakness == WEAKNESS_PINS_IN_ANY_ORDER && (client - world->clients) % 2 == 0;
@@ -83,6 +84,9 @@ static void end_try(struct world *world, struct client *client) {
     world->totals->ends[end]++;
     expect(world, end != COORDINATOR_IN_DOUBT || try->begin < CALM_BEGIN,
            "a try ends in doubt, though all is well");
+    expect(world,
+           end != COORDINATOR_SUCCEEDED || try->answered == (client->slots | client->watched),
+           "a try has succeeded without the reply of a part");
     client->try = 0;
     client->is_stopped_until = within(world, PAUSE_MAX);
     try->has_failed = end == COORDINATOR_FAILED;
@@ -210,6 +214,9 @@ static void take_replies(struct world *world, struct client *client, uint32_t pa
         client->ids[tunnel->shard] = flight->given_id;
     }
     note_reads(world, &world->tries[client->try], flight);
+    if (flight->words[0] != WORD_LOOK) {
+        world->tries[client->try].answered |= flight->reads;
+    }
     coordinator_take(&client->coordinator, part, COORDINATOR_IS_DONE);
 }
 

@@ -86,6 +86,7 @@ struct try {
     bool has_decision;         /* several shards write */
     bool is_shown_early;       /* the decider has lost the tunnel before the decision was kept */
     unsigned writes;           /* slots */
+    unsigned answered;         /* the slots whose part has run and has answered */
     unsigned reads;            /* the slots for which `seen` is set */
     uint32_t seen[USED_SLOTS]; /* the try that had written last */
 };
