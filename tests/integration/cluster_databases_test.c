@@ -147,13 +147,14 @@ static void check_crossing(const struct server nodes[2]) {
     EXPECT(client, ":1", "COPY {d} {b}copy DB 2");
     EXPECT(client, ":2", "RPUSH {d}list 2 1");
     EXPECT(client, "[nil nil]", "SORT {d}list GET {a}*");
-    EXPECT_PART(client, "-CROSSSLOT", "SORT {d}list GET {b}*");
-    EXPECT_PART(client, "hash tag", "SORT {d}list BY *");
+    EXPECT(client, "[nil nil]", "SORT {d}list GET {b}*");
+    EXPECT(client, "[1 2]", "SORT {d}list BY *");
     EXPECT_PART(client, "-CROSSSLOT", "SWAPDB 0 2");
     EXPECT(client, ":1", "MOVE {d}list 2");
     EXPECT(client, "+OK", "SELECT 2");
     EXPECT(client, "[2 1]", "LRANGE {d}list 0 -1");
-    EXPECT_PART(client, "hash tag", "MOVE {b} 0");
+    EXPECT(client, ":1", "MOVE {b} 0");
+    EXPECT(select_database(client, 0), ":1", "MOVE {b} 2");
     redisFree(client);
 
     client = tool_connect(&nodes[0], 0);

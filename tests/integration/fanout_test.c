@@ -124,8 +124,6 @@ static void check_keys(const struct server *nodes) {
     client = standalone_connect(&nodes[3]);
     expect_all_keys(client);
     EXPECT_PART(client, "encoding:", "DEBUG OBJECT k:7");
-    EXPECT_PART(client, "Use it in a whole database", "FLUSHDB");
-    EXPECT_PART(client, "whichever database is selected", "FLUSHALL");
     EXPECT_PART(client, "whichever database is selected", "UNDO HISTORY");
     EXPECT_PART(client, "[0-{", "CLUSTERSCAN 0");
     expect_type(client, REDIS_REPLY_ERROR, "EVAL %s 0", "return redis.call('dbsize')");

@@ -33,7 +33,7 @@ static void check_traffic(const struct server *front, const struct server *owner
         EXPECT(client, "1", "GET a");
         EXPECT(client, ":1", "RPUSH b x");
         EXPECT_PART(client, "x", "BLPOP b 0");
-        EXPECT_PART(client, "CROSSSLOT", "RENAME a b");
+        EXPECT_PART(client, "CROSSSLOT", "EVAL return 2 a b");
         redisFree(client);
     }
     expect_peer(front, owner, "state=up,requests=8,flights=8,tunnels=0,");

@@ -101,8 +101,8 @@ static void check_transactions(struct scene *scene) {
     EXPECT_PART(client, "wrong number", "INCR");
     EXPECT_PART(client, "-EXECABORT", "EXEC");
     pipeline_expect(client, "MULTI\nINCR a\nINCR b\n", "+OK +QUEUED +QUEUED");
-    EXPECT_PART(client, "CROSSSLOT", "EXEC");
-    pipeline_expect(client, "GET a\nGET b\nHSET {a}h f v\n", "3 nil :1");
+    EXPECT(client, "[:4 :1]", "EXEC");
+    pipeline_expect(client, "DECR a\nGETDEL b\nHSET {a}h f v\n", ":3 1 :1");
 
     pipeline_expect(client, "MULTI\nHGETALL {a}h\nHELLO 3\nHGETALL {a}h\n",
                     "+OK +QUEUED +QUEUED +QUEUED");

@@ -1,0 +1,284 @@
+/* Transactions over shards stay whole and in order through crashes, freezes, failovers and moves.
+ * shard_load.h has the clients and their checks.
+ *
+ * Each fault comes once. TARN_TRANSACTIONS_ROUNDS adds so many faults at random, and
+ * TARN_TRANSACTIONS_SEED chooses them. */
+#include "tests/integration/shard_load.h"
+#include "tests/integration/variables.h"
+
+/* Node i belongs to shard i % SHARDS. */
+#define SHARDS 3
+#define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-allow-replica-migration no"
+#define LOOK_MS 20
+#define LOOKS_MAX (SERVER_PATIENCE_SECONDS * 1000 / LOOK_MS)
+
+struct scene {
+    struct server nodes[2 * SHARDS];
+    size_t count;
+    struct reply_text options;
+    struct shard_load *load;
+    size_t decider; /* the shard with the lowest id, which decides all transactions that write it */
+    unsigned seed;
+};
+
+/* ---- the cluster ---- */
+
+/* The time of the monotonic clock. */
+static long now_ms(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Pauses before the next look at a condition. Fails if there have been too many looks. */
+static void look_again(int *looks, const char *condition) {
+    ck_assert_msg(++*looks < LOOKS_MAX, "waited in vain until %s", condition);
+    server_sleep_ms(LOOK_MS);
+}
+
+/* Whether the node's reply to the command has the part. */
+static bool says(const struct server *node, const char *part, const char *command) {
+    return strstr(node_ask(node, command).bytes, part) != NULL;
+}
+
+/* Waits until the shard has a primary that its replica follows, and returns the primary. */
+static struct server *primary_of(struct scene *scene, size_t shard) {
+    struct server *one = &scene->nodes[shard];
+    struct server *other = &scene->nodes[shard + SHARDS];
+    for (int looks = 0; scene->count > SHARDS; look_again(&looks, "the shard is whole")) {
+        if (says(one, "master_link_status:up", "INFO replication")) {
+            return other;
+        }
+        if (says(other, "master_link_status:up", "INFO replication")) {
+            break;
+        }
+    }
+    return one;
+}
+
+/* The other node of this node's shard. */
+static struct server *partner_of(struct scene *scene, const struct server *node) {
+    return &scene->nodes[((size_t)(node - scene->nodes) + SHARDS) % scene->count];
+}
+
+/* Waits until the replica has taken its primary's place. False: the replica was no heir when its
+ * primary failed, so the shard waits for the primary. */
+static bool takes_over(const struct server *replica) {
+    for (int looks = 0; looks < 10 * 1000 / LOOK_MS; looks++) {
+        if (says(replica, "[master", "ROLE")) {
+            return true;
+        }
+        server_sleep_ms(LOOK_MS);
+    }
+    printf("# port %d has not taken over\n", replica->port);
+    return false;
+}
+
+/* Asks the shard to import the slot of a tag that may move. Returns false if the shard has the slot
+ * already. */
+static bool ask_for_slot(struct scene *scene, size_t shard, char tag) {
+    const struct server *target = primary_of(scene, shard);
+    if (says(target, ":1", text_of("EXISTS {%c}account", tag).bytes) &&
+        !says(target, "MOVED", text_of("EXISTS {%c}account", tag).bytes)) {
+        return false;
+    }
+    const struct reply_text slot = node_ask(target, text_of("CLUSTER KEYSLOT %c", tag).bytes);
+    node_ask(target,
+             text_of("CLUSTER MIGRATION IMPORT %s %s", slot.bytes + 1, slot.bytes + 1).bytes);
+    return true;
+}
+
+/* ---- faults ---- */
+
+/* Kills the primary, and starts it again when its replica has taken over. Prints after how long
+ * all slots of the accounts were free. */
+static void kill_primary(struct scene *scene, size_t shard) {
+    struct server *primary = primary_of(scene, shard);
+    const long killed_ms = now_ms();
+    server_kill(primary);
+    if (takes_over(partner_of(scene, primary))) {
+        const struct server front = standalone_of(partner_of(scene, primary));
+        node_expect_soon(&front, "[", "MGET " LOAD_ACCOUNTS);
+        printf("# all slots were free %ld ms after the %s primary was killed\n",
+               now_ms() - killed_ms, shard == scene->decider ? "decider's" : "other");
+        shard_load_await(scene->load);
+    }
+    node_restart(primary, scene->options.bytes);
+}
+
+/* Kills the primary, and starts it again at once. */
+static void restart_primary(struct scene *scene, size_t shard) {
+    struct server *primary = primary_of(scene, shard);
+    server_kill(primary);
+    node_restart(primary, scene->options.bytes);
+}
+
+/* Kills a node that is only a front and an heir. The shards go on without the node. */
+static void kill_replica(struct scene *scene, size_t shard) {
+    struct server *replica = partner_of(scene, primary_of(scene, shard));
+    server_kill(replica);
+    shard_load_await(scene->load);
+    node_restart(replica, scene->options.bytes);
+}
+
+/* Freezes the primary until its replica has taken over. The old primary wakes with its pins. */
+static void freeze_primary(struct scene *scene, size_t shard) {
+    const struct server *primary = primary_of(scene, shard);
+    server_pause(primary);
+    takes_over(partner_of(scene, primary));
+    server_resume(primary);
+}
+
+/* Freezes a front until the other shards have ended its transactions without it. */
+static void freeze_replica(struct scene *scene, size_t shard) {
+    const struct server *primary = primary_of(scene, shard);
+    const struct server front = standalone_of(primary);
+    server_pause(partner_of(scene, primary));
+    node_expect_soon(&front, "+OK", "MSET {a}x 1 {b}x 1 {c}x 1 {d}x 1 {f}x 1 {g}x 1");
+    server_resume(partner_of(scene, primary));
+}
+
+/* Makes the replica the primary, by a planned failover. */
+static void hand_over(struct scene *scene, size_t shard) {
+    const struct server *replica = partner_of(scene, primary_of(scene, shard));
+    for (int looks = 0; !says(replica, "[master", "ROLE"); look_again(&looks, "the failover")) {
+        if (looks % 10 == 0) {
+            node_ask(replica, "CLUSTER FAILOVER");
+        }
+    }
+}
+
+/* Moves the slots of all tags that may move to the shard. */
+static void move_slots(struct scene *scene, size_t shard) {
+    for (size_t i = LOAD_FIXED_TAGS; i < LOAD_TAGS_COUNT; i++) {
+        for (int looks = 0; ask_for_slot(scene, shard, LOAD_TAGS[i]);) {
+            look_again(&looks, "the slot has moved");
+        }
+    }
+}
+
+/* Kills any primary while slots are on their way to the shard. */
+static void break_move(struct scene *scene, size_t shard) {
+    for (size_t i = LOAD_FIXED_TAGS; i < LOAD_TAGS_COUNT; i++) {
+        ask_for_slot(scene, shard, LOAD_TAGS[i]);
+    }
+    server_sleep_ms(rand_r(&scene->seed) % LOOK_MS);
+    restart_primary(scene, (size_t)rand_r(&scene->seed) % SHARDS);
+}
+
+/* Kills all nodes at once, and starts them again, from this shard on. */
+static void restart_all(struct scene *scene, size_t shard) {
+    for (size_t i = 0; i < scene->count; i++) {
+        kill(scene->nodes[i].pid, SIGKILL);
+    }
+    for (size_t i = 0; i < scene->count; i++) {
+        struct server *node = &scene->nodes[(shard + i) % scene->count];
+        server_kill(node);
+        node_restart(node, scene->options.bytes);
+    }
+}
+
+struct fault {
+    const char *name;
+    void (*run)(struct scene *scene, size_t shard);
+    size_t shard; /* the first time: so many behind the decider */
+};
+
+/* ---- the run ---- */
+
+/* Runs a fault, and waits until all shards are whole and all clients are served again. */
+static void suffer(struct scene *scene, const struct fault *fault, size_t shard) {
+    const long began_ms = now_ms();
+    fault->run(scene, shard);
+    for (size_t i = 0; i < SHARDS; i++) {
+        primary_of(scene, i);
+    }
+    shard_load_await(scene->load);
+    printf("# %s, shard %zu: %ld ms\n", fault->name, shard, now_ms() - began_ms);
+}
+
+/* Finds the shard with the lowest id. */
+static size_t find_decider(const struct scene *scene) {
+    size_t lowest = 0;
+    for (size_t i = 1; i < SHARDS; i++) {
+        if (strcmp(node_ask(&scene->nodes[i], "CLUSTER MYSHARDID").bytes,
+                   node_ask(&scene->nodes[lowest], "CLUSTER MYSHARDID").bytes) < 0) {
+            lowest = i;
+        }
+    }
+    return lowest;
+}
+
+/* Runs the faults under load in a cluster of so many nodes. In the end no node has a record, and a
+ * flush, which needs all slots, finds no pin. */
+static void run_faults(size_t count, const char *workers, const struct fault *faults,
+                       size_t faults_count) {
+    struct scene scene = {
+        .count = count,
+        .options = text_of("%s " OPTIONS, workers),
+        .seed = (unsigned)variable_number("TARN_TRANSACTIONS_SEED", 1),
+    };
+    setvbuf(stdout, NULL, _IOLBF, 0);
+    faces_start(scene.nodes, count, scene.options.bytes);
+    faces_form(scene.nodes, count, SHARDS);
+    nodes_expect_voters(scene.nodes, count == SHARDS ? SHARDS : count - 1); /* An odd number. */
+    scene.decider = find_decider(&scene);
+    scene.load = shard_load_begin(scene.nodes, count, scene.seed);
+    shard_load_await(scene.load);
+    for (size_t i = 0; i < faults_count; i++) {
+        suffer(&scene, &faults[i], (scene.decider + faults[i].shard) % SHARDS);
+    }
+    for (uint64_t left = variable_number("TARN_TRANSACTIONS_ROUNDS", 0); left > 0; left--) {
+        const struct fault *fault = &faults[(size_t)rand_r(&scene.seed) % faults_count];
+        suffer(&scene, fault, (size_t)rand_r(&scene.seed) % SHARDS);
+    }
+    shard_load_end(scene.load);
+    for (size_t i = 0; i < count; i++) {
+        node_expect_soon(&scene.nodes[i], "[]", "DEBUG RECORD");
+    }
+    const struct server front = standalone_of(&scene.nodes[0]);
+    node_expect_soon(&front, "+OK", "FLUSHALL");
+    nodes_stop(scene.nodes, count);
+}
+
+START_TEST(shards_with_replicas_keep_transactions_whole) {
+    static const struct fault faults[] = {
+        {"kill a primary", kill_primary, 0},
+        {"move slots", move_slots, 1},
+        {"kill a primary", kill_primary, 1},
+        {"hand over", hand_over, 0},
+        {"kill a replica", kill_replica, 2},
+        {"freeze a primary", freeze_primary, 0},
+        {"hand over", hand_over, 2},
+        {"break a move", break_move, 0},
+        {"freeze a replica", freeze_replica, 1},
+        {"restart all nodes", restart_all, 1},
+    };
+    run_faults((size_t)2 * SHARDS, "--workers 3", faults, UNIT_COUNT(faults));
+}
+END_TEST
+
+START_TEST(shards_without_replicas_keep_transactions_whole) {
+    static const struct fault faults[] = {
+        {"restart a primary", restart_primary, 0},
+        {"move slots", move_slots, 2},
+        {"restart a primary", restart_primary, 1},
+        {"restart all nodes", restart_all, 2},
+    };
+    run_faults(SHARDS, "--workers 1", faults, UNIT_COUNT(faults));
+}
+END_TEST
+
+int main(void) {
+    Suite *suite = suite_create("shard_transactions_faults");
+    const TTest *tests[] = {shards_with_replicas_keep_transactions_whole,
+                            shards_without_replicas_keep_transactions_whole};
+    for (size_t i = 0; i < UNIT_COUNT(tests); i++) {
+        TCase *tcase = tcase_create(i == 0 ? "replicas" : "alone");
+        tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS +
+                                     10 * (double)variable_number("TARN_TRANSACTIONS_ROUNDS", 0));
+        tcase_add_test(tcase, tests[i]);
+        suite_add_tcase(suite, tcase);
+    }
+    return unit_run(suite);
+}
