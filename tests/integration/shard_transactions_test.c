@@ -353,7 +353,61 @@ START_TEST(requests_over_shards_get_the_replies_of_one_server) {
 }
 END_TEST
 
+/* ---- a part that has lost its front ---- */
+
+/* Writes its key, and then tries a key that the limited user may not use. */
+#define TRESPASS                                                                                   \
+    "\"redis.call('set', KEYS[1], 1) redis.pcall('set', '{' .. KEYS[1] .. '}secret', 1)\""
+
+/* Waits until the node has a record of a transaction. */
+static void expect_record(const struct server *node) {
+    node_expect_soon(node, "[[:", "DEBUG RECORD");
+}
+
+/* The decider's replica is frozen, so the decision is logged but not kept when the front dies. The
+ * other shard then commits by itself. Its script must have the user's rights, and must write
+ * although the shard refuses other writes by then. */
+START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
+    static const char *const keys[] = {"b", "a"};
+    enum { FRONT = 4 };
+    struct server nodes[FRONT + 1];
+    const struct reply_text options =
+        text_of("%s --enable-debug-command yes", patient_options(server_worker_options[_i]).bytes);
+    faces_start(nodes, UNIT_COUNT(nodes), options.bytes);
+    faces_form(nodes, UNIT_COUNT(nodes), 2);
+    nodes_expect_voters(nodes, UNIT_COUNT(nodes));
+    const size_t other = strcmp(node_ask(&nodes[0], "CLUSTER MYSHARDID").bytes,
+                                node_ask(&nodes[1], "CLUSTER MYSHARDID").bytes) < 0;
+    const size_t decider = 1 - other;
+    for (size_t i = 0; i < UNIT_COUNT(nodes); i++) {
+        node_do(&nodes[i], "ACL SETUSER limited on >word ~a ~b +@all");
+    }
+    redisContext *client = standalone_connect(&nodes[FRONT]);
+    pipeline_expect(client, "AUTH limited word\nMSET a 0 b 0\n", "+OK +OK");
+    node_expect_soon(&nodes[decider], "[]", "DEBUG RECORD");
+    server_expect_log(&nodes[decider], decider == 0 ? "primary: 2 replicas" : "primary: 1 replicas");
+    server_pause(&nodes[decider + 2]);
+    pipeline_expect(client, "MULTI\nEVAL " TRESPASS " 1 a\nEVAL " TRESPASS " 1 b\n",
+                    "+OK +QUEUED +QUEUED");
+    client_send(client, "EXEC");
+    expect_record(&nodes[decider]);
+    server_kill(&nodes[FRONT]);
+    node_do(&nodes[other], "CONFIG SET min-replicas-to-write 5 maxmemory 1");
+    server_resume(&nodes[decider + 2]);
+    for (size_t i = 0; i < UNIT_COUNT(keys); i++) {
+        ck_assert_str_eq(node_ask(&nodes[i], text_of("GET %s", keys[i]).bytes).bytes, "1");
+        ck_assert_str_eq(node_ask(&nodes[i], "DBSIZE").bytes, ":1");
+    }
+    redisFree(client);
+    node_restart(&nodes[FRONT], options.bytes);
+    nodes_stop(nodes, UNIT_COUNT(nodes));
+}
+END_TEST
+
 int main(void) {
-    const TTest *tests[] = {requests_over_shards_get_the_replies_of_one_server};
+    const TTest *tests[] = {
+        requests_over_shards_get_the_replies_of_one_server,
+        a_part_without_its_front_commits_with_the_rights_of_its_user,
+    };
     return unit_run(server_suite("shard_transactions", tests, UNIT_COUNT(tests)));
 }

@@ -12,7 +12,8 @@
  *   0       8     the time of the pin, in ms since the epoch. The commands run at this time
  *   8       4     the database of the first command
  *   12      2     count of pinned slots, each of which follows in 2 bytes, ascending
- *   ...     ...   the commands, as a client sends them
+ *   ...     ...   the commands, as a client sends them. If their user is limited, the command
+ *                 "" as USER comes first
  *
  * The value of RECORD_DECISION:
  *   0       8     the time of the decision

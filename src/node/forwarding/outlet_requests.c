@@ -152,6 +152,16 @@ static bool take_part(const struct word *word) {
     return true;
 }
 
+/* Gives the tunnel the rights of a part's user. A user that this node lacks has no rights. */
+static bool take_as(const struct word *word) {
+    const struct user *user =
+        span_equal(word->args[0], span_of_string(TUNNEL_SUPERUSER))
+            ? &user_superuser
+            : users_find(&node_state(word->worker->node)->users, word->args[0]);
+    login_as(word->connection, user != NULL ? user : &user_deleted);
+    return true;
+}
+
 static bool take_unpin(const struct word *word) {
     participant_finish(word->worker, word->connection);
     return true;
@@ -172,6 +182,7 @@ static const struct {
     {TUNNEL_RESUME, 2, take_resume},
     {TUNNEL_SCRIPT, 1, take_script},
     {TUNNEL_PART, 1, take_part},
+    {TUNNEL_AS, 1, take_as},
     {TUNNEL_UNPIN, 0, take_unpin},
     {TUNNEL_LISTEN, 2, outlet_take_listen},
     {TUNNEL_UNLISTEN, 2, outlet_take_unlisten},

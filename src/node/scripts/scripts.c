@@ -1,6 +1,7 @@
 #include "node/scripts/scripts.h"
 
 #include "base/memory.h"
+#include "node/transactions/participant.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/pubsub/monitor.h"
@@ -91,7 +92,8 @@ const char *scripts_refusal(const struct script_run *run, bool by_ro) {
     if (by_ro) {
         return "ERR Can not execute a script with write flag using *_ro command.";
     }
-    if ((run->flags & SCRIPT_ALLOW_OOM) == 0 && worker_make_room(run->worker) == REMOVAL_NO_ROOM) {
+    if ((run->flags & SCRIPT_ALLOW_OOM) == 0 && worker_make_room(run->worker) == REMOVAL_NO_ROOM &&
+        !participant_runs_orphan(run->connection)) {
         return ADMISSION_OUT_OF_MEMORY;
     }
     return NULL;

@@ -314,6 +314,13 @@ uint64_t participant_stores(const struct connection *connection) {
     return stores;
 }
 
+bool participant_runs_orphan(const struct connection *connection) {
+    const struct participant *participant =
+        connection->outlet == NULL ? NULL : connection->outlet->participant;
+    return participant != NULL && participant->is_running && participant->step == STEP_COMMIT &&
+           participant->second.length != 0;
+}
+
 bool participant_has_slot(const struct connection *connection, uint16_t slot) {
     const struct participant *participant =
         connection->outlet == NULL ? NULL : connection->outlet->participant;

@@ -100,6 +100,9 @@ enum participant_admission participant_admit_pin(const struct connection *connec
 uint64_t participant_stores(const struct connection *connection);
 /* Runs the step, in place of EXEC. */
 void participant_run(struct session *session);
+/* Whether the connection runs a part for the resolver. The part has committed, maybe long after its
+ * admission and on another node, so the node's state must not refuse its scripts. */
+bool participant_runs_orphan(const struct connection *connection);
 /* Whether the slot is one of the part that the connection runs. */
 bool participant_has_slot(const struct connection *connection, uint16_t slot);
 

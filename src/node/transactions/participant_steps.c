@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
+#include "core/access/user.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
@@ -216,6 +217,17 @@ static void append_commands(const struct transaction *transaction, struct buffer
     }
 }
 
+/* Appends the word that names a limited user. Without the word, a resolver would run the user's
+ * scripts with all rights. */
+static void append_user(const struct connection *connection, struct buffer *value) {
+    if ((connection->flags & CONNECTION_RESTRICTED) != 0) {
+        resp_command_begin(value, 3);
+        resp_command_argument(value, span_of("", 0));
+        resp_command_argument(value, span_of_string(TUNNEL_AS));
+        resp_command_argument(value, span_of_string(connection->user->name));
+    }
+}
+
 /* Logs the part: its commands in the first slot, and a record that pins in each other one. */
 static bool step_prepare(const struct stepping *stepping) {
     struct participant *participant = stepping->participant;
@@ -229,6 +241,7 @@ static bool step_prepare(const struct stepping *stepping) {
                                               .database = stepping->connection->database,
                                               .slots = slots},
                        &part);
+    append_user(stepping->connection, &part);
     append_commands(stepping->connection->transaction, &part);
     for (size_t i = 0; i < slots.length / sizeof(uint16_t); i++) {
         const struct span value = i == 0 ? buffer_span(&part) : span_of("", 0);

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/tunnel_words.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/login.h"
 
@@ -304,6 +305,8 @@ static void add_verdict(const struct resolver *resolver, struct inlet *inlet,
     buffer_free(&name);
     struct reply *commands = step_begin_part(inlet, false);
     if (verdict == VERDICT_COMMIT) {
+        /* An earlier part may have named its own user. */
+        reply_bulk_string(inlet_add_word(inlet, TUNNEL_AS, 1), TUNNEL_SUPERUSER);
         reply_array(commands, 2);
         reply_bulk_string(commands, "select");
         reply_bulk_integer(commands, part.database);

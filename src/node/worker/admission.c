@@ -917,10 +917,12 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script) {
     if (UNLIKELY(admission_may_refuse(worker)) && !script->has_written &&
+        !participant_runs_orphan(connection) &&
         refuse_for_state(worker, connection, command->command, command->command->command->flags)) {
         return false;
     }
-    if (UNLIKELY(is_out_of_memory(worker, command->command->command, script))) {
+    if (UNLIKELY(is_out_of_memory(worker, command->command->command, script)) &&
+        !participant_runs_orphan(connection)) {
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
         return false;
     }
