@@ -385,7 +385,8 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
     redisContext *client = standalone_connect(&nodes[FRONT]);
     pipeline_expect(client, "AUTH limited word\nMSET a 0 b 0\n", "+OK +OK");
     node_expect_soon(&nodes[decider], "[]", "DEBUG RECORD");
-    server_expect_log(&nodes[decider], decider == 0 ? "primary: 2 replicas" : "primary: 1 replicas");
+    server_expect_log(&nodes[decider],
+                      decider == 0 ? "primary: 2 replicas" : "primary: 1 replicas");
     server_pause(&nodes[decider + 2]);
     pipeline_expect(client, "MULTI\nEVAL " TRESPASS " 1 a\nEVAL " TRESPASS " 1 b\n",
                     "+OK +QUEUED +QUEUED");

@@ -108,6 +108,21 @@ static void list_commands(struct plan *plan, const struct request *request) {
     }
 }
 
+/* Whether the first shard's id is below the second one's. Unlike the numbers of shards, this order
+ * is the same in all maps, so fronts with different maps cannot wait for each other. */
+static bool comes_before(const struct map *map, uint16_t one, uint16_t other) {
+    return memcmp(map->shards[one].id, map->shards[other].id, MAP_ID_BYTES) < 0;
+}
+
+/* Gives the plan one more part, and keeps the parts' shards in order. The parts are still empty. */
+static void insert_shard(struct plan *plan, uint16_t shard) {
+    uint32_t place = plan->parts_count++;
+    for (; place > 0 && comes_before(plan->map, shard, plan->parts[place - 1].shard); place--) {
+        plan->parts[place].shard = plan->parts[place - 1].shard;
+    }
+    plan->parts[place].shard = shard;
+}
+
 /* Makes an empty part for each shard that the commands or the watched keys need. */
 static void make_parts(struct plan *plan) {
     const struct transaction *transaction = plan->connection->transaction;
@@ -124,8 +139,8 @@ static void make_parts(struct plan *plan) {
     plan->parts = memory_alloc_zeroed((reach.count + 1) * sizeof(*plan->parts));
     for (uint16_t shard = 0; shard < plan->map->shards_count; shard++) {
         if ((reach.shards[shard / 64] >> shard % 64 & 1) != 0) {
-            struct plan_part *part = &plan->parts[plan->parts_count++];
-            part->shard = shard;
+            struct plan_part *part = &plan->parts[plan->parts_count];
+            insert_shard(plan, shard);
             part->database = plan->connection->database;
             reply_init(&part->commands, 2);
             reply_init(&part->answers, 2);
@@ -163,10 +178,10 @@ void plan_free(struct plan *plan) {
 
 struct plan_part *plan_part_of_shard(const struct plan *plan, uint16_t shard) {
     uint32_t low = 0;
-    uint32_t high = plan->parts_count;
+    uint32_t high = shard == MAP_NOBODY ? 0 : plan->parts_count;
     while (low < high) {
         const uint32_t middle = low + (high - low) / 2;
-        if (plan->parts[middle].shard < shard) {
+        if (comes_before(plan->map, plan->parts[middle].shard, shard)) {
             low = middle + 1;
         } else {
             high = middle;
