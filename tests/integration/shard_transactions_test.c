@@ -173,6 +173,19 @@ static void check_carried_elements(const struct scene *scene) {
                     ":1 :1 :3 +OK :3");
 }
 
+/* A key of any type can be in the way of a command that needs only the key's type. */
+static void check_keys_in_the_way(const struct scene *scene) {
+    static const char *const makers[] = {"SET b 1",    "HSET b f v", "SADD b 1",
+                                         "ZADD b 1 x", "PFADD b x",  "XADD b * f v"};
+    redisContext *client = scene->client;
+    for (size_t i = 0; i < UNIT_COUNT(makers); i++) {
+        node_do(&scene->nodes[0], makers[i]);
+        pipeline_expect(client, "RPUSH a x\nMSETNX b 1 c 1\n", ":1 :0");
+        EXPECT_PART(client, "-WRONGTYPE", "LMOVE a b LEFT LEFT");
+        pipeline_expect(client, "RENAME a b\nLPOP b\n", "+OK x");
+    }
+}
+
 /* A copy above the limit is refused, and changes nothing. One element of that value may move. */
 static void check_copy_limit(const struct scene *scene) {
     redisContext *client = scene->client;
@@ -330,7 +343,7 @@ START_TEST(requests_over_shards_get_the_replies_of_one_server) {
         check_carried_elements, check_copy_limit,      check_waiting_pops,
         check_rival_pops,       check_waiting_streams, check_waiting_at_owner,
         check_scripts,          check_limited_user,    check_tracking,
-        check_key_events,
+        check_key_events,       check_keys_in_the_way,
     };
     struct scene scene;
     const struct reply_text options =

@@ -63,8 +63,8 @@ static void write_stub(struct buffer *out, const struct place *place, const stru
     char score[SCORE_BYTES_MAX];
     if (type == VALUE_STREAM) {
         struct buffer numbers = BUFFER_EMPTY;
-        stream_effect_set(&numbers, stream_of(entry));
-        write_element(out, place, EFFECT_STREAM_PUT, none, buffer_span(&numbers));
+        stream_effect_group(&numbers, (struct stream_id){0}, 0); /* A group makes its stream. */
+        write_element(out, place, EFFECT_STREAM_GROUP_CREATE, none, buffer_span(&numbers));
         buffer_free(&numbers);
     } else if (type == VALUE_STRING || type == VALUE_HASH || type == VALUE_EXPIRING_HASH) {
         write_element(out, place, type == VALUE_STRING ? EFFECT_VALUE_PUT : EFFECT_HASH_PUT, none,
