@@ -1,11 +1,13 @@
 /* Requests whose keys are on several shards get the replies of one server at the standalone
  * port. */
+#include "tests/integration/move_load.h"
 #include "tests/integration/tracking.h"
 #include "tests/integration/tunnels.h"
 
 /* The keys "b", "c" and "a" belong to the nodes 0, 1 and 2. Node 3 is the replica of node 0. */
 #define SHARDS 3
 #define NODES 4
+#define SLOT_OF_F "3168" /* of node 0 */
 #define LONG_QUEUE 1000
 
 struct scene {
@@ -336,6 +338,20 @@ static void check_key_events(const struct scene *scene) {
     redisFree(listeners[1]);
 }
 
+/* A front that has missed a move still takes "b" and "f" for keys of one shard. */
+static void check_stale_front(const struct scene *scene) {
+    redisContext *client = standalone_connect(&scene->nodes[SHARDS]);
+    pipeline_expect(client, "MSET b 0 f 0\nMULTI\nMSET b 1 f 2\n", "+OK +OK +QUEUED");
+    server_pause(&scene->nodes[SHARDS]);
+    const struct reply_text id = move_begin(&scene->nodes[1], SLOT_OF_F " " SLOT_OF_F);
+    move_expect_end(&scene->nodes[1], &id, "completed");
+    client_send(client, "EXEC");
+    server_resume(&scene->nodes[SHARDS]);
+    EXPECT_NEXT(client, "[+OK]");
+    EXPECT(client, "[1 2]", "MGET b f");
+    redisFree(client);
+}
+
 START_TEST(requests_over_shards_get_the_replies_of_one_server) {
     static void (*const checks[])(const struct scene *scene) = {
         check_cut_commands,     check_multi,           check_watch,
@@ -343,7 +359,7 @@ START_TEST(requests_over_shards_get_the_replies_of_one_server) {
         check_carried_elements, check_copy_limit,      check_waiting_pops,
         check_rival_pops,       check_waiting_streams, check_waiting_at_owner,
         check_scripts,          check_limited_user,    check_tracking,
-        check_key_events,       check_keys_in_the_way,
+        check_key_events,       check_keys_in_the_way, check_stale_front,
     };
     struct scene scene;
     const struct reply_text options =
