@@ -1,4 +1,5 @@
 #include "node/worker/serving.h"
+#include "core/store/pins.h"
 
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
@@ -112,10 +113,8 @@ static const struct waiter_key *first_filled(const struct worker *worker,
     return ready;
 }
 
-/* Runs the waiting command for a ready key, unless another worker does. It gets the stores of its
- * other keys, too, if they are free. */
+/* Runs the waiting command for a ready key, unless another worker does. */
 static void serve(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
-    locks_try(worker, waiter->owners);
     if (!waiter_take(waiter)) {
         return;
     }
@@ -170,6 +169,14 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
         locks_try(worker, waiter->others);
         if ((waiter->others & ~worker->locks.usable) != 0 || !sees_one_moment(worker, waiter)) {
             return false;
+        }
+        /* The command gets the stores of its other keys, too, if they are free. Until they were
+         * locked, a transaction over shards could still pin one of their slots. */
+        locks_try(worker, waiter->owners);
+        if (pins_any(worker->node->keyspace->pins) &&
+            !admission_may_serve(worker, waiter->database, &waiter->blocked.command)) {
+            owner->has_passed_over = true;
+            continue;
         }
         serve(worker, waiter, key);
     }

@@ -54,12 +54,14 @@ void slot_load_count_rarely(const struct worker *worker, const struct slot_run *
     struct node *node = worker->node;
     bool is_known = run->known != NULL && run->known->first_key != 0;
     uint32_t slot = is_known ? run->known->first_slot : slot_of(run->command);
-    if (slot == SLOTS) {
+    const bool is_whole = keyspace_keeps_whole(node->keyspace, run->database);
+    /* A blocked command may be served from a later key, without the store of its first one. */
+    if (slot == SLOTS || (!is_whole && !worker_has_slot(worker, (uint16_t)slot))) {
         return;
     }
     struct slot_load *load = &node->slot_loads[slot];
     const size_t read_bytes = request_bytes(run->command, run->known);
-    if (keyspace_keeps_whole(node->keyspace, run->database)) {
+    if (is_whole) {
         load = whole_load(node, worker->index);
         load->read_bytes += read_bytes;
         load->written_bytes += run->written_bytes;
