@@ -8,6 +8,7 @@
 #define SHARDS 3
 #define NODES 4
 #define SLOT_OF_F "3168" /* of node 0 */
+#define LARGE_BYTES 2000000
 #define LONG_QUEUE 1000
 
 struct scene {
@@ -395,13 +396,13 @@ static void expect_record(const struct server *node) {
 
 /* The decider's replica is frozen, so the decision is logged but not kept when the front dies. The
  * other shard then commits by itself. Its script must have the user's rights, and must write
- * although the shard refuses other writes by then. */
+ * although the shard refuses other writes by then. Its record is above the output limit. */
 START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
     static const char *const keys[] = {"b", "a"};
     enum { FRONT = 4 };
     struct server nodes[FRONT + 1];
     const struct reply_text options =
-        text_of("%s --enable-debug-command yes", patient_options(server_worker_options[_i]).bytes);
+        text_of("%s --enable-debug-command yes", patient_options("--workers 3").bytes);
     faces_start(nodes, UNIT_COUNT(nodes), options.bytes);
     faces_form(nodes, UNIT_COUNT(nodes), 2);
     nodes_expect_voters(nodes, UNIT_COUNT(nodes));
@@ -409,7 +410,7 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
                                 node_ask(&nodes[1], "CLUSTER MYSHARDID").bytes) < 0;
     const size_t decider = 1 - other;
     for (size_t i = 0; i < UNIT_COUNT(nodes); i++) {
-        node_do(&nodes[i], "ACL SETUSER limited on >word ~a ~b +@all");
+        node_do(&nodes[i], "ACL SETUSER limited on >word ~a ~b ~*large +@all");
     }
     redisContext *client = standalone_connect(&nodes[FRONT]);
     pipeline_expect(client, "AUTH limited word\nMSET a 0 b 0\n", "+OK +OK");
@@ -419,6 +420,12 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
     server_pause(&nodes[decider + 2]);
     pipeline_expect(client, "MULTI\nEVAL " TRESPASS " 1 a\nEVAL " TRESPASS " 1 b\n",
                     "+OK +QUEUED +QUEUED");
+    ck_assert_str_eq(
+        client_ask_with(client, text_of("SET {%s}large", keys[other]).bytes, LARGE_BYTES).bytes,
+        "+QUEUED");
+    redisContext *admin = server_connect(&nodes[other]);
+    pipeline_expect(admin, "CONFIG SET client-output-buffer-limit \"normal 100000 0 0\"\n", "+OK");
+    redisFree(admin);
     client_send(client, "EXEC");
     expect_record(&nodes[decider]);
     server_kill(&nodes[FRONT]);
@@ -426,7 +433,7 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
     server_resume(&nodes[decider + 2]);
     for (size_t i = 0; i < UNIT_COUNT(keys); i++) {
         ck_assert_str_eq(node_ask(&nodes[i], text_of("GET %s", keys[i]).bytes).bytes, "1");
-        ck_assert_str_eq(node_ask(&nodes[i], "DBSIZE").bytes, ":1");
+        ck_assert_str_eq(node_ask(&nodes[i], "DBSIZE").bytes, i == other ? ":2" : ":1");
     }
     redisFree(client);
     node_restart(&nodes[FRONT], options.bytes);
@@ -435,9 +442,11 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
 END_TEST
 
 int main(void) {
-    const TTest *tests[] = {
-        requests_over_shards_get_the_replies_of_one_server,
-        a_part_without_its_front_commits_with_the_rights_of_its_user,
-    };
-    return unit_run(server_suite("shard_transactions", tests, UNIT_COUNT(tests)));
+    const TTest *tests[] = {requests_over_shards_get_the_replies_of_one_server};
+    Suite *suite = server_suite("shard_transactions", tests, UNIT_COUNT(tests));
+    TCase *orphans = tcase_create("orphans");
+    tcase_set_timeout(orphans, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(orphans, a_part_without_its_front_commits_with_the_rights_of_its_user);
+    suite_add_tcase(suite, orphans);
+    return unit_run(suite);
 }

@@ -69,6 +69,10 @@ static bool take_client(const struct word *word) {
     }
     client_text_set(&connection->outlet->missing_user, word->args[CLIENT_WORD_USER]);
     find_user(connection);
+    if (span_equal(word->args[CLIENT_WORD_USER], span_of_string(TUNNEL_SUPERUSER))) {
+        connection->flags |= CONNECTION_NO_EVICT; /* A resolver's tunnel has no client's limits. */
+        connection_limit_reply(connection);
+    }
     client_text_set(&connection->peer, word->args[CLIENT_WORD_PEER]);
     client_text_set(&connection->name, word->args[CLIENT_WORD_NAME]);
     connection->database = (uint32_t)numbers[CLIENT_WORD_DATABASE];

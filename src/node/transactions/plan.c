@@ -197,6 +197,7 @@ struct plan_part *plan_part_of_key(const struct plan *plan, uint32_t database, s
 
 struct reply *plan_add(struct plan *plan, const struct plan_piece *piece) {
     struct plan_part *part = piece->part;
+    ASSERT(part != NULL);
     if (part->database != piece->database) {
         reply_array(&part->commands, 2);
         reply_bulk_string(&part->commands, "select");

@@ -83,6 +83,7 @@ static void resolver_make(struct forwarding *forwarding) {
     connection->face = FACE_TUNNEL;
     connection->name = memory_copy_string("resolver");
     connection->flags |= CONNECTION_NO_EVICT;
+    connection_limit_reply(connection);
     login_as(connection, &user_superuser);
     list_push_back(&worker->connections, &connection->link);
     worker->connections_count++;

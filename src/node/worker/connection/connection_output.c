@@ -333,12 +333,20 @@ enum client_class connection_class(const struct connection *connection) {
     return pubsub_subscriptions(connection) > 0 ? CLIENT_CLASS_PUBSUB : CLIENT_CLASS_NORMAL;
 }
 
+/* The connection's output limit. A resolver of transactions and its tunnels have none: a list of
+ * records above the limit would keep their slots pinned for ever. */
+static const struct client_output_limit *limit_of(const struct connection *connection) {
+    static const struct client_output_limit none = {.hard_bytes = 0};
+    const struct node *node = connection->home->node;
+    return connection->face == FACE_TUNNEL && (connection->flags & CONNECTION_NO_EVICT) != 0
+               ? &none
+               : &node->options->client_output_buffer_limit[connection_class(connection)];
+}
+
 /* The reply may begin with bytes that were sent, but of no more than OUTPUT_PIECE_BYTES_MIN: see
  * put_aside(). So what is cut is always over the limit. */
 void connection_limit_reply(struct connection *connection) {
-    int64_t most =
-        connection->home->node->options->client_output_buffer_limit[connection_class(connection)]
-            .hard_bytes;
+    int64_t most = limit_of(connection)->hard_bytes;
     connection->reply.bytes_max = most == 0 ? 0 : (size_t)most + OUTPUT_PIECE_BYTES_MIN;
 }
 
@@ -352,8 +360,7 @@ static bool is_stranger_with_much(const struct connection *connection) {
 
 void connection_check_output_limit(struct connection *connection) {
     int64_t now_ms = connection->home->steady_ms;
-    const struct client_output_limit *limit =
-        &connection->home->node->options->client_output_buffer_limit[connection_class(connection)];
+    const struct client_output_limit *limit = limit_of(connection);
     size_t bytes = connection_output_bytes(connection) + quorum_gate_bytes(connection);
     bool is_over = connection->reply.is_cut ||
                    (limit->hard_bytes != 0 && bytes >= (size_t)limit->hard_bytes) ||
