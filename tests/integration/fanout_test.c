@@ -339,9 +339,6 @@ static void check_wait(const struct server *nodes, size_t front) {
     client_send(client, "WAIT 1 0");
     node_expect_soon(&nodes[front], "blocked_clients:1", "INFO clients");
     expect_soon(other, ":1", unblock);
-    while (strstr(node_ask(&nodes[front], "INFO clients").bytes, "blocked_clients:0") == NULL) {
-        client_ask(other, unblock); /* The first one may have met the wait for another shard. */
-    }
     EXPECT_NEXT(client, ":0");
     redisFree(other);
     redisFree(client);

@@ -149,7 +149,7 @@ static void step(struct fanout *fanout) {
             continue;
         }
         written_shards_follow(written, fanout_map(fanout));
-        wait->is_over |= written->may_be_lost;
+        wait->is_over |= written->may_be_lost || fanout->is_unblocked;
         if (fanout_node_of(fanout, question) == MAP_NOBODY) {
             wait->is_asked = false; /* The shard has handed its slots over, and has left. */
             continue;

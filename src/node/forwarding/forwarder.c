@@ -333,6 +333,10 @@ bool forwarder_unblock(struct connection *connection, bool is_error) {
         return false;
     }
     connection->forwarder->is_unblocked = true;
+    /* The owner's wait may be over before the signal arrives, and WAIT then asks the next shard. */
+    if (connection->forwarder->fanout != NULL) {
+        connection->forwarder->fanout->is_unblocked = true;
+    }
     mux_signal(&connection->forwarder->blocked_at->tunnel,
                is_error ? MUX_UNBLOCK_ERROR : MUX_UNBLOCK);
     loop_wake(connection->home->loop);
