@@ -21,6 +21,7 @@ NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of r
 FORMING_USER = ("--user", "forming", "on", "nopass", "+@all")
 # What precedes a 0 that names a database, in a command or in the pattern of a reply.
 DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=|\\ndb|\\\[)0(?![\d.])")
+SCRIPT_CALLS = (b"EVAL", b"EVAL_RO", b"EVALSHA", b"EVALSHA_RO", b"FCALL", b"FCALL_RO")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -34,17 +35,18 @@ class Arrangement:
 
     def adapt(self, text: str) -> str:
         """A command or a line of a script, as both sides get it. The arrangement's database takes the place of
-        database 0. FLUSHALL would be a request over several shards, so FLUSHDB takes its place."""
+        database 0."""
         if self.database != 0:
             text = DATABASE_0.sub(rf"\g<1>{self.database}", text)
             text = DATABASE_0.sub(rf"\g<1>{self.database}", text)   # SWAPDB has two.
-        return text.replace("FLUSHALL", "FLUSHDB") if self.shards > 1 else text
+        return text
 
     def adapt_args(self, args: Sequence[bytes]) -> list[bytes]:
-        """Likewise, for a generated command, whose keys and values may be any bytes."""
+        """Likewise, for a generated command, whose keys and values may be any bytes. In the spread database,
+        PING takes the place of scripts and of SWAPDB."""
         name = args[0].upper()
-        if name == b"FLUSHALL":
-            return [self.adapt("FLUSHALL").encode(), *args[1:]]
+        if self == SPREAD and name in (*SCRIPT_CALLS, b"SWAPDB"):
+            return [b"PING"]
         first = {b"SELECT": 1, b"SWAPDB": 1, b"MOVE": 2, b"COPY": 3}.get(name, len(args))
         return [b"%d" % self.database if i >= first and arg == b"0" else arg for i, arg in enumerate(args)]
 
@@ -64,7 +66,8 @@ class Arrangement:
 ALONE = Arrangement("alone")
 REPLICA = Arrangement("replica", shards=1, has_replica=True)
 WHOLE = Arrangement("whole", shards=3, database=9)
-ARRANGEMENTS = {arrangement.name: arrangement for arrangement in (ALONE, REPLICA, WHOLE)}
+SPREAD = Arrangement("spread", shards=3)
+ARRANGEMENTS = {arrangement.name: arrangement for arrangement in (ALONE, REPLICA, WHOLE, SPREAD)}
 
 
 class Front:

@@ -55,7 +55,7 @@ bool destination_is_about_data(const struct command *row) {
 
 bool destination_is_about_database(const struct command *row) {
     return row->keys[0].flags == 0 && row->databases.first == 0 &&
-           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0;
+           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 && (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
 }
 
 bool destination_finds_keys(const struct connection *connection, uint32_t database,
@@ -102,6 +102,9 @@ static void add_debug_keys(struct search *search, uint32_t database,
     for (uint32_t i = 2; i < command->args_count && i < end; i++) {
         add_slot(search,
                  cluster_owning_slot(search->cluster, database, slot_of_key(command->args[i])));
+    }
+    if (search->found.kind == DESTINATION_SHARDS) {
+        search->found.error = CLUSTER_CROSSES_SHARDS;
     }
 }
 
