@@ -14,7 +14,7 @@ import zlib
 from . import (acl_table, caches, cluster, cluster_down, cluster_scripts, cluster_transactions,
                commands_table, config_check, maintenance, moves, random_run, script, self_check, smoke,
                smoke_tls, tracking_random)
-from .arrangements import ALONE, ARRANGEMENTS, REPLICA, WHOLE
+from .arrangements import ALONE, ARRANGEMENTS, REPLICA, SPREAD, WHOLE
 from .differences import Differences
 from .resp import Closed, Connection, FramingError, Timeout, outside_address
 from .runner import CaseRun, MISMATCHES_SHOWN, Variant, bytes_show, mismatch_show
@@ -279,6 +279,12 @@ def forwarding_part(variant, turn, options, differences, tally):
     tracking_part(variant, short, differences, tally)
 
 
+def spread_part(variant, options, differences, tally):
+    """One random run with keys on three shards."""
+    short = argparse.Namespace(**{**vars(options), "seed": RANDOM_SEEDS[1], "steps": options.steps // 2})
+    random_part(variant, short, differences, tally)
+
+
 def turns_of(case, turn):
     """A case for one protocol also takes the turn of the neighbour in FORWARDING_SAMPLE, which has the other."""
     return (turn, turn ^ 1) if case.options & {"resp2", "resp3"} else (turn,)
@@ -408,6 +414,7 @@ def tasks_of(options):
         tasks += [(cluster_part, ()), (cluster_answers_part, ()), (moves_part, ())]
     if "forwarding" in options.parts and not options.self_test:
         tasks += [(forwarding_part, (variant, turn)) for turn, variant in enumerate(FORWARDING_SAMPLE)]
+        tasks.append((spread_part, (Variant(3, 3, SPREAD),)))
     if "smoke" in options.parts:
         workers = sorted({variant.workers for variant in variants_of(options)})[:2]  # They take long.
         tasks += [(smoke_part, (count,)) for count in workers]

@@ -1,10 +1,11 @@
-/* Relaxed clients of the standalone port. Of three shards, the first has the key b, the second c and
- * the third a. */
+/* Relaxed clients of the standalone port. Of three shards, the first has the key b, the second c
+ * and the third a. */
 #include "tests/integration/faces.h"
 
 #define NODES 4
 #define SHARDS 3
 #define COUNTERS 24
+#define ROUNDS 200
 
 static long figure(const struct server *node, const char *name) {
     const struct reply_text info = node_ask(node, "INFO forwarding");
@@ -26,9 +27,9 @@ static void expect_next(redisContext *client, const char *part) {
 /* The replies are those of a strict client, and no transaction is made for them. */
 static void check_replies(const struct server *front, redisContext *client) {
     send_at_once(client, "MSET a 1 b 2 c 3\r\nINCR a\r\nLPUSH c x\r\nMGET c d a b a\r\nPING\r\n"
-                         "EXISTS a c c d\r\nMSET a 1 b\r\nDEL a b d\r\nGET c\r\n");
+                         "EXISTS a c c d\r\nDEL a b d\r\nGET c\r\n");
     const char *const replies[] = {"+OK",   ":2", "WRONGTYPE", "[3 nil 2 2 2]",
-                                   "+PONG", ":3", "wrong number", ":2", "3"};
+                                   "+PONG", ":3", ":2",        "3"};
     for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
         expect_next(client, replies[i]);
     }
@@ -42,9 +43,11 @@ static void check_replies(const struct server *front, redisContext *client) {
     EXPECT(client, "+RESET", "RESET");
     EXPECT(client, ":0", "DEL a b");
     ck_assert_int_eq(figure(front, "tarn_forward_transactions"), 2);
+    EXPECT_PART(client, "wrong number", "MSET a 1 b");
 }
 
-/* Counts each counter up once, in one pipeline. A write that ran twice, or not at all, would show. */
+/* Counts each counter up once, in one pipeline. A write that ran twice, or not at all, would
+ * show. */
 static void count_up(redisContext *client, int *round) {
     char text[COUNTERS * 16];
     size_t length = 0;
@@ -63,13 +66,17 @@ static void count_up(redisContext *client, int *round) {
 static void check_changes_of_the_map(const struct server *nodes, redisContext *client) {
     char command[128];
     int round = 0;
+    server_expect_log(&nodes[0], "joins the in-sync set");
     node_expect_soon(&nodes[SHARDS], "+OK", "CLUSTER FAILOVER");
-    while (strstr(node_ask(&nodes[SHARDS], "INFO replication").bytes, "role:master") == NULL) {
+    while (round < ROUNDS) {
         count_up(client, &round);
     }
-    snprintf(command, sizeof(command), "CLUSTER SETSLOT 15495 IMPORTING %.40s", node_id(&nodes[2]).bytes);
+    node_expect_soon(&nodes[SHARDS], "role:master", "INFO replication");
+    snprintf(command, sizeof(command), "CLUSTER SETSLOT 15495 IMPORTING %.40s",
+             node_id(&nodes[2]).bytes);
     node_expect_soon(&nodes[1], "+OK", command);
-    snprintf(command, sizeof(command), "CLUSTER SETSLOT 15495 MIGRATING %.40s", node_id(&nodes[1]).bytes);
+    snprintf(command, sizeof(command), "CLUSTER SETSLOT 15495 MIGRATING %.40s",
+             node_id(&nodes[1]).bytes);
     node_expect_soon(&nodes[2], "+OK", command);
     count_up(client, &round);
     snprintf(command, sizeof(command), "MIGRATE 127.0.0.1 %d a 0 20000", nodes[1].port);

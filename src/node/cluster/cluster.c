@@ -422,11 +422,21 @@ void cluster_drop_copy(struct cluster_seat *seat) {
     seat->drops_copy = false;
 }
 
+/* Finds the slots that the node's shard does not own, and that the node does not import. */
+static void find_foreign(const struct cluster *face, struct slot_set *foreign) {
+    *foreign = (struct slot_set){.bits = {0}};
+    for (uint16_t slot = 0; face->map != NULL && slot < SLOTS; slot++) {
+        if (!is_our_slot(face, slot) && face->map->slots[slot].importer != face->myself) {
+            slot_set_add(foreign, slot);
+        }
+    }
+}
+
 /* Tells clients to drop cached keys that another node may change from now on: those of slots that
  * begin to move or are not served here. All keys are dropped if this node has left its place, as a
- * primary or as a replica of another shard. `whole` is from the map before. */
+ * primary or as a replica of another shard. `whole` and `foreign` are from the map before. */
 static void caches_follow(const struct cluster_seat *seat, const struct slot_set *whole,
-                          bool has_left_place) {
+                          const struct slot_set *foreign, bool has_left_place) {
     const struct node *node = &seat->server->node;
     const struct cluster *face = &seat->face;
     if (node_state(node)->trackers == NULL) {
@@ -439,8 +449,13 @@ static void caches_follow(const struct cluster_seat *seat, const struct slot_set
     struct slot_set lost = *whole;
     /* A move commits without this replica once its lease has told the primary of this map. */
     slot_set_remove_all(&lost, cluster_reads_under_lease(face) ? &face->staying : &face->whole);
+    struct slot_set others;
+    find_foreign(face, &others);
+    /* Keys of whole databases are tracked under any slot, and stay valid while the anchor stays. */
+    const bool keeps_anchor =
+        !slot_set_has(&others, SLOT_ANCHOR) && !slot_set_has(&lost, SLOT_ANCHOR);
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
-        if (!is_our_slot(face, slot) && face->map->slots[slot].importer != face->myself) {
+        if (slot_set_has(&others, slot) && !(keeps_anchor && slot_set_has(foreign, slot))) {
             slot_set_add(&lost, slot);
         }
     }
@@ -463,6 +478,8 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     memcpy(seat->id, id, MAP_ID_BYTES);
     replication_set_cluster_id(seat->server->replication, id);
     const struct slot_set whole = seat->face.whole;
+    struct slot_set foreign;
+    find_foreign(&seat->face, &foreign);
     const bool has_left_place = seat->face.is_primary ? !map_is_primary(map, myself)
                                                       : changes_shard(&seat->face, map, myself);
     ASSERT(node_is_stopped(&seat->server->node));
@@ -473,7 +490,7 @@ static void show(struct cluster_seat *seat, struct map *map, const unsigned char
     } else if (seat->has_notes_mark) {
         seat->face.noted = seat->face.whole;
     }
-    caches_follow(seat, &whole, has_left_place);
+    caches_follow(seat, &whole, &foreign, has_left_place);
     forget_loads(seat);
     cluster_keep_leftovers(seat);
     cluster_drop_copy(seat);

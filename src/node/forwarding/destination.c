@@ -55,7 +55,8 @@ bool destination_is_about_data(const struct command *row) {
 
 bool destination_is_about_database(const struct command *row) {
     return row->keys[0].flags == 0 && row->databases.first == 0 &&
-           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 && (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
+           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 &&
+           (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
 }
 
 bool destination_finds_keys(const struct connection *connection, uint32_t database,

@@ -379,7 +379,7 @@ static const struct command client_subcommands[] = {
         .categories = CATEGORY_CONNECTION,
         .session = relaxed_command,
         .group = "connection",
-        .since = "8.4.0",
+        .since = "7.2.4",
         .complexity = "O(1)",
         .summary = "Lets the connection's requests run on several shards at once. Only each key "
                    "keeps its order.",
