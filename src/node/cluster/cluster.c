@@ -449,9 +449,12 @@ static void caches_follow(const struct cluster_seat *seat, const struct slot_set
     struct slot_set lost = *whole;
     /* A move commits without this replica once its lease has told the primary of this map. */
     slot_set_remove_all(&lost, cluster_reads_under_lease(face) ? &face->staying : &face->whole);
+    /* Keys of whole databases are tracked under any slot, and are valid while the anchor stays. */
+    if (slot_set_has(&lost, SLOT_ANCHOR) && face->map->used_databases > face->spread_databases) {
+        slot_set_fill(&lost);
+    }
     struct slot_set others;
     find_foreign(face, &others);
-    /* Keys of whole databases are tracked under any slot, and stay valid while the anchor stays. */
     const bool keeps_anchor =
         !slot_set_has(&others, SLOT_ANCHOR) && !slot_set_has(&lost, SLOT_ANCHOR);
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
