@@ -7,8 +7,8 @@
  *
  * Invariants
  *  1. A slot gets a holder or such a record only while its store is locked. SLOT_ANCHOR gets a
- *     holder only while all stores are. So a thread that has locked a key's store and finds its slot
- *     free may use the key.
+ *     holder only while all stores are. So a thread that has locked a key's store and finds its
+ *     slot free may use the key.
  *  2. `count` is above 0 while any slot is pinned.
  *
  * Thread: any. A zeroed struct has no pins.
@@ -22,8 +22,9 @@
 #include <stdbool.h>
 
 struct pins {
-    atomic_uint count;   /* transactions that hold slots, and records that pin */
-    atomic_uint records; /* of all kinds, in all stores */
+    atomic_uint count;                    /* transactions that hold slots, and records that pin */
+    atomic_uint records;                  /* of all kinds, in all stores */
+    atomic_bool has_had_records;          /* since the start */
     atomic_uint_least64_t holders[SLOTS]; /* 0: none */
     atomic_uint recorded[SLOTS];          /* records that pin the slot */
 };

@@ -72,6 +72,7 @@ static void attach(const struct store *store, struct records *records, struct re
         return;
     }
     atomic_fetch_add(&pins->records, 1);
+    atomic_store(&pins->has_had_records, true);
     if (record_name_pins(record->name)) {
         atomic_fetch_add(&pins->count, 1);
         atomic_fetch_add(&pins->recorded[record->slot], 1);

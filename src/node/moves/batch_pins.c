@@ -1,6 +1,5 @@
 #include "node/moves/batch_pins.h"
 
-#include "core/store/features.h"
 #include "core/store/pinned_slots.h"
 #include "node/worker/gate.h"
 #include "node/worker/stop.h"
@@ -64,12 +63,14 @@ static bool is_durable(const struct move_side *side) {
            quorum_kept(&node->quorum, is_synced) >= side->held_position;
 }
 
-/* Whether the cluster has agreed on the level that records need. */
-static bool may_have_records(struct node *node) {
-    mutex_lock(&node->features.mutex);
-    const unsigned level = node->features.limits[FEATURES_OF_CLUSTER].used;
-    mutex_unlock(&node->features.mutex);
-    return level >= FEATURES_ONE_SERVER;
+/* Whether an heir may have a record. Only the clients of a standalone port cause records. */
+static bool may_have_records(const struct moves *moves) {
+    const struct map *map = moves->view.map;
+    bool may_have = atomic_load(&moves->node->keyspace->pins->has_had_records);
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        may_have |= map_ports_any(&map->nodes[i].ports);
+    }
+    return may_have;
 }
 
 /* The timer only has to end the loop's wait. */
@@ -82,7 +83,7 @@ bool batch_pins_are_gone(struct batch_pins *wait, struct move_side *side) {
     ASSERT(side->hold >= MOVE_HOLD_WRITES);
     if (!wait->is_unpinned && !is_kept_here(side)) {
         stop_visit(node, look_at_pins, &(struct look){.wait = wait, .side = side});
-        set_keeping(wait, node, wait->is_unpinned && may_have_records(node));
+        set_keeping(wait, node, wait->is_unpinned && may_have_records(side->moves));
     }
     if (wait->is_keeping && is_durable(side)) {
         set_keeping(wait, node, false);

@@ -10,7 +10,7 @@
  *     record back whose slot belongs to another shard.
  *  3. The effects up to that position are sent. That is the caller's job.
  *
- * A cluster that has not agreed on FEATURES_ONE_SERVER has no records, and skips step 2.
+ * A node that has never had a record skips step 2, if its cluster has no standalone port.
  *
  * Lifecycle: a zeroed struct; batch_pins_are_gone() while writes are held; batch_pins_end() when
  * the hold or the side ends. Thread: the replicator's.
