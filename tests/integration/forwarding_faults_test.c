@@ -5,6 +5,9 @@
 #define SLOT_OF_B "3300"
 #define WRITES 4
 #define ROUNDS_AWAITED 3
+/* Each worker of a front has its own link to a node. A client that connects again may meet a worker
+ * that has not yet seen the node fail. */
+#define LINKS_MAX 3
 #define MIGRATE_TIMEOUT_MS (SERVER_PATIENCE_SECONDS * 1000)
 
 /* ---- what operators do ---- */
@@ -239,13 +242,13 @@ START_TEST(no_write_is_lost_or_runs_twice_and_only_an_unknown_one_closes_a_clien
         node_do(&nodes[i], "CONFIG SET cluster-node-timeout 2000");
     }
     server_kill(&nodes[0]);
-    load_await(&load, 1);
+    load_await(&load, LINKS_MAX);
     node_restart(&nodes[0], text_of("%s " NODE_TIMEOUT, options.bytes).bytes);
     expect_whole_shard(nodes);
     load_await(&load, 0);
     const struct server *stopped = primary_of_b(nodes);
     server_pause(stopped);
-    load_await(&load, 1);
+    load_await(&load, LINKS_MAX);
     server_resume(stopped);
     expect_whole_shard(nodes);
     load_await(&load, 0);
