@@ -151,7 +151,8 @@ static void write_effects(struct writing *writing, struct span effects) {
     struct buffer section = BUFFER_EMPTY;
     struct effect_record record;
     while (effect_read(&effects, &record) == EFFECT_READ_DONE) {
-        if (record.slot != EFFECT_NODE_SLOT && record.effect.kind != EFFECT_SLOT_DIGEST) {
+        if (record.slot != EFFECT_NODE_SLOT && record.effect.kind != EFFECT_SLOT_DIGEST &&
+            record.key.bytes != NULL) {
             record.slot = slot_of_key(record.key);
         }
         if (record.effect.kind != EFFECT_STRING_PATCH || record.effect.number < PATCH_OFFSET_MAX) {

@@ -154,7 +154,7 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
         mail_send(worker, connection, connection->home->index);
         return FORWARDING_TAKEN;
     }
-    if (UNLIKELY(connection->is_diverted) && is_local) {
+    if (UNLIKELY(connection->is_diverted) && is_local && connection->forwarder != NULL) {
         end_attempt(connection);
     }
     if (is_here) {

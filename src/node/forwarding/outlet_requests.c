@@ -248,7 +248,7 @@ static void refuse(struct connection *connection, enum flight_refusal refusal) {
 void outlet_turn_away(struct connection *connection, struct reply_mark mark) {
     /* The front sends only keys of one shard, so a request that crosses shards has met a move. */
     static const char *const codes[] = {"MOVED ",       "ASK ",     "TRYAGAIN ",
-                                        "CLUSTERDOWN ", "LOADING ", CLUSTER_CROSSES_SHARDS};
+                                        "CLUSTERDOWN ", "LOADING ", (CLUSTER_CROSSES_SHARDS)};
     const struct buffer *buffer = &connection->reply.buffer;
     if (mark.at == buffer->length || buffer->bytes[mark.at] != '-' ||
         (connection->outlet->mode & TUNNEL_ANY_NODE) != 0) {

@@ -168,7 +168,7 @@ void plan_merge(struct plan *plan, const struct plan_command *planned, struct re
         reply_append(out, &planned->fixed);
     } else if (planned->merge == MERGE_VALUES) {
         merge_values(plan, planned, pieces, out);
-    } else {
+    } else if (is_by_part) {
         merge_counts(plan, planned->merge, pieces, out);
     }
     memory_free(pieces);

@@ -7,7 +7,9 @@
 
 #include <stdio.h>
 
-static const struct command_entry slots[2] = {{.number = 1}, {.number = 2}};
+static const struct command row = {.name = "set"};
+static const struct command_entry slots[2] = {{.command = &row, .number = 1},
+                                              {.command = &row, .number = 2}};
 
 /* Larger than any machine's address space, so that no allocator has it. */
 #define IMPOSSIBLE_BYTES (SIZE_MAX / 4)
