@@ -1,10 +1,11 @@
 """Runs the cases of scripts against a pair of servers and reports where they part."""
 
+import collections
 import copy
 import re
 import time
 
-from . import compare
+from . import compare, flush_notices
 from .arrangements import ALONE
 from .resp import Closed, Connection, FramingError, Timeout, command_encode, outside_address
 from .scan import scan_collect
@@ -139,6 +140,7 @@ class CaseRun:
         self.self_test = self_test
         self.show = show
         self.sides = [Side(server, case.options, variant) for server in pair.sides]
+        self.repeats = collections.defaultdict(lambda: flush_notices.Repeats(variant.arrangement))
         self.mismatches = []
         self.started_ms = int(time.time() * 1000)
 
@@ -285,12 +287,22 @@ class CaseRun:
             self.difference_check(step)
             return
         for _ in range(step.replies):
-            outcomes = [outcome_read(side.connection(step.connection)) for side in self.sides]
+            outcomes = self.outcomes_read(step.connection)
             if self.show:
                 self.show(self.case, step, outcomes)
             if step.capture is not None:
                 self.capture(step, outcomes)
             self.outcomes_compare(step, index, outcomes)
+
+    def outcomes_read(self, name):
+        """The next reply or push of both sides on this connection. Tarn's repeated notices of a flush are skipped."""
+        reference, subject = [outcome_read(side.connection(name)) for side in self.sides]
+        if flush_notices.NOTICE.fullmatch(reference.raw):
+            self.repeats[name].note_flush()
+        else:
+            while flush_notices.NOTICE.fullmatch(subject.raw) and self.repeats[name].take():
+                subject = outcome_read(self.sides[1].connection(name))
+        return reference, subject
 
     def capture(self, step, outcomes):
         for side, outcome in zip(self.sides, outcomes):

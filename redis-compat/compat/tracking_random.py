@@ -6,6 +6,7 @@ import time
 from typing import Optional
 
 from .arrangements import Arrangement
+from .flush_notices import Repeats
 from .resp import Connection, Frame
 from .server import Pair
 
@@ -30,6 +31,7 @@ class Client:
 
     def __init__(self, port: int, arrangement: Arrangement, protocol: int, redirects: bool) -> None:
         self.heard: Heard = []
+        self.repeats = Repeats(arrangement)
         self.connection = arrangement.enter(Connection(port))
         self.connection.command("HELLO", protocol)
         self.subscriber: Optional[Connection] = None
@@ -62,15 +64,26 @@ class Client:
         else:
             self.ask(self.subscriber, "PING")
 
-    def take_heard(self, awaited: int = 0) -> Heard:
-        """All invalidations so far, sorted. Waits for a while if there are fewer than `awaited`."""
-        deadline = time.monotonic() + LATE_SECONDS_MAX
+    def take_heard(self) -> Heard:
+        """All invalidations so far, sorted."""
         self.listen()
-        while len(self.heard) < awaited and time.monotonic() < deadline:
-            time.sleep(0.001)
-            self.listen()
         heard, self.heard = self.heard, []
         return sorted(heard, key=repr)
+
+    def await_heard(self, expected: Heard) -> Heard:
+        """Likewise, but waits for a while if there are fewer than the reference has sent. Repeated notices of a
+        flush are left out."""
+        deadline = time.monotonic() + LATE_SECONDS_MAX
+        if None in expected:
+            self.repeats.note_flush()
+        heard: Heard = []
+        while True:
+            heard += self.take_heard()
+            while heard.count(None) > expected.count(None) and self.repeats.take():
+                heard.remove(None)
+            if len(heard) >= len(expected) or time.monotonic() > deadline:
+                return sorted(heard, key=repr)
+            time.sleep(0.001)
 
     def close(self) -> None:
         """Closes both connections."""
@@ -125,7 +138,8 @@ def seed_run(pair: Pair, protocol: int, seed: int, steps: int, may_be_late: bool
             history.append(f"    @{who} " + "; ".join(" ".join(words) for words in commands))
             replies = [[clients[who].run(words) for words in commands] for clients in sides]
             expected = [client.take_heard() for client in sides[0]]
-            heard = [client.take_heard(len(keys) * may_be_late) for client, keys in zip(sides[1], expected)]
+            heard = [client.await_heard(keys) if may_be_late else client.take_heard()
+                     for client, keys in zip(sides[1], expected)]
             seen = list(zip(replies, (expected, heard)))
             if seen[0] != seen[1]:
                 return "\n".join([f"  step {step}, after:", *history[-15:], f"  redis {seen[0]}",

@@ -645,6 +645,9 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
 #define SCRIPT_SPANS_SHARDS                                                                        \
     "CROSSSLOT A script cannot use the keys of all shards. Run it in a whole database"
+#define SCRIPT_FLUSHES_SHARDS                                                                      \
+    "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in a whole database, or send "        \
+    "FLUSHALL outside of the script"
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */
@@ -690,7 +693,8 @@ const char *cluster_refuses_script(struct worker *worker, const struct connectio
     struct inquiry inquiry = inquiry_of(worker, connection, command);
     look_at_all(&inquiry);
     if (UNLIKELY(spans_shards(&inquiry))) {
-        return SCRIPT_SPANS_SHARDS;
+        const bool flushes_all = (command->command->command->rules & RULE_FLUSHES_ALL) != 0;
+        return flushes_all ? SCRIPT_FLUSHES_SHARDS : SCRIPT_SPANS_SHARDS;
     }
     if (inquiry.names == 0) {
         return NULL;
