@@ -33,6 +33,7 @@ import threads_model
 import tick
 import tls
 import tracking
+import transactions
 import undo
 from peers import TARN, Program, peers_find
 from rows import ROWS, TARGETS
@@ -48,7 +49,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "access": access.run, "moves": moves.run, "leases": read_leases.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
-    "undo": undo.run, "forwarding": forwarding.run}
+    "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run}
 
 
 class Bench:
@@ -172,8 +173,8 @@ def main():
                         help="the command line of any other server to compare with, in which {port}, "
                         "{threads} and {dir} are replaced; may be given several times")
     parser.add_argument("--rows", metavar="NAME,...",
-                        help="only these rows of collections, scripts, streams, threads, auto, model, undo or "
-                        "forwarding; a name may be a pattern")
+                        help="only these rows of collections, scripts, streams, threads, auto, model, undo, "
+                        "forwarding or transactions; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="rounds of every row")
     parser.add_argument("--seconds", type=float, help="measured time of one run")
     parser.add_argument("--keys", type=int, help=f"how many keys {', '.join(PARTS)} fill servers with")
@@ -183,7 +184,7 @@ def main():
     group.add_argument("--workers", metavar="N,...",
                        help="the numbers of threads to compare (threads: 1,2,4; auto: 1,auto)")
     group.add_argument("--before", metavar="PROGRAM",
-                       help="threads, access, undo, forwarding: another tarn-server to compare with")
+                       help="threads, access, undo, forwarding, transactions: another tarn-server to compare with")
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:

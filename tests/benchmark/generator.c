@@ -135,6 +135,30 @@ static struct template template_make(const struct generator *generator, struct s
     return template;
 }
 
+/* Appends the command that has these words. */
+static void words_append(struct template *template, const char *word, const char *end) {
+    size_t count = 1;
+    for (const char *at = word; at < end; at++) {
+        count += *at == ' ';
+    }
+    append(template, "*%zu\r\n", count);
+    for (; count > 0; count--) {
+        size_t length = strcspn(word, " ;");
+        const char *number = memchr(word, '#', length);
+        append(template, "$%zu\r\n%.*s", length + (number == NULL ? 0 : OPTIONS_DIGITS - 1),
+               (int)(number == NULL ? length : (size_t)(number - word)), word);
+        if (number != NULL) {
+            append(template, "%0*d", OPTIONS_DIGITS, 0);
+            if (template->numbers_count == NUMBERS_MAX || number + 1 != word + length) {
+                program_fail("--words takes %d numbers, each at the end of a word", NUMBERS_MAX);
+            }
+            template->number_ends[template->numbers_count++] = template->size;
+        }
+        append(template, "\r\n");
+        word += length + 1;
+    }
+}
+
 /* The request of --words. */
 static struct template words_make(const struct options *options) {
     struct template template = {
@@ -142,25 +166,11 @@ static struct template words_make(const struct options *options) {
         .keys = options->keys,
     };
     template.text = program_allocate(template.capacity);
-    size_t count = 1;
-    for (const char *at = options->words; (at = strchr(at, ' ')) != NULL; at++) {
-        count++;
-    }
-    append(&template, "*%zu\r\n", count);
-    for (const char *word = options->words; count > 0; count--) {
-        size_t length = strcspn(word, " ");
-        const char *number = memchr(word, '#', length);
-        append(&template, "$%zu\r\n%.*s", length + (number == NULL ? 0 : OPTIONS_DIGITS - 1),
-               (int)(number == NULL ? length : (size_t)(number - word)), word);
-        if (number != NULL) {
-            append(&template, "%0*d", OPTIONS_DIGITS, 0);
-            if (template.numbers_count == NUMBERS_MAX || number + 1 != word + length) {
-                program_fail("--words takes %d numbers, each at the end of a word", NUMBERS_MAX);
-            }
-            template.number_ends[template.numbers_count++] = template.size;
-        }
-        append(&template, "\r\n");
-        word += length + 1;
+    const char *word = options->words;
+    for (size_t i = 0; i < options->replies; i++) {
+        const char *end = word + strcspn(word, ";");
+        words_append(&template, word, end);
+        word = end + 1;
     }
     return template;
 }
@@ -350,9 +360,15 @@ struct generator_request generator_next(struct generator *generator, char *place
         digits_write(generator, place + template->key_at + KEY_DIGITS,
                      key_next(generator, template));
     }
+    const struct part *first = generator->part;
     for (size_t i = 0; i < template->numbers_count; i++) {
         digits_write(generator, place + template->number_ends[i], key_next(generator, template));
+        if (first != NULL && generator->options->parts_by_key) {
+            const size_t next = (size_t)(generator->part - generator->parts) + 1;
+            generator->part = &generator->parts[next % generator->options->parts];
+        }
     }
+    generator->part = first;
     if (template->field_at > 0) {
         place[template->field_at] =
             (char)('0' + random_below(generator, generator->options->fields));

@@ -175,7 +175,7 @@ static void connection_next(struct load *load, struct connection *connection, in
             connection_add_piece(connection, request.body, request.body_size);
         }
         place += request.text_size;
-        connection->replies_due++;
+        connection->replies_due += load->options.replies;
         load->sent++;
         load->stopping = generator_ended(load->generator);
     }
@@ -227,9 +227,15 @@ static void connection_read(struct load *load, struct connection *connection) {
         program_fail("more replies than requests");
     }
     int64_t now_ns = clock_ns(CLOCK_MONOTONIC);
+    const size_t each = load->options.replies;
+    const size_t open = (connection->replies_due + each - 1) / each;
     connection->replies_due -= replies;
-    load->replies += replies;
-    histogram_add(load->latency, (uint64_t)(now_ns - connection->sent_ns), replies);
+    const size_t answered = open - (connection->replies_due + each - 1) / each;
+    if (answered == 0) {
+        return;
+    }
+    load->replies += answered;
+    histogram_add(load->latency, (uint64_t)(now_ns - connection->sent_ns), answered);
     if (connection->replies_due == 0) {
         connection_rest(load, connection, now_ns);
     }

@@ -68,6 +68,7 @@ struct options options_read(int count, char **arguments) {
         {"parts", required_argument, NULL, 'A'},
         {"part", required_argument, NULL, 'a'},
         {"parts-in-turn", no_argument, NULL, 'u'},
+        {"parts-by-key", no_argument, NULL, 'b'},
         {NULL, 0, NULL, 0},
     };
     struct options options = {
@@ -78,6 +79,7 @@ struct options options_read(int count, char **arguments) {
         .value_size = 64,
         .keys = 1000000,
         .fields = 1,
+        .replies = 1,
         .prefix = "key:",
         .seed = 1,
         .warmup_seconds = 0.3,
@@ -145,6 +147,9 @@ struct options options_read(int count, char **arguments) {
             break;
         case 'W':
             options.words = optarg;
+            for (const char *at = optarg; *at != '\0'; at++) {
+                options.replies += *at == ';';
+            }
             break;
         case 'A':
             options.parts = (size_t)number(name, optarg, 1, OPTIONS_PARTS_MAX);
@@ -154,6 +159,9 @@ struct options options_read(int count, char **arguments) {
             break;
         case 'u':
             options.parts_in_turn = true;
+            break;
+        case 'b':
+            options.parts_by_key = true;
             break;
         default:
             program_fail("options.h explains the options");

@@ -36,13 +36,16 @@ struct options {
     uint64_t fields;    /* of a hash */
     const char *prefix; /* of every key, OPTIONS_PREFIX_SIZE bytes */
     /* In place of a command: words, in which each "#" is a random number below `keys`, of
-     * OPTIONS_DIGITS digits; or NULL. */
+     * OPTIONS_DIGITS digits; or NULL. A ";" separates commands that count as one request. */
     const char *words;
+    size_t replies; /* to one request */
     /* The slots are divided into so many parts (parts.h), and only keys of `part` are used; 0: all
-     * keys are. With `parts_in_turn`, each further connection uses the next part. */
+     * keys are. With `parts_in_turn`, each further connection uses the next part. With
+     * `parts_by_key`, each further key of a request of `words` is of the next part. */
     size_t parts;
     size_t part;
     bool parts_in_turn;
+    bool parts_by_key;
     uint64_t seed;
     double warmup_seconds;
     double seconds;

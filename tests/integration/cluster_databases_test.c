@@ -233,7 +233,7 @@ static void check_move_by_keys(const struct server nodes[2]) {
     snprintf(migrate, sizeof(migrate), "MIGRATE 127.0.0.1 %d {a}1 1 9000", nodes[0].port);
     expect_in(&nodes[1], 1, "+OK", migrate);
     expect_part(ask_about(&nodes[1], "CLUSTER SETSLOT " A_SLOT " NODE", &nodes[0]), "+OK");
-    node_expect_soon(&nodes[0], "1", "GET {a}");
+    node_expect_soon(&nodes[0], "[1]", "MGET {a}");
     expect_in(&nodes[0], 1, "x", "GET {a}1");
     expect_in(&nodes[1], 2, "1", "GET {a}");
 }
