@@ -76,6 +76,22 @@ START_TEST(records_outlive_restarts_reloads_and_flushes_but_no_reset) {
 }
 END_TEST
 
+START_TEST(a_new_node_drops_the_records_that_came_with_its_data) {
+    struct server node = face_start(OPTIONS);
+    faces_form(&node, 1, 1);
+    expect_reply(&node, "+OK", "SET b 1");
+    put_records(&node);
+    server_kill(&node);
+    char command[UNIT_FOLDER_BYTES + COMMAND_BYTES];
+    snprintf(command, sizeof(command), "rm -r %s/cluster", node.folder);
+    ck_assert_int_eq(system(command), 0); // NOLINT
+    node_restart(&node, OPTIONS);
+    node_expect_soon(&node, "[]", "DEBUG RECORD");
+    expect_reply(&node, ":1", "DBSIZE");
+    nodes_stop(&node, 1);
+}
+END_TEST
+
 START_TEST(replicas_get_the_records_of_their_shard_and_no_others) {
     struct server nodes[3];
     faces_start(nodes, 3, OPTIONS);
@@ -193,6 +209,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         records_outlive_restarts_reloads_and_flushes_but_no_reset,
+        a_new_node_drops_the_records_that_came_with_its_data,
         replicas_get_the_records_of_their_shard_and_no_others,
         a_former_primary_takes_back_changes_of_records_that_its_successor_lacks,
         nothing_deletes_an_expired_key_of_a_pinned_slot,

@@ -1,14 +1,18 @@
-/* Transactions over shards stay whole and in order through crashes, freezes, failovers and moves.
- * shard_load.h has the clients and their checks.
+/* Transactions over shards stay whole and in order through crashes, freezes, partitions, failovers
+ * and moves. shard_load.h has the clients and their checks.
  *
  * Each fault comes once. TARN_TRANSACTIONS_ROUNDS adds so many faults at random, and
  * TARN_TRANSACTIONS_SEED chooses them. */
+#define _GNU_SOURCE 1
+
+#include "tests/integration/networks.h"
 #include "tests/integration/shard_load.h"
 #include "tests/integration/variables.h"
 
 /* Node i belongs to shard i % SHARDS. */
 #define SHARDS 3
 #define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-allow-replica-migration no"
+#define WRITE_ALL_TAGS "MSET {a}x 1 {b}x 1 {c}x 1 {d}x 1 {f}x 1 {g}x 1"
 #define LOOK_MS 20
 #define LOOKS_MAX (SERVER_PATIENCE_SECONDS * 1000 / LOOK_MS)
 
@@ -19,6 +23,7 @@ struct scene {
     struct shard_load *load;
     size_t decider; /* the shard with the lowest id, which decides all transactions that write it */
     unsigned seed;
+    bool has_network; /* of its own, in which the nodes speak to each other at 127.0.1.x */
 };
 
 /* ---- the cluster ---- */
@@ -28,6 +33,34 @@ static long now_ms(void) {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* The last byte of the node's address in the test's network. */
+static size_t host_of(const struct scene *scene, const struct server *node) {
+    return (size_t)(node - scene->nodes) + 1;
+}
+
+/* Starts the node, or starts the node again. Clients reach each node at 127.0.0.1. */
+static void start(const struct scene *scene, struct server *node) {
+    const size_t host = host_of(scene, node);
+    const struct reply_text addresses =
+        text_of("--bind 127.0.0.1 127.0.1.%zu --bind-source-addr 127.0.1.%zu --cluster-announce-ip "
+                "127.0.1.%zu --protected-mode no",
+                host, host, host);
+    const struct reply_text options =
+        text_of("%s %s", scene->options.bytes, scene->has_network ? addresses.bytes : "");
+    if (node->port == 0) {
+        *node = face_start(options.bytes);
+    } else {
+        node_restart(node, options.bytes);
+    }
+}
+
+/* Drops all packets between the node and the other nodes, or lets the packets pass again. */
+static void cut(const struct scene *scene, const struct server *node, bool is_cut) {
+    const char *verb = is_cut ? "add" : "del";
+    networks_ip("rule %s pref 1 from 127.0.1.%zu blackhole", verb, host_of(scene, node));
+    networks_ip("rule %s pref 1 to 127.0.1.%zu blackhole", verb, host_of(scene, node));
 }
 
 /* Pauses before the next look at a condition. Fails if there have been too many looks. */
@@ -103,14 +136,14 @@ static void kill_primary(struct scene *scene, size_t shard) {
                now_ms() - killed_ms, shard == scene->decider ? "decider's" : "other");
         shard_load_await(scene->load);
     }
-    node_restart(primary, scene->options.bytes);
+    start(scene, primary);
 }
 
 /* Kills the primary, and starts it again at once. */
 static void restart_primary(struct scene *scene, size_t shard) {
     struct server *primary = primary_of(scene, shard);
     server_kill(primary);
-    node_restart(primary, scene->options.bytes);
+    start(scene, primary);
 }
 
 /* Kills a node that is only a front and an heir. The shards go on without the node. */
@@ -118,7 +151,7 @@ static void kill_replica(struct scene *scene, size_t shard) {
     struct server *replica = partner_of(scene, primary_of(scene, shard));
     server_kill(replica);
     shard_load_await(scene->load);
-    node_restart(replica, scene->options.bytes);
+    start(scene, replica);
 }
 
 /* Freezes the primary until its replica has taken over. The old primary wakes with its pins. */
@@ -134,8 +167,30 @@ static void freeze_replica(struct scene *scene, size_t shard) {
     const struct server *primary = primary_of(scene, shard);
     const struct server front = standalone_of(primary);
     server_pause(partner_of(scene, primary));
-    node_expect_soon(&front, "+OK", "MSET {a}x 1 {b}x 1 {c}x 1 {d}x 1 {f}x 1 {g}x 1");
+    node_expect_soon(&front, "+OK", WRITE_ALL_TAGS);
     server_resume(partner_of(scene, primary));
+}
+
+/* Cuts the primary off from the other nodes until its replica has taken over. The primary goes on
+ * as a front, with its pins and its clients. */
+static void cut_primary(struct scene *scene, size_t shard) {
+    const struct server *primary = primary_of(scene, shard);
+    if (scene->has_network) {
+        cut(scene, primary, true);
+        takes_over(partner_of(scene, primary));
+        cut(scene, primary, false);
+    }
+}
+
+/* Cuts a front off until the other shards have ended its transactions without it. */
+static void cut_replica(struct scene *scene, size_t shard) {
+    const struct server *primary = primary_of(scene, shard);
+    const struct server front = standalone_of(primary);
+    if (scene->has_network) {
+        cut(scene, partner_of(scene, primary), true);
+        node_expect_soon(&front, "+OK", WRITE_ALL_TAGS);
+        cut(scene, partner_of(scene, primary), false);
+    }
 }
 
 /* Makes the replica the primary, by a planned failover. */
@@ -174,7 +229,7 @@ static void restart_all(struct scene *scene, size_t shard) {
     for (size_t i = 0; i < scene->count; i++) {
         struct server *node = &scene->nodes[(shard + i) % scene->count];
         server_kill(node);
-        node_restart(node, scene->options.bytes);
+        start(scene, node);
     }
 }
 
@@ -209,6 +264,17 @@ static size_t find_decider(const struct scene *scene) {
     return lowest;
 }
 
+/* Enters a network in which rules can stand before the routes of local addresses. Returns false if
+ * the machine does not allow that. */
+static bool make_network(void) {
+    if (networks_begin() < 0 || system("ip rule add pref 2 lookup local") != 0) { // NOLINT
+        unit_skip("no network of its own is allowed here");
+        return false;
+    }
+    networks_ip("rule del pref 0");
+    return true;
+}
+
 /* Runs the faults under load in a cluster of so many nodes. In the end no node has a record, and a
  * flush, which needs all slots, finds no pin. */
 static void run_faults(size_t count, const char *workers, const struct fault *faults,
@@ -219,7 +285,10 @@ static void run_faults(size_t count, const char *workers, const struct fault *fa
         .seed = (unsigned)variable_number("TARN_TRANSACTIONS_SEED", 1),
     };
     setvbuf(stdout, NULL, _IOLBF, 0);
-    faces_start(scene.nodes, count, scene.options.bytes);
+    scene.has_network = count > SHARDS && make_network();
+    for (size_t i = 0; i < count; i++) {
+        start(&scene, &scene.nodes[i]);
+    }
     faces_form(scene.nodes, count, SHARDS);
     nodes_expect_voters(scene.nodes, count == SHARDS ? SHARDS : count - 1); /* An odd number. */
     scene.decider = find_decider(&scene);
@@ -243,15 +312,11 @@ static void run_faults(size_t count, const char *workers, const struct fault *fa
 
 START_TEST(shards_with_replicas_keep_transactions_whole) {
     static const struct fault faults[] = {
-        {"kill a primary", kill_primary, 0},
-        {"move slots", move_slots, 1},
-        {"kill a primary", kill_primary, 1},
-        {"hand over", hand_over, 0},
-        {"kill a replica", kill_replica, 2},
-        {"freeze a primary", freeze_primary, 0},
-        {"hand over", hand_over, 2},
-        {"break a move", break_move, 0},
-        {"freeze a replica", freeze_replica, 1},
+        {"kill a primary", kill_primary, 0},     {"move slots", move_slots, 1},
+        {"kill a primary", kill_primary, 1},     {"hand over", hand_over, 0},
+        {"kill a replica", kill_replica, 2},     {"freeze a primary", freeze_primary, 0},
+        {"cut a primary off", cut_primary, 0},   {"break a move", break_move, 0},
+        {"freeze a replica", freeze_replica, 1}, {"cut a replica off", cut_replica, 2},
         {"restart all nodes", restart_all, 1},
     };
     run_faults((size_t)2 * SHARDS, "--workers 3", faults, UNIT_COUNT(faults));

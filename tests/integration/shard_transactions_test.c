@@ -394,6 +394,16 @@ static void expect_record(const struct server *node) {
     node_expect_soon(node, "[[:", "DEBUG RECORD");
 }
 
+/* Checks that CLUSTER TRANSACTIONS lists one transaction, which waits for the other node's
+ * shard. */
+static void expect_listed(const struct server *node, const struct server *other, const char *state,
+                          const char *slots) {
+    node_expect_soon(node, text_of(" state %s age-ms :", state).bytes, "CLUSTER TRANSACTIONS");
+    const struct reply_text shard = node_ask(other, "CLUSTER MYSHARDID");
+    node_expect_soon(node, text_of(" waits-for [%.40s] slots %s]]", shard.bytes, slots).bytes,
+                     "CLUSTER TRANSACTIONS");
+}
+
 /* The decider's replica is frozen, so the decision is logged but not kept when the front dies. The
  * other shard then commits by itself. Its script must have the user's rights, and must write
  * although the shard refuses other writes by then. Its record is above the output limit. */
@@ -429,6 +439,9 @@ START_TEST(a_part_without_its_front_commits_with_the_rights_of_its_user) {
     client_send(client, "EXEC");
     expect_record(&nodes[decider]);
     server_kill(&nodes[FRONT]);
+    expect_listed(&nodes[decider], &nodes[other], "committed", "[]");
+    expect_listed(&nodes[other], &nodes[decider], "prepared", other == 0 ? "[:3300]" : "[:15495]");
+    node_expect_soon(&nodes[other], "tarn_forward_prepared:1", "INFO forwarding");
     node_do(&nodes[other], "CONFIG SET min-replicas-to-write 5 maxmemory 1");
     server_resume(&nodes[decider + 2]);
     for (size_t i = 0; i < UNIT_COUNT(keys); i++) {

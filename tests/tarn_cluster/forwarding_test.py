@@ -2,6 +2,7 @@
 
 import json
 import os
+import struct
 import subprocess
 from typing import List
 
@@ -88,6 +89,17 @@ class Forwarding(undo_test.Tools):
             node.ask("CONFIG", "SET", "cluster-secret", "of the nodes")
         wait_until("the keys are served", lambda: client.ask_each([("GET", "a"), ("GET", "b")]) == [None, None])
         self.assertEqual(self.troubles(access), [])
+
+    def test_check_names_a_transaction_whose_decider_is_silent(self) -> None:
+        node = self.start(*undo_test.IN_CLUSTER, "--enable-debug-command", "yes")
+        self.tool("create", node, "--replicas", 0, "--yes")
+        # A part of the year 1970 for slot 7. Its decider is of a map that this node has not seen yet.
+        name = b"p" + b"?" * 20 + struct.pack("<QQH", 2 ** 40, 1, 7)
+        node.ask("DEBUG", "RECORD", 7, name, struct.pack("<QIHH", 1, 0, 1, 7))
+        wait_until("the part is reported", self.troubles)
+        self.assertRegex("\n".join(self.troubles()), f"^a transaction over shards has pinned slots of {node} for ")
+        node.ask("DEBUG", "RECORD", 7, name)
+        wait_until("the part is no longer reported", lambda: not self.troubles())
 
     def test_utils_run_opens_the_ports_that_it_prints(self) -> None:
         run = [os.path.join(undo_test.TOP, "utils", "run"), "--cluster"]

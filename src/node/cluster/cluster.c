@@ -6,6 +6,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
@@ -409,7 +410,7 @@ void cluster_drop_copy(struct cluster_seat *seat) {
         return;
     }
     struct worker *worker = node->workers[0];
-    if (seat->drops_records) {
+    if (seat->drops_records && leads_itself(seat)) {
         drop_records(worker);
         seat->drops_records = false;
     }
@@ -617,10 +618,11 @@ static void timer_is_due(void *context) {
     grace_step(context);
 }
 
-/* Whether NOTES_MARK is there, or could be made. Losing it is safe, so it is not synced. */
-static bool open_notes_mark(const struct cluster_seat *seat, bool makes) {
+/* Whether the cluster's folder has the file, or the file could be made. A new file is not
+ * synced. */
+static bool has_file(const struct cluster_seat *seat, const char *name, bool makes) {
     int error = 0;
-    struct disk_file *file = seat->disk.open(seat->disk.context, NOTES_MARK, makes, &error);
+    struct disk_file *file = seat->disk.open(seat->disk.context, name, makes, &error);
     if (file != NULL) {
         seat->disk.close(file);
     }
@@ -635,7 +637,7 @@ static void thread_main(void *context) {
         seat->now_ms = clock_boot_ms();
         inbox_run(&seat->inbox);
         if (!seat->has_notes_mark && atomic_load(&seat->face.is_noted)) {
-            seat->has_notes_mark = open_notes_mark(seat, true);
+            seat->has_notes_mark = has_file(seat, NOTES_MARK, true); /* Losing it is safe. */
         }
         cluster_member_step(seat->member);
         cluster_published(seat);
@@ -692,7 +694,9 @@ int cluster_open(struct server *server) {
         log_warning("Cannot make the event loop of the cluster: %s", strerror(errno));
         goto fail_after_disk;
     }
-    seat->has_notes_mark = open_notes_mark(seat, false);
+    seat->has_notes_mark = has_file(seat, NOTES_MARK, false);
+    /* The data of a new node may come from another cluster, whose deciders it will never meet. */
+    seat->drops_records = !has_file(seat, MEMBER_FILE_NAME, false);
     code = cluster_member_open(seat);
     if (code != 0) {
         goto fail_after_loop;

@@ -162,7 +162,7 @@ struct cluster_seat {
     bool has_copy; /* the data is what was copied as a replica, and no slot of it has come since */
     bool has_sought_strays; /* since it became a primary: follow_moves() */
     bool drops_copy;        /* it goes once the node is alone: RESET */
-    bool drops_records;     /* so do the records of transactions over shards, of any role */
+    bool drops_records;     /* so do the records of transactions over shards; also in a new node */
     struct cluster_claims claims;
     struct cluster_grace grace;
     struct sentinel_told sentinel_told;
@@ -227,7 +227,8 @@ void cluster_keep_leftovers(struct cluster_seat *seat);
  * the whole slots of the former map. Under a stop. */
 void cluster_note_slots(struct cluster_seat *seat, const struct slot_set *before);
 /* What a replica holds is its primary's, so RESET drops it, as in redis-server: once the node, or
- * its map, has changed so that it is a primary alone. Under a stop. */
+ * its map, has changed so that it is a primary alone. A new node drops the records of transactions
+ * that came with its data. Under a stop. */
 void cluster_drop_copy(struct cluster_seat *seat);
 /* The id is one of the last that went out of the map while this node runs. Under a stop. */
 bool cluster_was_forgotten(const struct cluster_seat *seat, struct span id);
