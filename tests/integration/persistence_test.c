@@ -217,6 +217,25 @@ START_TEST(a_copy_of_the_data_does_not_end_the_growth_of_the_log) {
 }
 END_TEST
 
+START_TEST(the_log_advises_rarer_saves_once) {
+    struct server server = server_start(server_worker_options[_i], "--rdbcompression no", NULL);
+    redisContext *client = server_connect(&server);
+    ck_assert_str_eq(client_ask_with(client, "SET large", 5000000).bytes, "+OK");
+    EXPECT(client, "+OK", "SAVE");
+    freeReplyObject(redisCommand(client, "CONFIG SET save %s", "1 1"));
+    EXPECT(client, ":1", "INCR small");
+    wait_for_field(client, "rdb_saves:2");
+    EXPECT(client, ":2", "INCR small");
+    wait_for_field(client, "rdb_saves:3");
+    server_expect_log(&server, "set 'save 3600 1'");
+    char *log = server_log(&server);
+    ck_assert_ptr_null(strstr(strstr(log, "save 3600 1") + 1, "save 3600 1"));
+    free(log);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 /* A data set that needs several chunks, with all that values may be. */
 static void fill(redisContext *client) {
     EXPECT(client, "+OK", "DEBUG POPULATE 5000 key 300");
@@ -385,6 +404,7 @@ int main(void) {
         a_flush_changes_as_many_keys_as_there_were_and_a_renamed_key_is_one,
         a_save_that_fails_is_told_and_refuses_writes_until_one_succeeds,
         a_copy_of_the_data_does_not_end_the_growth_of_the_log,
+        the_log_advises_rarer_saves_once,
         a_reload_changes_nothing_and_neither_does_a_restart,
         a_reload_between_writes_and_in_the_middle_of_a_snapshot_has_each_write_once,
         a_reload_of_the_log_checks_it_before_the_data_goes,

@@ -22,6 +22,8 @@
 #define CONFIG_LINE_WORDS_MAX 256
 #define CONFIG_INCLUDE_DEPTH_MAX 16
 #define CONFIG_INCLUDE_FILES_MAX 1024
+/* The seconds of the one save rule that is advised beside a log. The built-in rules are Redis'. */
+#define CONFIG_SAVE_SECONDS_ADVISED 3600
 
 struct config;
 struct command;
@@ -36,15 +38,16 @@ void config_free(struct config *config);
 /* What the command line asks for. */
 enum config_request {
     CONFIG_REQUEST_RUN,
-    CONFIG_REQUEST_HELP,            /* --help, -h */
-    CONFIG_REQUEST_VERSION,         /* --version, -v */
-    CONFIG_REQUEST_CHECK,           /* --check-config, with the rest as for a run */
-    CONFIG_REQUEST_PRINT_CONFIG,    /* --print-config, likewise */
-    CONFIG_REQUEST_PRINT_MAN,       /* --print-man: the option section of the manual page */
-    CONFIG_REQUEST_PRINT_METRICS,   /* --print-metrics: their list for the manual */
-    CONFIG_REQUEST_PRINT_ALERTS,    /* --print-alerts: rules for Prometheus */
-    CONFIG_REQUEST_PRINT_DASHBOARD, /* --print-dashboard: for Grafana */
-    CONFIG_REQUEST_FAIL,            /* `error` says why: exit with EX_CONFIG */
+    CONFIG_REQUEST_HELP,             /* --help, -h */
+    CONFIG_REQUEST_VERSION,          /* --version, -v */
+    CONFIG_REQUEST_CHECK,            /* --check-config, with the rest as for a run */
+    CONFIG_REQUEST_PRINT_CONFIG,     /* --print-config, likewise */
+    CONFIG_REQUEST_PRINT_NEW_CONFIG, /* --print-new-config, likewise */
+    CONFIG_REQUEST_PRINT_MAN,        /* --print-man: the option section of the manual page */
+    CONFIG_REQUEST_PRINT_METRICS,    /* --print-metrics: their list for the manual */
+    CONFIG_REQUEST_PRINT_ALERTS,     /* --print-alerts: rules for Prometheus */
+    CONFIG_REQUEST_PRINT_DASHBOARD,  /* --print-dashboard: for Grafana */
+    CONFIG_REQUEST_FAIL,             /* `error` says why: exit with EX_CONFIG */
 };
 
 /* Reads the command line: [file | -] [--name value ...]..., and the file it names; "-" is standard
@@ -102,6 +105,10 @@ void config_print_version(const char *program, struct buffer *text);
 /* A config file that says what the configuration is, with explanations. A password is left out: its
  * line is refused until it has one. */
 void config_print_file(const struct config *config, struct buffer *text);
+/* A config file for a new installation. It sets the options that were loaded, and the advised save
+ * rule if there is a log and no rule was loaded. All other options are comments, so they follow the
+ * defaults of later versions. Passwords are left out as above. */
+void config_print_new_file(const struct config *config, struct buffer *text);
 void config_print_man(struct buffer *text); /* roff, with the man macros */
 
 #endif

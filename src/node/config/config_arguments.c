@@ -27,6 +27,7 @@ static const struct {
     {"version", CONFIG_REQUEST_VERSION},
     {"check-config", CONFIG_REQUEST_CHECK},
     {"print-config", CONFIG_REQUEST_PRINT_CONFIG},
+    {"print-new-config", CONFIG_REQUEST_PRINT_NEW_CONFIG},
     {"print-man", CONFIG_REQUEST_PRINT_MAN},
     {"print-metrics", CONFIG_REQUEST_PRINT_METRICS},
     {"print-alerts", CONFIG_REQUEST_PRINT_ALERTS},

@@ -1,4 +1,5 @@
-/* Texts made from the rows: what --help, --version, --print-config and --print-man print. */
+/* Texts made from the rows: what --help, --version, --print-config, --print-new-config and
+ * --print-man print. */
 #include "node/config/config_entries.h"
 
 #include "base/memory.h"
@@ -118,6 +119,8 @@ void config_print_help(const char *program, struct buffer *text) {
                   "  -v, --version    the compatible Redis version, and the version of Tarn\n"
                   "  --check-config   checks file and options without starting the server\n"
                   "  --print-config   prints the resulting configuration with explanations\n"
+                  "  --print-new-config  prints a file for a new installation, which sets only\n"
+                  "                   the given options and an hourly save\n"
                   "  --print-man      the options for the manual page\n"
                   "  --print-metrics  the list of metrics, in Markdown\n"
                   "  --print-alerts   alert rules for Prometheus\n"
@@ -136,10 +139,8 @@ static void file_title(struct buffer *text, const char *title) {
     buffer_format(text, "\n################ %s\n", title);
 }
 
-static void file_row(const struct walk *walk, const struct option *row) {
-    struct buffer *text = walk->text;
-    const struct config_entry *entry = config_find(walk->config, span_of_string(row->name));
-    bool says_nothing = is_default(walk->config, row);
+/* Appends the comment that explains an option. */
+static void file_help(const struct option *row, struct buffer *text) {
     buffer_append_byte(text, '\n');
     append_wrapped(text, "# ", span_of_string(row->help));
     struct buffer line = BUFFER_EMPTY;
@@ -150,9 +151,17 @@ static void file_row(const struct walk *walk, const struct option *row) {
         buffer_format(&line, " Also called %s.", row->alias);
     }
     append_wrapped(text, "# ", buffer_span(&line));
-    buffer_clear(&line);
+    buffer_free(&line);
+}
+
+/* Appends an option's explanation, and the line that sets its value. */
+static void file_row(const struct walk *walk, const struct option *row) {
+    struct buffer *text = walk->text;
+    const struct config_entry *entry = config_find(walk->config, span_of_string(row->name));
+    file_help(row, text);
+    struct buffer line = BUFFER_EMPTY;
     default_append(row, &line);
-    if (says_nothing) {
+    if (is_default(walk->config, row)) {
         buffer_format(text, "%s ", row->name);
         buffer_append_span(text, buffer_span(&line));
     } else {
@@ -171,7 +180,32 @@ static void file_row(const struct walk *walk, const struct option *row) {
     buffer_free(&line);
 }
 
-void config_print_file(const struct config *config, struct buffer *text) {
+/* As file_row(), but an option that nobody gave is a comment. No space follows its #, so that
+ * people and scripts can tell it from an explanation. */
+static void new_file_row(const struct walk *walk, const struct option *row) {
+    struct buffer *text = walk->text;
+    if (config_find(walk->config, span_of_string(row->name))->seen) {
+        file_row(walk, row);
+        return;
+    }
+    file_help(row, text);
+    if (strcmp(row->name, "save") == 0 && walk->config->options->server.appendonly) {
+        buffer_format(
+            text,
+            "# Default: %s\n"
+            "# The log has every write, so one save an hour is enough. Remove the rule if\n"
+            "# you set appendonly no: a crash then loses all writes since the last save.\n"
+            "save %d 1\n",
+            row->default_text, CONFIG_SAVE_SECONDS_ADVISED);
+        return;
+    }
+    buffer_format(text, "#%s ", row->name);
+    default_append(row, text);
+    buffer_append_byte(text, '\n');
+}
+
+/* Appends the comment at the top of a config file. */
+static void file_head(struct buffer *text) {
     buffer_append_string(text,
                          "# Configuration of tarn-server.\n"
                          "#\n"
@@ -180,16 +214,37 @@ void config_print_file(const struct config *config, struct buffer *text) {
                          "# units (1k is 1000, 1kb is 1024, and so on with m and g). "
                          "`include path` reads\n"
                          "# another file, or all that match path/*.conf.\n");
+}
+
+/* Appends all options, each by `row`, and the lines of rename-command. */
+static void file_body(const struct config *config,
+                      void (*row)(const struct walk *walk, const struct option *row),
+                      struct buffer *text) {
     walk_rows(&(struct walk){.text = text,
                              .config = config,
                              .without = WITHOUT_MEANING,
                              .title = file_title,
-                             .row = file_row});
+                             .row = row});
     if (config->renames.length != 0) {
         file_title(text, "Other names of commands");
         buffer_append_byte(text, '\n');
         buffer_append_span(text, buffer_span(&config->renames));
     }
+}
+
+void config_print_file(const struct config *config, struct buffer *text) {
+    file_head(text);
+    file_body(config, file_row, text);
+}
+
+void config_print_new_file(const struct config *config, struct buffer *text) {
+    file_head(text);
+    buffer_append_string(
+        text, "#\n"
+              "# A line like #name value shows a default, which a later version may improve.\n"
+              "# To set the option, remove the # and change the value. CONFIG REWRITE adds\n"
+              "# its lines at the end of the file, where they override earlier lines.\n");
+    file_body(config, new_file_row, text);
 }
 
 /* ---- the manual ---- */

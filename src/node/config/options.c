@@ -779,7 +779,9 @@ static const struct option rows[] = {
         .max = INT32_MAX,
         .default_text = "100",
         .help = "Takes a snapshot, behind which old segments go, when the log has grown by so "
-                "much of the last snapshot's data, not compressed; 0 never does.",
+                "much of the last snapshot's data, not compressed; 0 never does. Under heavy "
+                "writes the snapshot waits for ten times the duration of the last one, but only "
+                "until the log has grown four times as much, or by 1gb if that is more.",
     },
     {
         .name = "auto-aof-rewrite-min-size",
@@ -788,7 +790,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "64mb",
-        .help = "But not before the log has grown by so much since then.",
+        .help = "The least growth of the log for which a snapshot is taken. A value below 64mb "
+                "also lowers the 1gb of auto-aof-rewrite-percentage, to 16 times the value.",
     },
     {
         .name = "log-segment-size",

@@ -42,6 +42,9 @@ static int answer(enum config_request request, const struct config *config, cons
     case CONFIG_REQUEST_PRINT_CONFIG:
         config_print_file(config, &text);
         break;
+    case CONFIG_REQUEST_PRINT_NEW_CONFIG:
+        config_print_new_file(config, &text);
+        break;
     case CONFIG_REQUEST_PRINT_MAN:
         config_print_man(&text);
         break;

@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/snapshot/rdb_format.h"
+#include "node/config/config.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
 
@@ -306,6 +307,7 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
     if (action->kind != SAVING_CHANGE_LOG) {
         outcome->end = saving->new_end;
         outcome->raw_bytes = saving->new_raw_bytes;
+        outcome->file_bytes = saving->new_file_bytes;
     }
     if (!outcome->is_done && action->job != SAVING_JOBS) {
         log_warning("Background saving error: %.*s", (int)report.length, report.bytes);
@@ -477,25 +479,41 @@ static uint64_t log_grown(const struct saving *saving) {
     return end > saving->step.last_end ? end - saving->step.last_end : 0;
 }
 
-/* With the mutex. */
-static enum saving_job job_asked(const struct saving *saving, uint64_t changes, int64_t now_ms) {
+/* With the mutex: the figures by which the saving rules decide. */
+static struct saving_figures figures_read(const struct saving *saving, uint64_t changes,
+                                          int64_t now_ms) {
     ASSERT_HELD(&saving->mutex);
     const struct node *node = &saving->server->node;
     const struct node_state *state = node_state(node);
     uint64_t grown_bytes = log_grown(saving);
-    /* What is published may be older than the base. */
-    changes = changes > saving->changes_base ? changes - saving->changes_base : 0;
-    return saving_rules_ask(&saving->step, saving_options(saving),
-                            &(struct saving_figures){
-                                .now_ms = now_ms,
-                                .changes = changes,
-                                .store_bytes = node_heap_bytes(node),
-                                .grown_bytes = grown_bytes,
-                                .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
-                                .is_replica = state->is_replica,
-                                .has_log = state->log != NULL,
-                                .has_log_on = state->log != NULL && state->log_gates,
-                            });
+    return (struct saving_figures){
+        .now_ms = now_ms,
+        /* What is published may be older than the base. */
+        .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
+        .store_bytes = node_heap_bytes(node),
+        .grown_bytes = grown_bytes,
+        .spare_bytes = saving_disk_spare(saving),
+        .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
+        .is_replica = state->is_replica,
+        .has_log = state->log != NULL,
+        .has_log_on = state->log != NULL && state->log_gates,
+    };
+}
+
+/* With the mutex, before a save that the rules ask for: logs once that rarer saves would write much
+ * less. */
+static void advise_rules(struct saving *saving, const struct saving_figures *figures) {
+    ASSERT_HELD(&saving->mutex);
+    if (saving->has_advised ||
+        !saving_rules_are_wasteful(&saving->step, saving_options(saving), figures)) {
+        return;
+    }
+    saving->has_advised = true;
+    log_notice(
+        "The save rules write far more than the log: each save writes a snapshot of %llu MiB "
+        "and an RDB file. The log already has every write. Unless your backups need a more "
+        "recent RDB file, set 'save %d 1' in place of these rules.",
+        (unsigned long long)(saving->step.file_bytes >> 20), CONFIG_SAVE_SECONDS_ADVISED);
 }
 
 void saving_cron(struct saving *saving) {
@@ -507,7 +525,11 @@ void saving_cron(struct saving *saving) {
     int64_t now_ms = clock_boot_ms();
     mutex_lock(&saving->mutex);
     saving_disk_cron(saving, now_ms);
-    enum saving_job job = job_asked(saving, changes, now_ms);
+    struct saving_figures figures = figures_read(saving, changes, now_ms);
+    enum saving_job job = saving_rules_ask(&saving->step, saving_options(saving), &figures);
+    if (job == SAVING_SNAPSHOT) {
+        advise_rules(saving, &figures);
+    }
     node_set_flag(node, NODE_REFUSES_WRITES,
                   node_has_flag(node, NODE_LACKS_BASE) ||
                       saving_rules_refuse_writes(&saving->step, saving_options(saving)));

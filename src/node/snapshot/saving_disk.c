@@ -217,6 +217,16 @@ bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_m
     return used >= part(disk->max, PARTS_SNAPSHOT) && grown >= part(disk->max, 1);
 }
 
+uint64_t saving_disk_spare(const struct saving *saving) {
+    ASSERT_HELD(&saving->mutex);
+    const struct saving_disk *disk = &saving->disk;
+    uint64_t files = 2 * saving->step.raw_bytes;
+    uint64_t room = disk->room_bytes > files ? disk->room_bytes - files : 0;
+    uint64_t most = room < saving_disk_half(disk) ? room : saving_disk_half(disk);
+    uint64_t used = sum_without_window(saving, disk->log_bytes);
+    return most > used ? most - used : 0;
+}
+
 /* ---- by the saving thread ---- */
 
 static uint64_t used_now(struct saving *saving) {
@@ -259,16 +269,19 @@ static uint64_t old_size(const struct saving *saving) {
     return code == EX_CANTCREAT ? 0 : size_of(saving, SAVING_LOG_OLD, saving->disk.old_bytes);
 }
 
-/* The old log's, and that of the divergence files. */
+/* Measures the file system, the old log and the divergence files. */
 static void others_measure(struct saving *saving) {
     const struct saving_disk *disk = &saving->disk;
     uint64_t file_system_bytes = file_system_size(saving->start_dir);
     uint64_t old_bytes = old_size(saving);
     uint64_t divergence_bytes = size_of(saving, SAVING_DIVERGENCE, disk->divergence_bytes);
+    uint64_t log_bytes = is_on_disk(saving) ? oplog_disk_bytes(saving->log) : 0;
+    uint64_t free_bytes = file_system_free(saving->start_dir);
     mutex_lock(&saving->mutex);
     saving->disk.file_system_bytes = file_system_bytes;
     saving->disk.old_bytes = old_bytes;
     saving->disk.divergence_bytes = divergence_bytes;
+    saving->disk.room_bytes = free_bytes + sum_of(disk, log_bytes);
     saving->disk.fitted_max = saving->disk.max;
     mutex_unlock(&saving->mutex);
 }

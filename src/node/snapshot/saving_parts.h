@@ -26,14 +26,15 @@ struct saving_disk {
     uint64_t divergence_bytes;
     uint64_t kept_bytes;        /* of the snapshots in BASES_FOLDER */
     uint64_t file_system_bytes; /* what `dir` is on, as a whole */
-    uint64_t fitted_max;        /* for which segments have their size */
-    uint64_t reserve_bytes;     /* set aside on the log's disk; 0: none */
-    bool is_full;               /* the log's disk: the reserve is not whole */
-    bool is_used_up;            /* nor is there more for deletions in it */
-    bool is_short;              /* writes are refused, as of the last cron */
-    bool is_told;               /* a line in the log says that there is no room */
-    uint64_t short_end;         /* at log-size-max: up to where deletions go on in the log */
-    int64_t looked_ms;          /* when the saving thread was asked to look */
+    uint64_t room_bytes;    /* at the last look: its free room, and all that log-size-max counts */
+    uint64_t fitted_max;    /* for which segments have their size */
+    uint64_t reserve_bytes; /* set aside on the log's disk; 0: none */
+    bool is_full;           /* the log's disk: the reserve is not whole */
+    bool is_used_up;        /* nor is there more for deletions in it */
+    bool is_short;          /* writes are refused, as of the last cron */
+    bool is_told;           /* a line in the log says that there is no room */
+    uint64_t short_end;     /* at log-size-max: up to where deletions go on in the log */
+    int64_t looked_ms;      /* when the saving thread was asked to look */
 };
 
 /* saving_rdb.c: the saving thread's, but for what its own thread reads while it runs. */
@@ -87,6 +88,7 @@ struct saving {
     uint64_t early_buckets;
     uint64_t writes_held;
     uint64_t keys_total;
+    bool has_advised; /* the server's log has named cheaper save rules */
     struct saving_disk disk;
     struct saving_change *change; /* of the log, to be carried out; or NULL */
 
@@ -119,6 +121,7 @@ struct saving {
     bool is_compressed;
     bool new_is_for_start; /* under the name that a start looks for: else it is a copy */
     uint64_t new_raw_bytes;
+    uint64_t new_file_bytes;
     struct saving_rdb rdb;
     struct saving_undo undo;
 };
@@ -185,6 +188,9 @@ void saving_shortage_tell(const struct saving *saving);
 /* With the mutex: whether a snapshot is wanted, for a log that has grown by so much since the last
  * one. */
 bool saving_disk_asks(const struct saving *saving, uint64_t grown, int64_t now_ms);
+/* With the mutex: by how many bytes the log can grow before it reaches half of log-size-max, or
+ * takes the room of the next snapshot and its RDB file. The undo window counts as free room. */
+uint64_t saving_disk_spare(const struct saving *saving);
 /* As saving_segment_bytes(), by what the options said with the last cron. Any thread. */
 uint64_t saving_disk_segment_bytes(struct saving *saving);
 /* What is kept for others gives way. */

@@ -1,5 +1,7 @@
 #include "node/snapshot/saving_rules.h"
 
+#include "node/config/config.h"
+
 bool saving_rules_refuse_writes(const struct saving_step *step,
                                 const struct server_options *options) {
     return step->is_missing && options->save.count > 0 && options->stop_writes_on_bgsave_error;
@@ -9,25 +11,65 @@ static bool is_resting(const struct saving_step *step, const struct saving_figur
     return step->has_failed && saving_step_rests(step, figures->store_bytes, figures->now_ms);
 }
 
-/* Refused writes make no changes that a rule could count. */
+/* The seconds of the slowest save rule that is due, or -1 if no rule is due. */
+static int64_t due_rule_seconds(const struct saving_step *step, const struct save_points *save,
+                                const struct saving_figures *figures) {
+    int64_t seconds = -1;
+    for (size_t i = 0; i < save->count; i++) {
+        if (figures->changes >= (uint64_t)save->points[i].changes &&
+            (figures->now_ms - step->rules_from_ms) / 1000 >= save->points[i].seconds &&
+            save->points[i].seconds > seconds) {
+            seconds = save->points[i].seconds;
+        }
+    }
+    return seconds;
+}
+
+/* Whether a save is due. Refused writes make no changes that a rule could count. */
 static bool save_asks(const struct saving_step *step, const struct server_options *options,
                       const struct saving_figures *figures) {
     if (step->snapshots.is_running || is_resting(step, figures)) {
         return false;
     }
-    if (saving_rules_refuse_writes(step, options)) {
-        return true;
-    }
-    const struct save_points *save = &options->save;
-    for (size_t i = 0; i < save->count; i++) {
-        if (figures->changes >= (uint64_t)save->points[i].changes &&
-            (figures->now_ms - step->rules_from_ms) / 1000 >= save->points[i].seconds) {
-            return true;
-        }
-    }
-    return false;
+    return saving_rules_refuse_writes(step, options) ||
+           due_rule_seconds(step, &options->save, figures) >= 0;
 }
 
+bool saving_rules_are_wasteful(const struct saving_step *step, const struct server_options *options,
+                               const struct saving_figures *figures) {
+    int64_t seconds = due_rule_seconds(step, &options->save, figures);
+    uint64_t saved = 2 * step->file_bytes; /* The RDB file is about as large as the snapshot. */
+    uint64_t logged = step->rewritten_bytes + figures->grown_bytes;
+    return figures->has_log_on && seconds >= 0 && seconds < CONFIG_SAVE_SECONDS_ADVISED &&
+           step->file_bytes >= SAVING_WASTE_FILE_BYTES_MIN && saved / SAVING_WASTE_FACTOR >= logged;
+}
+
+/* The growth of the log from which the options ask for a snapshot. The percentage is of the data
+ * without compression, since the log is not compressed either. */
+static double growth_threshold(const struct saving_step *step,
+                               const struct server_options *options) {
+    double least = (double)options->auto_aof_rewrite_min_size;
+    double share = (double)step->raw_bytes * (double)options->auto_aof_rewrite_percentage / 100.0;
+    return share > least ? share : least;
+}
+
+/* The growth of the log at which a pause ends. */
+static double growth_limit(const struct saving_step *step, const struct server_options *options) {
+    double sizes = SAVING_LIMIT_MIN_SIZES * (double)options->auto_aof_rewrite_min_size;
+    double least = sizes < (double)SAVING_LIMIT_BYTES ? sizes : (double)SAVING_LIMIT_BYTES;
+    double thresholds = SAVING_LIMIT_THRESHOLDS * growth_threshold(step, options);
+    return thresholds > least ? thresholds : least;
+}
+
+/* Whether a snapshot for the log's growth still waits after the last snapshot. */
+static bool is_pausing(const struct saving_step *step, const struct server_options *options,
+                       const struct saving_figures *figures) {
+    return figures->now_ms - step->last_ended_ms < SAVING_PAUSE_FACTOR * step->last_took_ms &&
+           (double)figures->grown_bytes < growth_limit(step, options) &&
+           figures->grown_bytes < figures->spare_bytes;
+}
+
+/* Whether a snapshot is due so that old log can be removed. */
 static bool growth_asks(const struct saving_step *step, const struct server_options *options,
                         const struct saving_figures *figures) {
     if (is_resting(step, figures)) {
@@ -36,12 +78,9 @@ static bool growth_asks(const struct saving_step *step, const struct server_opti
     if (figures->disk_asks) {
         return true;
     }
-    /* A log of data that compresses well is no larger than it has to be. */
-    uint64_t grown = figures->grown_bytes;
     return options->auto_aof_rewrite_percentage > 0 &&
-           grown >= (uint64_t)options->auto_aof_rewrite_min_size &&
-           (double)grown >=
-               (double)step->raw_bytes * (double)options->auto_aof_rewrite_percentage / 100.0;
+           (double)figures->grown_bytes >= growth_threshold(step, options) &&
+           !is_pausing(step, options, figures);
 }
 
 static enum saving_job switch_asked(const struct saving_step *step,

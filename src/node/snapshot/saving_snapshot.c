@@ -190,6 +190,7 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     }
     struct snapshot_finish finish = {.name = saving->name, .end = end, .end_ms = clock_wall_ms()};
     saving->new_end = end;
+    saving->new_file_bytes = snapshot_writer_bytes(writer);
     saving->new_is_for_start = strcmp(saving->name, saving->start_name) == 0 &&
                                strcmp(saving->dir, saving->start_dir) == 0;
     if (saving->new_is_for_start) {

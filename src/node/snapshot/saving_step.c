@@ -102,13 +102,19 @@ static void saves_end(struct saving_step *step, bool is_done, int64_t now_ms) {
     tally_end(&step->snapshots, is_done, now_ms);
 }
 
-/* Of any kind. */
-static void snapshot_end(struct saving_step *step, bool is_done) {
+/* Records the end of a snapshot of any kind. */
+static void snapshot_end(struct saving_step *step, bool is_done, int64_t now_ms) {
     step->has_failed = !is_done;
     step->failed_bytes = step->lacked_room ? step->started_bytes : 0;
     step->is_missing = !is_done && (step->is_missing || step->running == SAVING_SNAPSHOT);
     if (is_done && step->is_for_start) { /* A copy lets nothing of the log go. */
+        uint64_t covered = step->new_end > step->last_end ? step->new_end - step->last_end : 0;
+        step->rewritten_bytes =
+            step->running == SAVING_SNAPSHOT ? 0 : step->rewritten_bytes + covered;
         step->raw_bytes = step->new_raw_bytes;
+        step->file_bytes = step->new_file_bytes;
+        step->last_ended_ms = now_ms;
+        step->last_took_ms = now_ms - step->tried_ms;
         step->last_end = step->new_end;
     }
 }
@@ -122,7 +128,7 @@ static bool job_end(struct saving_step *step, int64_t now_ms) {
     step->unfinished &= ~bit;
     bool saves = tally != NULL && tally->is_running;
     if (saves) {
-        snapshot_end(step, is_done);
+        snapshot_end(step, is_done, now_ms);
         if (step->running == SAVING_SNAPSHOT && is_done) {
             step->unfinished |= bit; /* Until its RDB file is there. */
         } else if (step->running == SAVING_SNAPSHOT) {
@@ -246,10 +252,12 @@ struct saving_action saving_step_next(struct saving_step *step, const struct sav
     return action;
 }
 
+/* Keeps the figures of the running job's snapshot until the job ends. */
 static void snapshot_done(struct saving_step *step, const struct saving_outcome *outcome) {
     step->is_for_start = outcome->is_for_start;
     step->new_end = outcome->end;
     step->new_raw_bytes = outcome->raw_bytes;
+    step->new_file_bytes = outcome->file_bytes;
     if (outcome->is_for_start) {
         step->kept_from = outcome->end;
     }

@@ -90,6 +90,7 @@ struct saving_outcome {
     bool is_for_start; /* a start finds this snapshot */
     uint64_t end;      /* the log up to here is in it; of SAVING_CHANGE_LOG: where the log ends */
     uint64_t raw_bytes;
+    uint64_t file_bytes;
     uint64_t base_end; /* of SAVING_CHANGE_LOG: where the snapshot ends from which it goes on */
 };
 
@@ -127,17 +128,22 @@ struct saving_step {
     bool lacked_room;        /* likewise */
     uint64_t new_end;        /* likewise */
     uint64_t new_raw_bytes;  /* likewise */
+    uint64_t new_file_bytes; /* likewise */
 
     bool has_stale_log; /* it was switched off, and is still to be put away */
     bool has_failed;    /* the last snapshot */
     bool is_missing;    /* one asked for as such failed, and none of either kind was good since */
     int64_t tried_ms;
-    int64_t rules_from_ms;  /* when the seconds of save rules begin */
-    uint64_t started_bytes; /* of the stores' memory when the last one began ... */
-    uint64_t failed_bytes;  /* ... if it failed for want of room, else 0 */
-    uint64_t kept_from;     /* where the snapshot that a start finds goes on */
-    uint64_t last_end;      /* the log up to here is in the last good snapshot */
-    uint64_t raw_bytes;     /* of the data in it, not compressed */
+    int64_t rules_from_ms;    /* when the seconds of save rules begin */
+    uint64_t started_bytes;   /* of the stores' memory when the last one began ... */
+    uint64_t failed_bytes;    /* ... if it failed for want of room, else 0 */
+    uint64_t kept_from;       /* where the snapshot that a start finds goes on */
+    uint64_t last_end;        /* the log up to here is in the last good snapshot */
+    uint64_t raw_bytes;       /* of the data in it, not compressed */
+    uint64_t file_bytes;      /* of that snapshot's file; 0: none was taken since the start */
+    int64_t last_ended_ms;    /* when that snapshot was complete */
+    int64_t last_took_ms;     /* how long that snapshot took; 0: none was taken since the start */
+    uint64_t rewritten_bytes; /* of log that rewrites have covered since the last SAVING_SNAPSHOT */
     struct saving_tally snapshots;
     struct saving_tally rewrites;
 };
