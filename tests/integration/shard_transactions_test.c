@@ -123,6 +123,7 @@ static void check_flushes(const struct scene *scene) {
     pipeline_expect(client, "MSET a 1 b 2 c 3\nCOPY b b DB 5\nFLUSHDB\nDBSIZE\n", "+OK :1 +OK :0");
     pipeline_expect(client, "MSET a 1 b 2 c 3\nSELECT 5\nGET b\nFLUSHALL\nDBSIZE\nSELECT 0\n",
                     "+OK +OK 2 +OK :0 +OK");
+    EXPECT_PART(client, "-CROSSSLOT", "SWAPDB 0 5");
     exec_expect(client, "DBSIZE\nSET a 1\nFLUSHDB\nSET b 2\nKEYS *\n", "[:0 +OK +OK +OK [b]]");
 }
 
@@ -226,23 +227,40 @@ static void check_waiting_pops(const struct scene *scene) {
     EXPECT(client, ":1", "ZCARD b");
 }
 
-/* One element goes to one of two clients. A client that has left takes none. */
+/* Clients are served in the order of their arrival, whether they wait on one shard or on several. A
+ * client that has left takes nothing. */
 static void check_rival_pops(const struct scene *scene) {
-    redisContext *waiters[] = {begin_wait(scene, "BLPOP a b 0", 1),
-                               begin_wait(scene, "BLPOP b a 0", 2)};
-    struct pollfd ready[] = {{.fd = waiters[0]->fd, .events = POLLIN},
-                             {.fd = waiters[1]->fd, .events = POLLIN}};
-    EXPECT(scene->client, ":1", "RPUSH a first");
-    ck_assert_int_eq(poll(ready, 2, SERVER_PATIENCE_SECONDS * 1000), 1);
-    const size_t winner = ready[0].revents != 0 ? 0 : 1;
-    end_wait(waiters[winner], "[a first]");
+    static const char *const commands[] = {"BLPOP a b 0", "BLPOP a 0", "BLPOP c a 0", "BLPOP a 0",
+                                           "BLPOP b a 0"};
+    redisContext *waiters[UNIT_COUNT(commands)];
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        waiters[i] = begin_wait(scene, commands[i], (int)i + 1);
+    }
+    EXPECT(scene->client, ":4", "RPUSH a 0 1 2 3");
+    for (size_t i = 0; i < 4; i++) {
+        end_wait(waiters[i], text_of("[a %zu]", i).bytes);
+    }
     node_expect_blocked(&scene->nodes[SHARDS], 1);
-    expect_quiet(waiters[1 - winner]);
-    redisFree(waiters[1 - winner]);
+    expect_quiet(waiters[4]);
+    redisFree(waiters[4]);
     for (size_t i = 0; i < NODES; i++) {
         node_expect_blocked(&scene->nodes[i], 0);
     }
     pipeline_expect(scene->client, "RPUSH b second\nLMPOP 2 a b LEFT\n", ":1 [b [second]]");
+}
+
+/* The next client gets an element for which a frozen front does not come. */
+static void check_frozen_rival(const struct scene *scene) {
+    redisContext *frozen = begin_wait(scene, "BLPOP a b 0", 1);
+    redisContext *next = server_connect(&scene->nodes[2]);
+    client_send(next, "BLPOP a 0");
+    node_expect_blocked(&scene->nodes[2], 1);
+    server_pause(&scene->nodes[SHARDS]);
+    node_do(&scene->nodes[2], "RPUSH a 1");
+    end_wait(next, "[a 1]");
+    server_resume(&scene->nodes[SHARDS]);
+    node_do(&scene->nodes[2], "RPUSH a 2");
+    end_wait(frozen, "[a 2]");
 }
 
 /* A reader of streams gets only what is new, and a group gets each entry once. */
@@ -316,6 +334,36 @@ static void check_tracking(const struct scene *scene) {
     redisFree(reader);
 }
 
+/* A union is tracked also behind the client's own write. A command that writes tracks nothing. */
+static void check_tracked_carrying(const struct scene *scene) {
+    const struct server face = standalone_of(&scene->nodes[1]);
+    redisContext *reader = tracking_connect(&face, "CLIENT TRACKING ON NOLOOP");
+    exec_expect(reader, "SADD a x\nSUNION a b\nSUNIONSTORE {b}sum {a}other c\n", "[:1 ");
+    pipeline_expect(scene->client, "SADD {a}other y\nSADD c y\nSADD a y\n", ":1 :1 :1");
+    EXPECT_NEXT(reader, ">[invalidate [a]]");
+    expect_no_invalidation(reader);
+    redisFree(reader);
+}
+
+/* One shard has given its value, and the other one is slow. A change of that value is told behind
+ * the reply, or the client would keep the old value for ever. */
+static void check_push_order(const struct scene *scene) {
+    const struct server face = standalone_of(&scene->nodes[1]);
+    redisContext *reader = tracking_connect(&face, "CLIENT TRACKING ON");
+    node_do(&scene->nodes[0], "CONFIG SET write-quorum 2");
+    pipeline_expect(reader, "SET a old\nMULTI\nGET a\nINCR b\n", "+OK +OK +QUEUED +QUEUED");
+    server_pause(&scene->nodes[SHARDS]);
+    client_send(reader, "EXEC");
+    node_expect_soon(&scene->nodes[0], "db0:keys=1", "INFO keyspace");
+    node_do(&scene->nodes[2], "SET a new");
+    expect_quiet(reader);
+    server_resume(&scene->nodes[SHARDS]);
+    EXPECT_NEXT(reader, "[old :1]");
+    EXPECT_NEXT(reader, ">[invalidate [a]]");
+    node_do(&scene->nodes[0], "CONFIG SET write-quorum 1");
+    redisFree(reader);
+}
+
 /* Each key has the events that one server gives it, once. */
 static void check_key_events(const struct scene *scene) {
     static const char *const of_a[] = {"set", "rename_from", "rpush", "lpop", "del", "set"};
@@ -360,7 +408,8 @@ START_TEST(requests_over_shards_get_the_replies_of_one_server) {
         check_carried_elements, check_copy_limit,      check_waiting_pops,
         check_rival_pops,       check_waiting_streams, check_waiting_at_owner,
         check_scripts,          check_limited_user,    check_tracking,
-        check_key_events,       check_keys_in_the_way, check_stale_front,
+        check_key_events,       check_keys_in_the_way, check_frozen_rival,
+        check_tracked_carrying, check_push_order,      check_stale_front,
     };
     struct scene scene;
     const struct reply_text options =

@@ -59,6 +59,14 @@ bool destination_is_about_database(const struct command *row) {
            (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
 }
 
+bool destination_swaps_spread(const struct connection *connection,
+                              const struct queued_command *command) {
+    const struct cluster *cluster = connection->home->node->cluster;
+    uint32_t named[2];
+    return databases_named(connection, command, named) == 2 && named[0] != named[1] &&
+           !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]));
+}
+
 bool destination_finds_keys(const struct connection *connection, uint32_t database,
                             const struct queued_command *command) {
     const struct cluster *cluster = connection->home->node->cluster;
@@ -86,6 +94,9 @@ static void add_command(struct search *search, uint32_t database,
     const struct command *row = command->command->command;
     if (destination_finds_keys(search->connection, database, command)) {
         search->found.kind = DESTINATION_SHARDS;
+    } else if (UNLIKELY(row->databases.first != 0) &&
+               destination_swaps_spread(search->connection, command)) {
+        add_all_slots(search);
     } else if (!destination_is_about_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&

@@ -57,6 +57,9 @@ bool destination_is_about_data(const struct command *row);
 /* Whether such a command is about all keys of the selected database, as DBSIZE is. */
 bool destination_is_about_database(const struct command *row);
 
+/* Whether the command is SWAPDB of a spread database with another database. */
+bool destination_swaps_spread(const struct connection *connection,
+                              const struct queued_command *command);
 /* Whether the command reads keys that it does not name, and that may be on any shard: SORT with a
  * pattern. */
 bool destination_finds_keys(const struct connection *connection, uint32_t database,

@@ -21,6 +21,7 @@ struct awaiting {
     uint32_t blocked_count;
     bool is_ending;      /* one flight has landed, so the others are called off */
     bool has_failed;     /* one was refused or lost */
+    bool has_something;  /* a shard has said so, and holds its other waiters back */
     bool is_over;        /* the time is over, or CLIENT UNBLOCK has come */
     struct buffer error; /* of the latter, or of a shard; with its zero */
 };
@@ -87,6 +88,7 @@ static void go_on(struct connection *connection) {
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
     struct awaiting *awaiting = inlet->connection->forwarder->awaiting;
     const struct span text = buffer_span(&reply->buffer);
+    awaiting->has_something |= !is_prelude && text.bytes[0] == '+';
     if (is_prelude || text.bytes[0] == '+' ||
         span_starts_with(text, span_of_string("-CROSSSLOT"))) {
         return;
@@ -240,11 +242,13 @@ void awaiting_begin(struct connection *connection, const struct wanted *wanted, 
 }
 
 /* Ends the wait, whose flights have all landed. A failed one is tried again, which finds its shard
- * or gives the error. */
+ * or gives the error. An element that has come at the last moment still gets its try. */
 static void end_wait(struct connection *connection) {
     struct awaiting *awaiting = connection->forwarder->awaiting;
     struct buffer error = awaiting->error;
-    const bool is_over = awaiting->is_over;
+    const int64_t due_ms = connection->forwarder->attempt.wait_due_ms;
+    const bool is_due = due_ms != 0 && due_ms <= clock_monotonic_us() / US_PER_MS;
+    const bool is_over = awaiting->is_over && !(is_due && awaiting->has_something);
     const bool has_failed = awaiting->has_failed;
     awaiting->error = BUFFER_EMPTY;
     awaiting_free(connection);

@@ -4,6 +4,7 @@
 #include "core/commands/keyspace/carriage.h"
 #include "node/transactions/mentions.h"
 #include "node/transactions/scratch.h"
+#include "node/worker/tracking/trackers.h"
 
 #define NO_MEMORY "OOM there is not enough memory to copy the keys between shards"
 #define AFTER_SCRIPT                                                                               \
@@ -43,6 +44,7 @@ struct carrying {
     size_t answered_count; /* ... and have answered */
     size_t bytes;          /* of all answers */
     bool finds_keys;       /* a command reads keys that it does not name */
+    bool tracks_reads;     /* the client may cache the reply of the command in the scratch */
     struct buffer marks;
     struct span first_marks;
 
@@ -378,10 +380,31 @@ static void take_item(void *context, struct scratch_key key, struct span item, b
     carrying->items_write |= writes;
 }
 
+/* Adds a command that has the key's shard track the key. The look itself tracks nothing, because a
+ * write of the same transaction may come between the look and the read. */
+static void add_tracking(struct plan *plan, struct scratch_key key) {
+    const char view = CARRIAGE_TRACK;
+    struct reply *out =
+        plan_add(plan, &(struct plan_piece){.part = plan_part_of_key(plan, key.database, key.key),
+                                            .database = key.database,
+                                            .args_count = 5});
+    reply_bulk_string(out, CARRIAGE_FETCH);
+    reply_bulk(out, key.key);
+    reply_bulk(out, span_of(&view, 1));
+    reply_bulk_string(out, "");
+    reply_bulk_integer(out, 0);
+}
+
 /* A command in the scratch has looked a key up. One that has not been fetched needs another
  * look. */
 static void take_read(void *context, struct scratch_key key) {
     struct carrying *carrying = context;
+    if (carrying->tracks_reads) {
+        add_tracking(carrying->plan, key);
+    }
+    if (!carrying->finds_keys) {
+        return;
+    }
     const uint32_t index = mentions_add_key(&carrying->mentions, key);
     if (!carrying->mentions.keys[index].is_fetched) {
         carrying->mentions.keys[index].is_fetched = true;
@@ -487,8 +510,7 @@ static void add_on_streams(struct carrying *carrying, uint32_t index) {
 static bool make_parts(struct carrying *carrying) {
     struct plan *plan = carrying->plan;
     struct scratch *scratch = scratch_begin(
-        plan->connection->home,
-        &(struct scratch_listener){carrying, take_item, carrying->finds_keys ? take_read : NULL});
+        plan->connection->home, &(struct scratch_listener){carrying, take_item, take_read});
     bool is_loaded = true;
     plan_clear_parts(plan);
     for (size_t i = 0; i < fetches_count(carrying) && is_loaded; i++) {
@@ -501,6 +523,8 @@ static bool make_parts(struct carrying *carrying) {
         if (way == WAY_SCRATCH || way == WAY_FLUSH) {
             reply_clear(&planned->fixed);
             planned->merge = MERGE_FIXED;
+            carrying->tracks_reads = tracker_if_on(plan->connection) != NULL &&
+                                     (row_of(planned)->flags & COMMAND_READONLY) != 0;
             scratch_run(scratch, &(struct scratch_run){.connection = plan->connection,
                                                        .command = &planned->command,
                                                        .database = planned->database,

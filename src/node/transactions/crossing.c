@@ -293,6 +293,14 @@ static void unpin_all(const struct crossing *crossing) {
     }
 }
 
+/* Frees the try, and gives the client the pushes that have waited for its end. */
+static void end_try(struct connection *connection) {
+    crossing_free(connection);
+    if ((connection->flags & CONNECTION_PUSHED) != 0 && !connection->is_gated) {
+        connection_take_deferred(connection);
+    }
+}
+
 /* Notes in which tunnels WATCH has run. */
 static void note_watches(const struct crossing *crossing) {
     struct connection *connection = crossing->connection;
@@ -373,7 +381,7 @@ static void succeed(struct crossing *crossing) {
     } else {
         forwarder_finish(connection, is_answered ? &mark : NULL);
     }
-    crossing_free(connection);
+    end_try(connection);
 }
 
 /* Ends a try that has not succeeded. */
@@ -390,7 +398,7 @@ static void fail(struct crossing *crossing) {
         crossing->uses_watches && transaction != NULL && transaction->tunnels_count > 0;
     crossing->error = BUFFER_EMPTY;
     unpin_all(crossing);
-    crossing_free(connection);
+    end_try(connection);
     if (had_watches) {
         transaction->has_lost_watch = true;
     }

@@ -11,6 +11,7 @@
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/session/transactions.h"
+#include "node/worker/waiter.h"
 
 #include <stdio.h>
 
@@ -66,6 +67,21 @@ void participant_release(const struct node *node, struct participant *participan
     }
 }
 
+/* Lets the waiters behind the tunnel's last carry-await be served, if they are still held back. */
+static void give_up_places(struct participant *participant, bool is_late) {
+    if (participant->woken != NULL) {
+        waiter_give_up_places(participant->woken, is_late);
+        participant->woken = NULL;
+    }
+}
+
+void participant_keep_places(struct connection *connection, struct waiter *waiter) {
+    struct participant *participant = connection->outlet->participant;
+    give_up_places(participant, false);
+    participant->woken = waiter;
+    participant->woken_ms = clock_monotonic_us() / US_PER_MS;
+}
+
 void participant_finish(struct worker *worker, struct connection *connection) {
     struct participant *participant = connection->outlet->participant;
     if (participant == NULL) {
@@ -82,6 +98,7 @@ void participant_finish(struct worker *worker, struct connection *connection) {
     participant->uses_watches = false;
     participant->has_decided = false;
     participant_release(worker->node, participant);
+    give_up_places(participant, false);
 }
 
 void participant_free(struct connection *connection) {
@@ -109,8 +126,14 @@ void participants_cron(struct forwarding *forwarding) {
     const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
     LIST_FOR_EACH(link, &forwarding->participants) {
         struct participant *participant = LIST_ENTRY(link, struct participant, link);
+        if (participant->connection->is_away) {
+            continue;
+        }
+        if (now_ms - participant->woken_ms > PARTICIPANT_PLACES_MS) {
+            give_up_places(participant, true);
+        }
         /* The front is not to blame while the shard itself is slow to keep a record. */
-        if (!participant->connection->is_away && !participant->is_keeping &&
+        if (!participant->is_keeping &&
             now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms) {
             participant_release(node, participant);
         }
@@ -132,7 +155,7 @@ static const struct command_entry *command_named(const struct connection *connec
 }
 
 void participant_take_await(struct connection *connection, struct request *request) {
-    participant_of(connection);
+    give_up_places(participant_of(connection), false);
     request->command = command_named(connection, span_of_string(CARRIAGE_AWAIT));
     request->is_trusted = true;
     struct span *args = request_args(connection, request);
@@ -312,6 +335,12 @@ uint64_t participant_stores(const struct connection *connection) {
         stores |= node_store_bit(node, bytes_load_u16(participant->slots.bytes + at));
     }
     return stores;
+}
+
+bool participant_runs_step(const struct connection *connection) {
+    const struct participant *participant =
+        connection->outlet == NULL ? NULL : connection->outlet->participant;
+    return participant != NULL && participant->is_stepping;
 }
 
 bool participant_runs_orphan(const struct connection *connection) {

@@ -22,6 +22,11 @@
 #include "node/forwarding/forwarding.h"
 #include "node/transactions/step_words.h"
 
+/* For so long the waiters behind a wait over several shards let that wait's front go first. */
+#define PARTICIPANT_PLACES_MS 1000
+
+struct waiter;
+
 /* An outlet has one from its first step on. */
 struct participant {
     bool uses_watches;         /* the part has the client's own watched keys */
@@ -39,7 +44,11 @@ struct participant {
     bool has_decided;
     int64_t stepped_ms; /* monotonic: the last step */
 
-    bool is_running; /* its queue runs now */
+    bool is_stepping; /* a step runs now */
+    bool is_running;  /* its queue runs now, under a pin */
+
+    struct waiter *woken; /* carry-await, which keeps its places in the queues; or NULL */
+    int64_t woken_ms;     /* monotonic */
 
     /* Of `keep`. */
     bool is_keeping;
@@ -64,18 +73,23 @@ void participant_queue(struct connection *connection, const struct request *requ
 bool participant_take_step(struct connection *connection, struct request *request);
 /* Turns the word carry-await into the command of that name. */
 void participant_take_await(struct connection *connection, struct request *request);
+/* Takes over the waiter of a carry-await that has been answered. The waiter keeps its places until
+ * the tunnel's next transaction has ended, and for at most PARTICIPANT_PLACES_MS. */
+void participant_keep_places(struct connection *connection, struct waiter *waiter);
 enum participant_keeping { PARTICIPANT_KEPT, PARTICIPANT_WAITS, PARTICIPANT_NOT_PRIMARY };
 /* `keep`. While the answer is WAITS, the worker is woken when it may be another one. */
 enum participant_keeping participant_keep(struct connection *connection);
 /* The tunnel is freed. */
 void participant_free(struct connection *connection);
-/* Ends the pins of this worker's tunnels that have had no step for too long. */
+/* Ends the pins of this worker's tunnels that have had no step for too long, and gives up the
+ * places that have been kept for too long. */
 void participants_cron(struct forwarding *forwarding);
 
 /* ---- for the steps ---- */
 
 bool participant_knows_step(enum step step);
-/* `unpin`. Ends the transaction in this tunnel: its queue, its watched keys and its pin. */
+/* `unpin`. Ends the transaction in this tunnel: its queue, its watched keys, its pin, and the
+ * places that were kept for it. */
 void participant_finish(struct worker *worker, struct connection *connection);
 /* Ends the pin, if there is one. */
 void participant_release(const struct node *node, struct participant *participant);
@@ -100,6 +114,8 @@ enum participant_admission participant_admit_pin(const struct connection *connec
 uint64_t participant_stores(const struct connection *connection);
 /* Runs the step, in place of EXEC. */
 void participant_run(struct session *session);
+/* Whether the connection's running command belongs to a step. */
+bool participant_runs_step(const struct connection *connection);
 /* Whether the connection runs a part for the resolver. The part has committed, maybe long after its
  * admission and on another node, so the node's state must not refuse its scripts. */
 bool participant_runs_orphan(const struct connection *connection);

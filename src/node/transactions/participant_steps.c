@@ -462,9 +462,11 @@ void participant_run(struct session *session) {
     struct participant *participant = connection->outlet->participant;
     const struct stepping stepping = {session, connection, session_node(session), participant};
     participant->epoch = participant_shard(stepping.node)->epoch;
+    participant->is_stepping = true;
     if (connection->transaction->is_aborted || !steps[participant->step](&stepping)) {
         reply_null_array(session->reply);
         finish(&stepping);
     }
+    participant->is_stepping = false;
     participant->stepped_ms = clock_monotonic_us() / US_PER_MS;
 }

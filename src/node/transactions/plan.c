@@ -6,8 +6,7 @@
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
     "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
-    "or "                                                                                          \
-    "keep them in a whole database"
+    "or keep them in a whole database"
 #define NEEDS_ONE_SHARD                                                                            \
     "CROSSSLOT This command needs all keys of its databases on one shard. Use it with whole "      \
     "databases"
@@ -54,10 +53,8 @@ static void reach_slot(void *context, uint16_t slot) {
 static bool needs_all_slots(const struct plan *plan, const struct plan_command *planned) {
     const struct cluster *cluster = plan->connection->home->node->cluster;
     const struct command *row = planned->command.command->command;
-    uint32_t named[2];
-    if (databases_named(plan->connection, &planned->command, named) == 2) {
-        return named[0] != named[1] &&
-               !(cluster_keeps_whole(cluster, named[0]) && cluster_keeps_whole(cluster, named[1]));
+    if (destination_swaps_spread(plan->connection, &planned->command)) {
+        return true;
     }
     return destination_is_about_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
                                                   !cluster_keeps_whole(cluster, planned->database));

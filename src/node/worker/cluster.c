@@ -648,11 +648,14 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
 #define SCRIPT_FLUSHES_SHARDS                                                                      \
     "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in a whole database, or send "        \
     "FLUSHALL outside of the script"
+#define SCRIPT_LEAVES_SHARD                                                                        \
+    "CROSSSLOT The script uses a key of another shard. Pass its keys in KEYS and give them a "     \
+    "common hash tag, or keep them in a whole database"
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */
 static const char *not_local_error(const struct connection *connection) {
-    return connection_sees_one_server(connection) ? CLUSTER_CROSSES_SHARDS : SCRIPT_IS_NOT_LOCAL;
+    return connection_sees_one_server(connection) ? SCRIPT_LEAVES_SHARD : SCRIPT_IS_NOT_LOCAL;
 }
 
 /* Whether a client that sees one server asks about all keys of a database, of which this shard has

@@ -113,22 +113,26 @@ static const struct waiter_key *first_filled(const struct worker *worker,
     return ready;
 }
 
-/* Runs the waiting command for a ready key, unless another worker does. */
-static void serve(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
+/* Runs the waiting command for a ready key, unless another worker does. Returns whether the waiter
+ * has been answered and keeps its places. */
+static bool serve(struct worker *worker, struct waiter *waiter, const struct waiter_key *key) {
+    bool keeps_places = false;
     if (!waiter_take(waiter)) {
-        return;
+        return false;
     }
     waiter->waiting.sees_all = (waiter->owners & ~worker->locks.usable) == 0;
     if (!run(worker, waiter, first_filled(worker, waiter, key))) {
         waiter_go_on(worker, waiter);
     } else if (waiter_end(worker, waiter)) {
         waiter->is_served = true;
+        keeps_places = atomic_load(&waiter->keeps_places);
         if (waiter->home == worker) {
             waiter_give(waiter);
         } else {
             list_push_back(&worker->served, &waiter->link);
         }
     }
+    return keeps_places;
 }
 
 /* ---- one key ---- */
@@ -162,6 +166,9 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
         if (!is_ready_for(key, entry)) {
             continue;
         }
+        if (UNLIKELY(atomic_load(&waiter->keeps_places))) {
+            break; /* The key becomes ready again when the waiter gives its places up. */
+        }
         if (UNLIKELY(!admission_may_serve(worker, waiter->database, &waiter->blocked.command))) {
             owner->has_passed_over = true;
             continue;
@@ -178,7 +185,9 @@ static bool serve_key(struct worker *worker, struct worker *owner, const struct 
             owner->has_passed_over = true;
             continue;
         }
-        serve(worker, waiter, key);
+        if (UNLIKELY(serve(worker, waiter, key))) {
+            break;
+        }
     }
     return true;
 }

@@ -2,6 +2,8 @@
 
 #include "base/io/clock.h"
 #include "base/memory.h"
+#include "core/commands/keyspace/carriage.h"
+#include "node/transactions/participant.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
@@ -134,6 +136,42 @@ static void look_again(const struct node *node, struct waiter *waiter) {
     }
 }
 
+/* ---- places that are kept ---- */
+
+/* Lets no waiter keep its places that shares a queue in this store with the notice's waiter. */
+static void forbid_keeping_run(struct worker *worker, struct post *post) {
+    struct notice *notice = (struct notice *)post;
+    struct waiter *waiter = notice->waiter;
+    for (uint32_t i = 0; i < waiter->keys_count; i++) {
+        const struct waiter_key *key = &waiter->keys[i];
+        if (!store_owns(worker_store(worker), key->slot) || key->place.watch == NULL) {
+            continue;
+        }
+        LIST_FOR_EACH(link, &key->place.watch->queue) {
+            struct waiter *other = LIST_ENTRY(link, struct waiter_key, place.link)->waiter;
+            atomic_store(&other->may_keep_places, false);
+        }
+    }
+    let_go(waiter);
+    memory_free(notice);
+}
+
+void waiter_give_up_places(struct waiter *waiter, bool is_late) {
+    const struct node *node = waiter->home->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if ((waiter->owners >> i & 1) == 0) {
+            continue;
+        }
+        if (is_late) {
+            atomic_fetch_add(&waiter->holders, 1);
+            tell(node->workers[i], waiter, forbid_keeping_run);
+        }
+        tell(node->workers[i], waiter, leave_run);
+    }
+    look_again(node, waiter);
+    let_go(waiter);
+}
+
 /* ---- home's part ---- */
 
 static int64_t look(struct blocked *blocked) {
@@ -203,10 +241,16 @@ static void abandon(struct blocked *blocked) {
     atomic_compare_exchange_strong(&waiter_of(blocked)->state, &waits, WAITER_IS_LEFT);
 }
 
+/* The connection lets go of its waiter. A waiter that keeps its places passes to the tunnel. */
 static void release(struct blocked *blocked) {
     struct waiter *waiter = waiter_of(blocked);
+    struct connection *connection = waiter->connection;
     waiter->connection = NULL;
     int state = atomic_exchange(&waiter->state, WAITER_IS_OVER);
+    if (state == WAITER_IS_OVER && atomic_load(&waiter->keeps_places)) {
+        participant_keep_places(connection, waiter);
+        return;
+    }
     if (state == WAITER_WAITS || state == WAITER_IS_LEFT) {
         leave_all(waiter->home, waiter);
     } /* Else it has ended, or who runs it sees that it is over. */
@@ -259,6 +303,9 @@ static void fill(struct waiter *waiter, struct connection *connection,
     waiter->type = wanted->type;
     waiter->waiting = *waiting;
     atomic_store(&waiter->look_us, DEADLINE_NEVER);
+    /* A stream's readers are all served at once, since XREAD takes nothing from the others. */
+    atomic_store(&waiter->may_keep_places, carriage_has(waiter->blocked.command.command->command) &&
+                                               wanted->type != VALUE_STREAM);
     plan_look(waiter);
     waiter->keys_count = wanted->keys_count;
     list_init(&waiter->link);
@@ -343,7 +390,15 @@ void waiter_go_on(struct worker *worker, struct waiter *waiter) {
 
 bool waiter_end(struct worker *worker, struct waiter *waiter) {
     atomic_fetch_add(&waiter->holders, 1);
+    const bool keeps_places = atomic_load(&waiter->may_keep_places);
+    atomic_store(&waiter->keeps_places, keeps_places);
     bool has_client = atomic_exchange(&waiter->state, WAITER_IS_OVER) != WAITER_IS_OVER;
+    if (keeps_places) {
+        if (!has_client) {
+            waiter_give_up_places(waiter, false);
+        }
+        return has_client;
+    }
     leave_all(worker, waiter);
     if (!has_client) {
         let_go(waiter);

@@ -14,6 +14,9 @@
  *  3. It is freed when its connection and all owners of its keys have let go of it.
  *  4. Time alone can make a command ready: XREADGROUP CLAIM. Each run that goes on waiting says
  *     when to run again. Then the timer at home asks the owners of its keys to serve it.
+ *  5. A wait over several shards takes nothing itself: its answer tells the front to come for the
+ *     element (node/transactions/awaiting.h). Until then the waiter keeps its places in the queues,
+ *     and no waiter behind these places is served.
  */
 #ifndef TARN_WORKER_WAITER_H
 #define TARN_WORKER_WAITER_H
@@ -52,6 +55,8 @@ struct waiter {
     uint64_t others;             /* stores of the other keys that the command needs */
     struct call_waiting waiting; /* of who runs it */
     atomic_llong look_us;        /* when it is to run again without a change, or DEADLINE_NEVER */
+    atomic_bool may_keep_places; /* invariant 5 holds for this waiter */
+    atomic_bool keeps_places;    /* the waiter has been answered, and is still in its queues */
 
     /* What the last run answered: of who runs it, then home's. */
     struct post post; /* takes it home */
@@ -85,5 +90,9 @@ void waiter_go_on(struct worker *worker, struct waiter *waiter);
 bool waiter_end(struct worker *worker, struct waiter *waiter);
 /* Gives the answer to the connection, if it is still there. On its home's thread. */
 void waiter_give(struct waiter *waiter);
+/* Takes a waiter that has kept its places out of its queues, and has the waiters behind served. The
+ * caller loses the waiter. With `is_late`, the front has not come. That front may hang, and may
+ * have many more waiters, so none of those in the same queues will keep its places. Any thread. */
+void waiter_give_up_places(struct waiter *waiter, bool is_late);
 
 #endif

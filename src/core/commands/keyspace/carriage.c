@@ -152,13 +152,16 @@ static void fetch(struct call *call) {
     struct buffer effects = BUFFER_EMPTY;
     struct place place;
     char mark[STREAM_ID_TEXT_BYTES_MAX];
+    if (view != CARRIAGE_TRACK) {
+        call->reader = 0;
+    }
     if (view == CARRIAGE_WHOLE) {
         call_read(call, call->args[1]);
     }
     call_place(call, call->args[1], &place);
     if (view == CARRIAGE_MARK) {
         reply_bulk(call->reply, mark_of(place_entry(&place), mark));
-    } else if (place.cell == NULL || write_view(call, &place, &effects)) {
+    } else if (view == CARRIAGE_TRACK || place.cell == NULL || write_view(call, &place, &effects)) {
         reply_bulk(call->reply, buffer_span(&effects));
     } else {
         reply_error(call->reply, CARRIAGE_TOO_LARGE);

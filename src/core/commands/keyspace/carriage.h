@@ -16,6 +16,7 @@
  *   last   count          likewise, of its end
  *   member member         whether a set has the member, and whether it has any other
  *   mark   -              no effects, but the text of a stream's last id; "0-0" for anything else
+ *   track  -              nothing. Only this view has the key tracked for the client's cache
  *
  * An item is CARRIAGE_EFFECT and an entry of core/commands/effect_codec.h, or CARRIAGE_EVENT and
  * one byte of enum event.
@@ -45,6 +46,7 @@ enum carriage_view {
     CARRIAGE_LAST = 'l',
     CARRIAGE_MEMBER = 'm',
     CARRIAGE_MARK = 'k',
+    CARRIAGE_TRACK = 't',
 };
 
 enum carriage_item { CARRIAGE_EFFECT = 'E', CARRIAGE_EVENT = 'N' };

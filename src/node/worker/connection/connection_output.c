@@ -251,10 +251,19 @@ void connection_write(struct connection *connection) {
 
 /* ---- pushes and travel ---- */
 
+/* Whether the client's request has run in part, and its reply waits for the other parts. For a
+ * client that tracks, that includes a request over shards: one shard's invalidation must not
+ * overtake the reply that has that shard's old value. */
+static bool awaits_parts(const struct connection *connection) {
+    return connection->gather.store_count != 0 || connection_has_exec_answers(connection) ||
+           (connection->tracker != NULL && connection->forwarder != NULL &&
+            connection->forwarder->crossing != NULL);
+}
+
 /* A command of its own is under way: what is in the reply may be a part of its answer. */
 static bool is_busy(const struct connection *connection) {
     return connection->is_away || connection->is_gated || connection->home->running == connection ||
-           connection->gather.store_count != 0 || connection_has_exec_answers(connection);
+           awaits_parts(connection);
 }
 
 void connection_set_protocol(struct connection *connection, int protocol) {
@@ -296,7 +305,7 @@ void connection_pushed(struct connection *connection) {
 }
 
 void connection_take_deferred(struct connection *connection) {
-    if (UNLIKELY(connection->gather.store_count != 0 || connection_has_exec_answers(connection))) {
+    if (UNLIKELY(awaits_parts(connection))) {
         connection->flags |= CONNECTION_PUSHED; /* They follow the command's last part. */
         return;
     }

@@ -18,6 +18,7 @@
 #define TARN_WORKER_TRACKING_H
 
 #include "core/store/slot_set.h"
+#include "node/transactions/participant.h"
 #include "node/worker/tracking/trackers.h"
 
 /* Keys of one store that a tick invalidates for the limit or for lost slots, and keys that it frees
@@ -30,7 +31,9 @@ struct effect_record;
 void tracking_observe(const struct node *node);
 
 /* The id under which the keys of this command are noted, or 0. As in Redis, only read-only commands
- * count. CLIENT CACHING turns the rule of OPTIN and OPTOUT around. */
+ * count. CLIENT CACHING turns the rule of OPTIN and OPTOUT around. A part of a transaction over
+ * shards that runs at its own front reads under the client's id, so the client is told only
+ * once. */
 static inline uint64_t tracking_reader(const struct connection *connection,
                                        const struct command *command) {
     const struct tracker *tracker = tracker_if_on(connection);
@@ -40,7 +43,10 @@ static inline uint64_t tracking_reader(const struct connection *connection,
     }
     const bool is_exception = (connection->flags & CONNECTION_CACHING) != 0;
     const unsigned excluded = TRACKER_BCAST | (is_exception ? TRACKER_OPTOUT : TRACKER_OPTIN);
-    return (tracker->modes & excluded) == 0 ? tracker->id : 0;
+    if ((tracker->modes & excluded) != 0) {
+        return 0;
+    }
+    return participant_runs_step(connection) ? tracker->author_id : tracker->id;
 }
 
 /* A request has been answered. CLIENT CACHING holds for one command or transaction, and through
