@@ -21,7 +21,6 @@ NODE_OPTIONS = ("--cluster-enabled", "yes", "--cluster-secret", "the secret of r
 FORMING_USER = ("--user", "forming", "on", "nopass", "+@all")
 # What precedes a 0 that names a database, in a command or in the pattern of a reply.
 DATABASE_0 = re.compile(r"(\b(?:SELECT|DB|SWAPDB|SWAPDB \S+|MOVE \S+) |__key\w+@|\bdb=|\\ndb|\\\[)0(?![\d.])")
-SCRIPT_CALLS = (b"EVAL", b"EVAL_RO", b"EVALSHA", b"EVALSHA_RO", b"FCALL", b"FCALL_RO")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,9 +42,9 @@ class Arrangement:
 
     def adapt_args(self, args: Sequence[bytes]) -> list[bytes]:
         """Likewise, for a generated command, whose keys and values may be any bytes. In the spread database,
-        PING takes the place of scripts and of SWAPDB."""
+        PING takes the place of SWAPDB."""
         name = args[0].upper()
-        if self == SPREAD and name in (*SCRIPT_CALLS, b"SWAPDB"):
+        if self == SPREAD and name == b"SWAPDB":
             return [b"PING"]
         first = {b"SELECT": 1, b"SWAPDB": 1, b"MOVE": 2, b"COPY": 3}.get(name, len(args))
         return [b"%d" % self.database if i >= first and arg == b"0" else arg for i, arg in enumerate(args)]

@@ -28,6 +28,9 @@ CLIENTS_GONE_SECONDS_MAX = 2
 PARTS = ("scripts", "random", "tables", "smoke", "cluster", "tracking", "forwarding")
 FORWARDED_PARTS = ("scripts", "random", "tracking")   # that compare in any arrangement
 FORWARDING_SAMPLE = (Variant(2, 1, REPLICA), Variant(3, 3, REPLICA), Variant(2, 3, WHOLE), Variant(3, 1, WHOLE))
+# Script files with many commands of several keys. Half of their cases run in `spread`, in place of their turn.
+SPREAD_SAMPLE = ("bitmaps.txt", "generic.txt", "hyperloglogs.txt", "lists.txt", "lists_waiting.txt", "sets.txt",
+                 "sort.txt", "sorted_set_algebra.txt", "transactions.txt")
 RANDOM_SEEDS = (1, 2, 3, 4)
 RANDOM_STEPS = 6000
 TRACKING_STEP_COST = 6   # in steps of other random runs
@@ -272,15 +275,21 @@ def forwarding_part(variant, turn, options, differences, tally):
     turn, and each has one random run of either kind. The turns go by the title, so a new case moves no other."""
     cases = [case for case in cases_of(variant, options)
              if zlib.crc32((case.file + case.title).encode()) % len(FORWARDING_SAMPLE) in turns_of(case, turn) and
-             not is_exempt(case, differences)]
+             not is_in_spread_sample(case) and not is_exempt(case, differences)]
     ScriptRun(options, variant, differences, tally).run(cases)
     short = argparse.Namespace(**{**vars(options), "seed": RANDOM_SEEDS[turn], "steps": options.steps // 2})
     random_part(variant, short, differences, tally)
     tracking_part(variant, short, differences, tally)
 
 
+def is_in_spread_sample(case):
+    """Whether the short form runs the case in `spread`. A case that needs servers of its own keeps its turn."""
+    return case.file in SPREAD_SAMPLE and not case.options and zlib.crc32(case.title.encode()) % 2 == 0
+
+
 def spread_part(variant, options, differences, tally):
-    """One random run with keys on three shards."""
+    """Some cases and one random run, with keys on three shards."""
+    ScriptRun(options, variant, differences, tally).run(filter(is_in_spread_sample, cases_of(variant, options)))
     short = argparse.Namespace(**{**vars(options), "seed": RANDOM_SEEDS[1], "steps": options.steps // 2})
     random_part(variant, short, differences, tally)
 

@@ -5,7 +5,7 @@ import copy
 import re
 import time
 
-from . import compare, flush_notices
+from . import compare, flush_notices, shard_order
 from .arrangements import ALONE
 from .resp import Closed, Connection, FramingError, Timeout, command_encode, outside_address
 from .scan import scan_collect
@@ -286,23 +286,31 @@ class CaseRun:
         if step.differs is not None and self.differences.named(step.differs[0]).is_in_force:
             self.difference_check(step)
             return
-        for _ in range(step.replies):
-            outcomes = self.outcomes_read(step.connection)
+        for outcomes in self.outcomes_read(step):
             if self.show:
                 self.show(self.case, step, outcomes)
             if step.capture is not None:
                 self.capture(step, outcomes)
             self.outcomes_compare(step, index, outcomes)
 
-    def outcomes_read(self, name):
-        """The next reply or push of both sides on this connection. Tarn's repeated notices of a flush are skipped."""
-        reference, subject = [outcome_read(side.connection(name)) for side in self.sides]
+    def outcomes_read(self, step):
+        """The replies and pushes that follow a step, as pairs of the reference's and Tarn's."""
+        expected = [outcome_read(self.sides[0].connection(step.connection)) for _ in range(step.replies)]
+        if not self.differences.named("shard-order").is_in_force or any(e.frame is None for e in expected):
+            return [(e, self.counterpart_read(step.connection, e)) for e in expected]
+        expected = [Outcome(frame=piece) for e in expected for piece in shard_order.cut(e.frame)]
+        got = [self.counterpart_read(step.connection, e) for e in expected]
+        return list(zip(*([side[i] for i in shard_order.order([o.frame for o in side])] for side in (expected, got))))
+
+    def counterpart_read(self, name, reference):
+        """Tarn's next reply or push on this connection. Repeated notices of a flush are skipped."""
+        subject = outcome_read(self.sides[1].connection(name))
         if flush_notices.NOTICE.fullmatch(reference.raw):
             self.repeats[name].note_flush()
         else:
             while flush_notices.NOTICE.fullmatch(subject.raw) and self.repeats[name].take():
                 subject = outcome_read(self.sides[1].connection(name))
-        return reference, subject
+        return subject
 
     def capture(self, step, outcomes):
         for side, outcome in zip(self.sides, outcomes):

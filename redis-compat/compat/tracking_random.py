@@ -5,7 +5,7 @@ import random
 import time
 from typing import Optional
 
-from .arrangements import Arrangement
+from .arrangements import SPREAD, Arrangement
 from .flush_notices import Repeats
 from .resp import Connection, Frame
 from .server import Pair
@@ -134,6 +134,8 @@ def seed_run(pair: Pair, protocol: int, seed: int, steps: int, may_be_late: bool
             commands = commands_draw(dice, who >= CLIENTS - 2, step) if step else [["FLUSHALL"]]
             if may_be_late and commands[0][:3] == ["CLIENT", "TRACKING", "on"]:
                 commands.append(["DBSIZE"])   # A client hears of a flush only from nodes that it has used.
+            if pair.arrangement == SPREAD and commands[0][0] == "SELECT":
+                commands = [["SELECT", "0"]]   # The same name in another database may belong to another shard.
             commands = [pair.arrangement.adapt(" ".join(words)).split() for words in commands]
             history.append(f"    @{who} " + "; ".join(" ".join(words) for words in commands))
             replies = [[clients[who].run(words) for words in commands] for clients in sides]
