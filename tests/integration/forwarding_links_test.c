@@ -121,6 +121,35 @@ static void check_bad_words(const redisContext *link) {
     }
 }
 
+/* Several transactions of one front wait for the same slot, and the front falls silent. The last
+ * one gets no pin, so the slot is not blocked once for each transaction. */
+static void check_silent_front(const struct server *owner) {
+    enum { TUNNELS = 8 };
+    node_do(owner, "CONFIG SET cluster-node-timeout 1000");
+    redisContext *link = link_dial(owner);
+    for (uint32_t i = 0; i < TUNNELS; i++) {
+        frame_send(link, MUX_OPEN, i, "");
+        frame_send(link, MUX_DATA, i,
+                   text_of("%s\"\" part 0\nSET {a}pinned 1\n\"\" exec p \"\" \"\"\n",
+                           client_word(CLIENT_WORDS, "").bytes)
+                       .bytes);
+    }
+    /* frame_read() would answer the owner's ping. */
+    char bytes[SERVER_REPLY_TEXT_BYTES] = "";
+    for (uint32_t answers = 0; answers < TUNNELS;) {
+        client_receive(link, bytes, MUX_HEADER_BYTES);
+        const uint32_t rest = bytes_load_u32(bytes + sizeof(uint32_t));
+        const size_t length = rest & ((1U << FRAME_LENGTH_BITS) - 1);
+        ck_assert_uint_lt(length, sizeof(bytes));
+        client_receive(link, bytes, length);
+        bytes[length] = '\0';
+        answers += rest >> FRAME_LENGTH_BITS == MUX_DATA;
+        ck_assert_msg(answers != 1 || length == 0 || bytes[0] == '$', "the first one has no pin");
+    }
+    ck_assert_str_eq(bytes, "*-1\r\n");
+    redisFree(link);
+}
+
 START_TEST(an_owner_refuses_until_the_front_says_go_and_survives_nonsense) {
     struct server nodes[NODES];
     struct reply_text text;
@@ -152,6 +181,7 @@ START_TEST(an_owner_refuses_until_the_front_says_go_and_survives_nonsense) {
     EXPECT_NEXT(client, "nil");
     EXPECT_NEXT(client, "2");
     redisFree(client);
+    check_silent_front(&nodes[OWNER]);
     nodes_stop(nodes, NODES);
 }
 END_TEST

@@ -5,6 +5,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
+#include "node/forwarding/forward_link.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/resolver.h"
 #include "node/worker/deadlines.h"
@@ -17,6 +18,8 @@
 
 /* `keep` looks again after this time, in case no report wakes the worker. */
 #define KEEP_LOOK_MS 20
+/* A front has this time to answer a ping, before its silence counts. */
+#define PONG_MS_MAX 250
 
 /* ---- lifecycle ---- */
 
@@ -121,11 +124,23 @@ void participant_free(struct connection *connection) {
     connection->outlet->participant = NULL;
 }
 
+/* Whether the front has sent nothing for as long as a pin may last, and does not answer a ping.
+ * Otherwise each waiting transaction of a frozen front would pin the same slot in turn. */
+static bool is_front_silent(const struct worker *worker, const struct participant *participant) {
+    const struct tunnel *tunnel = &participant->connection->outlet->tunnel;
+    const struct forward_link *link = tunnel->mux == NULL ? NULL : forward_link_of(tunnel);
+    return link != NULL && link->pinged_ms > link->heard_ms &&
+           worker->steady_ms - link->pinged_ms > PONG_MS_MAX &&
+           worker->steady_ms - link->heard_ms > worker->node->cluster->pin_timeout_ms;
+}
+
 void participants_cron(struct forwarding *forwarding) {
     const struct node *node = forwarding->worker->node;
     const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
     LIST_FOR_EACH(link, &forwarding->participants) {
         struct participant *participant = LIST_ENTRY(link, struct participant, link);
+        const bool is_silent = is_front_silent(forwarding->worker, participant);
+        atomic_store(&participant->has_silent_front, is_silent);
         if (participant->connection->is_away) {
             continue;
         }
@@ -134,7 +149,7 @@ void participants_cron(struct forwarding *forwarding) {
         }
         /* The front is not to blame while the shard itself is slow to keep a record. */
         if (!participant->is_keeping &&
-            now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms) {
+            (is_silent || now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms)) {
             participant_release(node, participant);
         }
     }
@@ -206,6 +221,7 @@ bool participant_take_step(struct connection *connection, struct request *reques
     }
     struct participant *participant = connection->outlet->participant;
     participant->step = (enum step)args[0].bytes[0];
+    atomic_store(&participant->has_silent_front, false);
     buffer_clear(&participant->first);
     buffer_append_span(&participant->first, args[1]);
     buffer_clear(&participant->second);

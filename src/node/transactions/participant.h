@@ -10,7 +10,7 @@
  *     are refused only where the node may not serve as a primary.
  *  2. A pin ends with its tunnel, at `unpin`, when the shard's epoch changes, when another shard
  *     asks for its decision, or after cluster-node-timeout without a step. A record's pins end only
- *     with the record.
+ *     with the record. A front that has been silent for so long gets no further pin.
  *  3. A part runs at the time of its pin, and in one group with its record's deletion, or with its
  *     decision.
  *
@@ -43,6 +43,8 @@ struct participant {
     bool is_prepared;
     bool has_decided;
     int64_t stepped_ms; /* monotonic: the last step */
+    /* Home writes this, also while PIN waits on another worker. */
+    atomic_bool has_silent_front;
 
     bool is_stepping; /* a step runs now */
     bool is_running;  /* its queue runs now, under a pin */
@@ -81,8 +83,8 @@ enum participant_keeping { PARTICIPANT_KEPT, PARTICIPANT_WAITS, PARTICIPANT_NOT_
 enum participant_keeping participant_keep(struct connection *connection);
 /* The tunnel is freed. */
 void participant_free(struct connection *connection);
-/* Ends the pins of this worker's tunnels that have had no step for too long, and gives up the
- * places that have been kept for too long. */
+/* Ends the pins of this worker's tunnels that have had no step for too long, or whose front is
+ * silent. Gives up the places that have been kept for too long. */
 void participants_cron(struct forwarding *forwarding);
 
 /* ---- for the steps ---- */

@@ -150,12 +150,14 @@ static int compare_slots(const void *one, const void *other) {
     return (int)bytes_load_u16(one) - (int)bytes_load_u16(other);
 }
 
-/* Pins the slots of the queue and of the watched keys, unless a watched key has changed. */
+/* Pins the slots of the queue and of the watched keys, unless a watched key has changed or the
+ * front has fallen silent. */
 static bool step_pin(const struct stepping *stepping) {
     struct participant *participant = stepping->participant;
     struct node *node = stepping->node;
     struct worker *worker = stepping->session->worker;
-    if (participant->holder != 0 || transaction_has_lost(worker, stepping->connection)) {
+    if (participant->holder != 0 || atomic_load(&participant->has_silent_front) ||
+        transaction_has_lost(worker, stepping->connection)) {
         return false;
     }
     buffer_clear(&participant->slots);
