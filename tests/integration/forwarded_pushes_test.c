@@ -272,6 +272,36 @@ static struct text next_line(redisContext *monitor, const char *address) {
     }
 }
 
+/* A request over several shards is shown as the client has sent it, and none of its steps is. */
+static void check_monitor_over_shards(redisContext *monitor, redisContext *client,
+                                      const char *address) {
+    static const char *const commands[] = {
+        "MSET {a}m 1 {b}m 1",
+        "MGET {a}m {b}m",
+        "RENAME {a}m {b}m",
+        "BLPOP {a}no {b}no 0.01",
+        "WATCH a b",
+        "MULTI",
+        "SET {a}m 1",
+        "DEL {a}m {b}m",
+        "EXEC",
+        "MULTI",
+        "MGET a b",
+        "SELECT 0",
+        "EXEC",
+    };
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        client_ask(client, commands[i]);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(commands); i++) {
+        struct text line = next_line(monitor, address);
+        for (char *quote; (quote = strchr(line.bytes, '"')) != NULL;) {
+            memmove(quote, quote + 1, strlen(quote));
+        }
+        ck_assert_str_eq(line.bytes, commands[i]);
+    }
+}
+
 /* MONITOR shows each command of a client of another front once, with that client's address. */
 static void check_monitor(const struct server *nodes, const struct server *front) {
     redisContext *client = standalone_connect(&nodes[1]);
@@ -296,6 +326,7 @@ static void check_monitor(const struct server *nodes, const struct server *front
         const struct text line = next_line(monitor, address);
         ck_assert_str_eq(line.bytes, lines[i]);
     }
+    check_monitor_over_shards(monitor, client, address);
     /* A command that asks several nodes has one line, too. */
     static const char *const commands[] = {
         "DBSIZE",        "SCAN 0",        "KEYS none", "RANDOMKEY",          "PUBLISH news x",

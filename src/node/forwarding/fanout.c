@@ -324,12 +324,8 @@ static void leave(struct fanout *fanout) {
 
 /* Shows the client's request to the monitors, which see none of the questions. */
 static void tell_monitors(const struct fanout *fanout) {
-    struct worker *worker = fanout->connection->home;
     const struct queued_command command = fanout_command(fanout);
-    if (atomic_load(&worker->node->counters.monitors) != 0 &&
-        (command.command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
-        monitor_feed(worker, fanout->connection, &command, 0);
-    }
+    monitor_feed_at_front(fanout->connection, fanout->connection->database, &command);
 }
 
 void fanout_end(struct fanout *fanout) {

@@ -14,6 +14,7 @@
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
 #include "node/worker/mail.h"
+#include "node/worker/pubsub/monitor.h"
 #include "node/worker/session/transactions.h"
 
 _Static_assert(REQUESTS_MAX <= FLIGHT_REQUESTS_MAX, "a list of requests fits into one flight");
@@ -129,6 +130,7 @@ static enum forwarding_outcome keep(struct connection *connection, struct reques
     }
     if (connection->forwarder != NULL) {
         connection->forwarder->repeats_exec = connection_has_exec_answers(connection);
+        connection->forwarder->repeats_over_shards &= connection->forwarder->repeats_exec;
     }
     return FORWARDING_RUNS_HERE;
 }
@@ -175,7 +177,21 @@ void forwarder_go_on(struct connection *connection) {
     list_push_back(&connection->home->runnable, &connection->run_link);
 }
 
+void forwarder_tell_monitors(const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    if (!connection->forwarder->attempt.has_waited) {
+        const struct queued_command command =
+            destination_command(connection, &list->items[list->next]);
+        monitor_feed_at_front(connection, connection->database, &command);
+    }
+}
+
 void forwarder_finish(struct connection *connection, const struct reply_mark *mark) {
+    const bool has_crossed = connection->forwarder->crossing != NULL;
+    connection->forwarder->repeats_over_shards = has_crossed && mark == NULL;
+    if (has_crossed && mark != NULL) {
+        forwarder_tell_monitors(connection);
+    }
     end_attempt(connection);
     if (mark != NULL) {
         connection_count_command(connection, next_request(connection)->command);

@@ -57,7 +57,9 @@ struct forwarder {
     struct scatter *scatter;   /* the requests of a relaxed client that are under way, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
-    struct fanout *fanout;     /* of the next request, or NULL */
+    bool
+        repeats_over_shards; /* several shards have run that EXEC, and shown no monitor any of it */
+    struct fanout *fanout;   /* of the next request, or NULL */
     struct written_shards written;
 };
 
@@ -81,6 +83,9 @@ void forwarder_block(struct inlet *inlet);
 
 /* The request has its reply, which begins at the mark. NULL: the worker looks at it again. */
 void forwarder_finish(struct connection *connection, const struct reply_mark *mark);
+/* Shows the next request, which has run over several shards, to the monitors. A blocking command is
+ * shown only for its first try. */
+void forwarder_tell_monitors(const struct connection *connection);
 /* Answers the request with an error. */
 void forwarder_refuse(struct connection *connection, const char *error, bool may_have_run);
 /* The client gets its earlier replies, and is closed. is_unknown: a write may have run. */

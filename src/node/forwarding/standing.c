@@ -117,10 +117,17 @@ void standing_follow_topic(struct connection *connection, enum pubsub_kind kind,
 bool standing_hides_command(const struct connection *connection,
                             const struct command_entry *entry) {
     if (connection->face == FACE_TUNNEL) {
+        const struct request_list *list = connection->requests;
+        if (list != NULL && list->next < list->count && list->items[list->next].is_step) {
+            /* The front shows a request over shards. Only a script is shown where it runs. */
+            return (connection->flags & CONNECTION_IN_SCRIPT) == 0 &&
+                   (entry->command->rules & RULE_RUNS_SCRIPT) == 0;
+        }
         /* These are the modes of a fanout's questions. The front shows the client's request. */
         return (connection->outlet->mode & (TUNNEL_ANY_PRIMARY | TUNNEL_ANY_NODE)) != 0;
     }
     return connection->forwarder != NULL && connection->forwarder->repeats_exec &&
+           !connection->forwarder->repeats_over_shards &&
            ((entry->command->rules & RULE_RUNS_QUEUE) != 0 ||
             destination_of_queued(entry) == QUEUED_AT_BOTH);
 }

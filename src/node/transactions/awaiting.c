@@ -221,6 +221,7 @@ static void time_out(struct connection *connection) {
 void awaiting_begin(struct connection *connection, const struct wanted *wanted, struct span marks) {
     struct attempt *attempt = &connection->forwarder->attempt;
     const int64_t now_ms = clock_monotonic_us() / US_PER_MS;
+    forwarder_tell_monitors(connection);
     if (!attempt->has_waited) {
         attempt->has_waited = true;
         attempt->wait_due_ms = wanted->timeout_ms == 0 ? 0 : now_ms + wanted->timeout_ms;

@@ -116,7 +116,8 @@ void plan_take_answers(struct plan_part *part, const struct reply *reply);
 /* Takes the reply to the part's next command with is_taken, and returns its first byte. The bytes
  * of a string are appended to `out`, unless that is NULL. */
 char plan_take_string(struct plan_part *part, struct buffer *out);
-/* Appends the reply of a command. Commands are merged in their order. */
+/* Appends the reply of a command. Commands are merged in their order. A command of EXEC is
+ * shown to the monitors here. */
 void plan_merge(struct plan *plan, const struct plan_command *command, struct reply *out);
 
 #endif

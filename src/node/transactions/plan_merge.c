@@ -1,6 +1,7 @@
 /* How the reply of a command is made of the replies to its pieces. */
 #include "base/memory.h"
 #include "node/transactions/plan.h"
+#include "node/worker/pubsub/monitor.h"
 
 /* The reply to one piece, among its part's answers. */
 struct piece {
@@ -139,6 +140,9 @@ static bool is_name(const struct piece *piece) {
 }
 
 void plan_merge(struct plan *plan, const struct plan_command *planned, struct reply *out) {
+    if (plan->is_exec) {
+        monitor_feed_at_front(plan->connection, planned->database, &planned->command);
+    }
     if (planned->merge == MERGE_STREAMS) {
         merge_streams(plan, planned, out);
         return;

@@ -30,11 +30,13 @@ static void append_quoted(struct buffer *line, struct span text) {
     buffer_append_byte(line, '"');
 }
 
-static void append_origin(struct buffer *line, const struct connection *connection) {
+/* Appends the time, the database and the client, with which a line begins. */
+static void append_origin(struct buffer *line, const struct connection *connection,
+                          uint32_t database) {
     int64_t now_us = clock_wall_us();
     if ((connection->flags & CONNECTION_IN_SCRIPT) != 0) {
         buffer_format(line, "%lld.%06lld [%u lua]", (long long)(now_us / 1000000),
-                      (long long)(now_us % 1000000), connection->database);
+                      (long long)(now_us % 1000000), database);
         return;
     }
     size_t length = strlen(connection->peer);
@@ -43,17 +45,15 @@ static void append_origin(struct buffer *line, const struct connection *connecti
         length -= 2; /* The path alone, without ":0". */
     }
     buffer_format(line, "%lld.%06lld [%u %s%.*s]", (long long)(now_us / 1000000),
-                  (long long)(now_us % 1000000), connection->database, is_unix ? "unix:" : "",
-                  (int)length, connection->peer);
+                  (long long)(now_us % 1000000), database, is_unix ? "unix:" : "", (int)length,
+                  connection->peer);
 }
 
-void monitor_feed(struct worker *worker, const struct connection *connection,
-                  const struct queued_command *command, uint64_t redacted) {
-    if (standing_hides_command(connection, command->command)) {
-        return;
-    }
+/* Sends the command's line to the monitors of all workers. */
+static void show(struct worker *worker, const struct connection *connection, uint32_t database,
+                 const struct queued_command *command, uint64_t redacted) {
     struct buffer line = BUFFER_EMPTY;
-    append_origin(&line, connection);
+    append_origin(&line, connection, database);
     for (uint32_t i = 0; i < command->args_count; i++) {
         buffer_append_byte(&line, ' ');
         append_quoted(&line, argument_is_redacted(redacted, i) ? span_of_string(REDACTED_TEXT)
@@ -63,6 +63,21 @@ void monitor_feed(struct worker *worker, const struct connection *connection,
     notices_add(worker, atomic_load(&worker->node->counters.monitor_workers), NOTICE_MONITOR_LINE,
                 span_of(NULL, 0), buffer_span(&line));
     buffer_free(&line);
+}
+
+void monitor_feed(struct worker *worker, const struct connection *connection,
+                  const struct queued_command *command, uint64_t redacted) {
+    if (!standing_hides_command(connection, command->command)) {
+        show(worker, connection, connection->database, command, redacted);
+    }
+}
+
+void monitor_feed_at_front(const struct connection *connection, uint32_t database,
+                           const struct queued_command *command) {
+    if (atomic_load(&connection->home->node->counters.monitors) != 0 &&
+        (command->command->command->flags & (COMMAND_SKIP_MONITOR | COMMAND_ADMIN)) == 0) {
+        show(connection->home, connection, database, command, 0);
+    }
 }
 
 void monitor_deliver(struct worker *worker, struct span line) {

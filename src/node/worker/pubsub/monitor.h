@@ -14,6 +14,10 @@
  * arguments that are not shown; its last bit stands for all behind, too. */
 void monitor_feed(struct worker *worker, const struct connection *connection,
                   const struct queued_command *command, uint64_t redacted);
+/* Shows a client's command that has run on several nodes, none of which shows the command. At the
+ * client's home. */
+void monitor_feed_at_front(const struct connection *connection, uint32_t database,
+                           const struct queued_command *command);
 /* A line, without "+" and line end, for the monitors that are at home here. */
 void monitor_deliver(struct worker *worker, struct span line);
 /* They missed a line: closes them. */
