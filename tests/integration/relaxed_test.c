@@ -46,6 +46,45 @@ static void check_replies(const struct server *front, redisContext *client) {
     EXPECT_PART(client, "wrong number", "MSET a 1 b");
 }
 
+/* Moves inside MULTI stay one transaction, and copy only their elements. */
+static void check_queued_moves(redisContext *client) {
+    EXPECT(client, ":5", "RPUSH a 1 2 3 4 5");
+    ck_assert_str_eq(client_ask_with(client, "LSET a 4", 10000).bytes, "+OK");
+    EXPECT(client, "+OK", "CONFIG SET cluster-copy-limit 1000");
+    send_at_once(client, "MULTI\r\nLMOVE a b LEFT RIGHT\r\nLMOVE a b LEFT RIGHT\r\n"
+                         "LMOVE b c LEFT LEFT\r\nRPOPLPUSH c a\r\nLMOVE c a RIGHT LEFT\r\n"
+                         "LMOVE a b LEFT RIGHT\r\nEXEC\r\n");
+    expect_next(client, "+OK");
+    for (int i = 0; i < 6; i++) {
+        expect_next(client, "+QUEUED");
+    }
+    expect_next(client, "[1 2 1 1 nil 1]");
+    EXPECT(client, "[2 1]", "LRANGE b 0 -1");
+    send_at_once(client, "MULTI\r\nLMOVE a b LEFT LEFT\r\nRPOPLPUSH b c\r\nEXEC\r\n");
+    const char *const replies[] = {"+OK", "+QUEUED", "+QUEUED", "[3 1]"};
+    for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
+        expect_next(client, replies[i]);
+    }
+    EXPECT(client, ":2", "LLEN a");
+    EXPECT(client, ":3", "DEL a b c");
+}
+
+/* A reader of a group stays strict, too. Its wait ends when a stream loses the group. */
+static void check_lost_group(const struct server *nodes, redisContext *client) {
+    static const char *const removals[] = {"XGROUP DESTROY c g", "DEL c"};
+    redisContext *waiter = standalone_connect(&nodes[0]);
+    EXPECT(client, "+OK", "XGROUP CREATE a g $ MKSTREAM");
+    for (size_t i = 0; i < UNIT_COUNT(removals); i++) {
+        EXPECT(client, "+OK", "XGROUP CREATE c g $ MKSTREAM");
+        client_send(waiter, "XREADGROUP GROUP g x BLOCK 0 STREAMS a c > >");
+        node_expect_soon(&nodes[0], "blocked_clients:1\r", "INFO clients");
+        EXPECT(client, ":1", removals[i]);
+        expect_next(waiter, "-NOGROUP");
+    }
+    EXPECT(client, ":1", "DEL a");
+    redisFree(waiter);
+}
+
 /* Counts each counter up once, in one pipeline. A write that ran twice, or not at all, would
  * show. */
 static void count_up(redisContext *client, int *round) {
@@ -92,6 +131,8 @@ START_TEST(a_relaxed_client_uses_all_shards_at_once) {
     redisContext *client = standalone_connect(front);
     EXPECT(client, "+OK", "CONFIG SET cluster-relaxed yes");
     check_replies(front, client);
+    check_queued_moves(client);
+    check_lost_group(nodes, client);
     check_changes_of_the_map(nodes, client);
 
     /* The keys of a shard that stays down get errors, and the other keys are served. */

@@ -29,6 +29,8 @@ struct fetch {
     struct span argument;
     struct span group; /* of XREADGROUP, which must exist; or without bytes */
     bool is_for_scratch;
+    bool is_only_moved;  /* all commands that name the key move one element, as LMOVE does */
+    uint32_t pops_count; /* of these commands, those that take an element from the key */
     /* The answers. */
     struct buffer effects;
     bool lacks_group;
@@ -199,23 +201,50 @@ static struct fetch *add_fetch(struct carrying *carrying, uint32_t key) {
     return fetch_at(carrying, fetches_count(carrying) - 1);
 }
 
-/* Lists what has to be fetched. A key that the scratch meets twice is fetched whole, and once. */
+/* Whether the command moves one element from a list to another. */
+static bool moves_one_element(const struct plan_command *planned) {
+    return is_named(planned, "lmove") || is_named(planned, "blmove") ||
+           is_named(planned, "rpoplpush") || is_named(planned, "brpoplpush");
+}
+
+/* Widens a view for one more command in the scratch. Moves that take their elements from one end of
+ * a list need only so many elements. Any other mix needs the whole value. */
+static void widen_view(const struct plan_command *planned, const struct mention *mention,
+                       struct fetch *fetch) {
+    fetch->is_only_moved &= moves_one_element(planned);
+    if (fetch->is_only_moved && mention->argument == 1) {
+        struct fetch own = {.view = CARRIAGE_WHOLE};
+        view_source_list(planned, &own);
+        fetch->is_only_moved = fetch->pops_count == 0 || fetch->view == own.view;
+        fetch->view = own.view;
+        fetch->argument = own.argument;
+        fetch->pops_count++;
+    }
+    if (!fetch->is_only_moved) {
+        fetch->view = CARRIAGE_WHOLE;
+    }
+}
+
+/* Lists what has to be fetched. A key that the scratch meets several times is fetched once. */
 static void list_fetches(struct carrying *carrying) {
     const struct mentions *mentions = &carrying->mentions;
     uint32_t *in_scratch = memory_alloc_zeroed((mentions->keys_count + 1) * sizeof(*in_scratch));
     for (uint32_t command = 0; command < carrying->plan->commands_count; command++) {
+        const struct plan_command *planned = &carrying->plan->commands[command];
         const enum way way = carrying->ways[command];
         for (uint32_t i = mentions->first[command];
              way >= WAY_SCRATCH && i < mentions->first[command + 1]; i++) {
             const struct mention *mention = &mentions->items[i];
             if (way == WAY_SCRATCH && in_scratch[mention->key] != 0) {
-                fetch_at(carrying, in_scratch[mention->key] - 1)->view = CARRIAGE_WHOLE;
+                widen_view(planned, mention, fetch_at(carrying, in_scratch[mention->key] - 1));
                 continue;
             }
             carrying->fetch_of[i] = (uint32_t)fetches_count(carrying);
             struct fetch *fetch = add_fetch(carrying, mention->key);
             if (way != WAY_SCRATCH || !carrying->finds_keys) {
-                choose_view(&carrying->plan->commands[command], way, mention, fetch);
+                choose_view(planned, way, mention, fetch);
+                fetch->is_only_moved = moves_one_element(planned);
+                fetch->pops_count = fetch->is_only_moved && mention->argument == 1;
             }
             if (way == WAY_SCRATCH) {
                 fetch->is_for_scratch = true;
@@ -314,7 +343,11 @@ static void ask(struct carrying *carrying) {
         reply_bulk_string(out, CARRIAGE_FETCH);
         reply_bulk(out, key.key);
         reply_bulk(out, span_of(&view, 1));
-        reply_bulk(out, fetch->argument);
+        if (fetch->pops_count > 1) {
+            reply_bulk_integer(out, fetch->pops_count);
+        } else {
+            reply_bulk(out, fetch->argument);
+        }
         reply_bulk_integer(out, limit);
         if (fetch->group.bytes != NULL) {
             piece.args_count = 6;
@@ -338,7 +371,8 @@ static bool take_answers(struct carrying *carrying) {
         const struct scratch_key key = mentions_key(&carrying->mentions, fetch->key);
         struct plan_part *part = plan_part_of_key(plan, key.database, key.key);
         is_whole &= plan_take_string(part, &fetch->effects) == '$';
-        carrying->bytes += fetch->view == CARRIAGE_WHOLE ? fetch->effects.length : 0;
+        carrying->bytes +=
+            fetch->view == CARRIAGE_WHOLE || fetch->pops_count > 1 ? fetch->effects.length : 0;
         fetch->lacks_group = fetch->group.bytes != NULL && plan_take_string(part, NULL) == '-';
     }
     return is_whole &&

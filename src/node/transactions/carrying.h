@@ -8,8 +8,9 @@
  *
  * A view has only what the command needs (core/commands/keyspace/carriage.h). So LMOVE takes one
  * element along, whatever the lists' lengths are. A key that MULTI has written before is copied
- * whole, and those earlier commands run in the scratch, too. All views together are at most
- * cluster-copy-limit. SORT with patterns finds its keys while it runs, so it takes further looks.
+ * whole, unless only such moves name the key. Those earlier commands run in the scratch, too. All
+ * views together are at most cluster-copy-limit. SORT with patterns finds its keys while it runs,
+ * so it takes further looks.
  *
  * Lifecycle: carrying_new(); carrying_step() whenever the shards have answered; carrying_free().
  * Thread: the connection's home.

@@ -235,8 +235,11 @@ static void await(struct call *call) {
         }
         call_place(call, call->args[i], &place);
         const struct entry *entry = place_entry(&place);
-        if (type == VALUE_STREAM ? !span_equal(mark_of(entry, mark), call->args[i + count])
-                                 : entry != NULL) {
+        /* A stream may have been removed, or have lost a group, with the same last id. */
+        const bool is_woken = call_may_wait(call) && call->waiting->ready_key != 0;
+        if (type == VALUE_STREAM
+                ? is_woken || !span_equal(mark_of(entry, mark), call->args[i + count])
+                : entry != NULL) {
             reply_ok(call->reply);
             return;
         }

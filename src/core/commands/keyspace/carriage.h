@@ -22,8 +22,8 @@
  * one byte of enum event.
  *
  * carry-await has a mark for each key. A stream has something when its last id is another one than
- * the mark. A key of any other type has something when it exists. The reply is OK, or nil when the
- * time is over.
+ * the mark, or when a change of the stream wakes the command. A key of any other type has something
+ * when it exists. The reply is OK, or nil when the time is over.
  */
 #ifndef TARN_COMMANDS_CARRIAGE_H
 #define TARN_COMMANDS_CARRIAGE_H
