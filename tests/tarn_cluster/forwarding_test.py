@@ -58,6 +58,12 @@ class Forwarding(undo_test.Tools):
                          [(str(front), str(owner), "up", 7)])
         self.assertEqual(self.troubles(), [])
 
+        # The flush is open on one shard when the other shard runs its part.
+        client = self.front(ports[front])
+        client.ask_in_turn([("SET", "b", 1), ("FLUSHALL",)])
+        self.assertNotIn("transaction", self.tool("undo", "--before", "FLUSHALL", "--yes"))
+        self.assertEqual(client.ask("MGET", "a", "b"), [b"7", b"1"])
+
         front.ask("ACL", "SETUSER", "shop", "on", ">one", ">two", "~*", "+get")
         owner.ask("ACL", "SETUSER", "shop", "on", ">two", ">one", "~*", "+get")
         self.assertEqual(self.troubles(), [])

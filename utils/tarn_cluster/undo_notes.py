@@ -97,6 +97,10 @@ class Goal:
         """The moment that a node goes back to."""
         return Moment(self.time_ms)
 
+    def may_cut_transactions(self) -> bool:
+        """Whether a shard may have the writes of a transaction that is still open on another shard."""
+        return True
+
 
 class Sought(NamedTuple):
     """The command of --before, and the database of --db."""
@@ -137,6 +141,10 @@ class GoalBefore(Goal):
             self._own[node.address] = own_note(self._sought.among(notes, self._latest), self._latest)
         note = self._own[node.address]
         return Moment(note.before_ms, note) if note else Moment(self.time_ms)
+
+    def may_cut_transactions(self) -> bool:
+        """A flush over shards pins all slots. So the flush is the only open transaction, and no shard has run it."""
+        return not (self.command in FLUSHES and len(self._own) > 1 and all(self._own.values()))
 
     def _remark_on_others(self, found: Dict[Address, List[Note]]) -> None:
         earlier: List[Note] = []

@@ -119,6 +119,8 @@ class Pass:
             steps, left = sources.steps()
             self.left.update(left)
             again = set(left) | self._run_round(steps)
+        if not self._goal.may_cut_transactions():
+            self.transactions.clear()
 
     def _run_round(self, steps: Sequence[Step]) -> Set[int]:
         """Answers the slots that are worth another round."""
