@@ -174,6 +174,7 @@ static bool has_replies(const struct node *node) {
     return has;
 }
 
+/* Takes the role one step further. All workers stand still. */
 static void visit_run(void *context) {
     struct cluster_role *role = context;
     bool is_replica = replica_is_on(role->server->replica);
@@ -189,9 +190,11 @@ static void visit_run(void *context) {
         cluster_drop_copy(role->seat);
     }
     outcome.has_replies = has_replies(&role->server->node);
+    outcome.has_pins = pins_any(role->server->node.keyspace->pins);
     mutex_lock(&role->mutex);
     outcome.now_ms = now_ms(role);
     act(role, role_step_visited(&role->step, &visit, &outcome));
+    role->seat->face.holds_pins_back = role->step.awaits_pins;
     mutex_unlock(&role->mutex);
 }
 

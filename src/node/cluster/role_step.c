@@ -84,8 +84,9 @@ unsigned role_step_loaded(struct role_step *step) {
     return visit(step);
 }
 
+/* Whether the wanted role needs no further stop. */
 static bool is_reached(const struct role_step *step) {
-    return step->has_reached && role_equal(&step->wanted, &step->reached) &&
+    return step->has_reached && !step->awaits_pins && role_equal(&step->wanted, &step->reached) &&
            step->is_drained == step->holds_writes;
 }
 
@@ -142,6 +143,16 @@ static unsigned hold_writes(struct role_step *step, bool holds) {
     return holds ? ROLE_HOLDS : ROLE_RELEASES;
 }
 
+/* Decides whether a hand-over still waits for pins, before it holds writes. */
+static void await_pins(struct role_step *step, bool hands_over,
+                       const struct role_outcome *outcome) {
+    if (!step->awaits_pins) {
+        step->pins_until_ms = outcome->now_ms + ROLE_PINS_MS;
+    }
+    step->awaits_pins = hands_over && !step->holds_writes && outcome->has_pins &&
+                        outcome->now_ms < step->pins_until_ms;
+}
+
 static unsigned drain(struct role_step *step, bool has_replies) {
     step->visits += step->holds_writes;
     bool has_settled = step->visits >= ROLE_DRAINING_VISITS;
@@ -153,7 +164,9 @@ unsigned role_step_visited(struct role_step *step, const struct role_visit *visi
                            const struct role_outcome *outcome) {
     const struct role *role = &visited->role;
     step->is_visiting = false;
-    unsigned actions = hold_writes(step, role->kind == MEMBER_PRIMARY && role->is_paused);
+    const bool hands_over = role->kind == MEMBER_PRIMARY && role->is_paused;
+    await_pins(step, hands_over, outcome);
+    unsigned actions = hold_writes(step, hands_over && !step->awaits_pins);
     step->has_reached = outcome->is_done;
     if (outcome->is_done) {
         step->reached = *role;

@@ -10,6 +10,8 @@
  *     write waits, so that a client whose write was acknowledged finds it at the successor.
  *  3. A lease counts only in the role that it was given for, once that is reached.
  *  4. A lease that is given up is followed by one with another number (node/worker/lease.h).
+ *  5. Before writes are held, transactions over shards that have pins get ROLE_PINS_MS to end. The
+ *     successor would finish such a transaction, but its client would never get the reply.
  *
  * One owner, one thread at a time.
  */
@@ -27,6 +29,8 @@
 /* After so many stops the replies to writes of the tick in which writes were held have come to
  * where they wait for the log or for a quorum. */
 #define ROLE_DRAINING_VISITS 3
+/* How long a hand-over waits for the transactions over shards that are under way. */
+#define ROLE_PINS_MS 250
 
 /* Bits: what the caller is to do, in this order. */
 enum role_action {
@@ -56,8 +60,10 @@ struct role_step {
     struct role reached;
     bool has_reached;
     bool is_loaded;
-    bool is_visiting;  /* the workers, soon */
-    size_t peer_count; /* of a primary: others of the in-sync set */
+    bool is_visiting;       /* the workers, soon */
+    size_t peer_count;      /* of a primary: others of the in-sync set */
+    bool awaits_pins;       /* writes are about to be held. No new pin is given meanwhile ... */
+    uint64_t pins_until_ms; /* ... until this time at the latest */
     bool holds_writes;
     uint32_t visits; /* since writes are held */
     bool is_drained; /* writes are held, and no reply to one waits */
@@ -97,6 +103,7 @@ struct role_visit role_step_visit(const struct role_step *step, bool is_replica)
 struct role_outcome {
     bool is_done;     /* the role is true of all workers; false: that takes longer */
     bool has_replies; /* that wait for the log or for a quorum */
+    bool has_pins;    /* a transaction over shards is under way */
     uint64_t now_ms;
 };
 unsigned role_step_visited(struct role_step *step, const struct role_visit *visit,

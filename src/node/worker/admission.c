@@ -725,14 +725,17 @@ static bool ignores_state(const struct worker *worker, const struct connection *
 }
 
 /* Makes a request wait while a transaction over shards has pinned one of its slots. A replica
- * without a lease promises no order, so it holds nothing. PIN also waits for a move that holds
- * writes, and takes no slot that CLUSTER SETSLOT has marked. */
+ * without a lease promises no order, so it holds nothing. PIN also waits for a hand-over, and for a
+ * move that holds writes, and takes no slot that CLUSTER SETSLOT has marked. */
 static enum admission for_pins(struct worker *worker, struct connection *connection,
                                const struct request *request) {
     const struct cluster *cluster = worker->node->cluster;
     const bool will_pin = request->is_step && participant_will_pin(connection);
     const enum participant_admission of_pin =
         will_pin ? participant_admit_pin(connection) : PARTICIPANT_MAY_PIN;
+    if (will_pin && cluster->holds_pins_back) {
+        return held_for(worker, WAIT_FOR_PAUSE);
+    }
     if (of_pin == PARTICIPANT_IS_HELD) {
         return held_for(worker, WAIT_FOR_MOVE);
     }

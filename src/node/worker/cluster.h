@@ -36,6 +36,7 @@ struct cluster {
     struct slot_holds holds;
     struct pin_waits pin_waits;
     int64_t pin_timeout_ms;  /* a pin without a record ends after so long without a step */
+    bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     struct read_leases *read_leases; /* hot/read_leases.h */
     struct redirect_state state;

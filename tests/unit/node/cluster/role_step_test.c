@@ -101,6 +101,36 @@ START_TEST(writes_count_as_held_when_no_reply_to_one_waits) {
 }
 END_TEST
 
+/* Runs a stop of a primary at this time, and returns whether writes are held from then on. */
+static bool stop_holds(uint64_t now_ms, bool has_pins) {
+    const struct role_visit visit = role_step_visit(&step, false);
+    const struct role_outcome outcome = {.is_done = true, .has_pins = has_pins, .now_ms = now_ms};
+    return (role_step_visited(&step, &visit, &outcome) & ROLE_HOLDS) != 0;
+}
+
+START_TEST(a_hand_over_waits_a_while_for_pins) {
+    enum { PINS_END, TIME_ENDS, HAND_OVER_ENDS, ENDS };
+    for (int end = 0; end < ENDS; end++) {
+        struct member_role role = role_of(MEMBER_PRIMARY, EPOCH);
+        begin();
+        role.is_paused = true;
+        role_step_take(&step, &role, NOW_MS);
+        ck_assert(!stop_holds(NOW_MS, true));
+        ck_assert(!stop_holds(NOW_MS + ROLE_PINS_MS - 1, true));
+        ck_assert(step.awaits_pins);
+        ck_assert_uint_ne(role_step_look(&step) & ROLE_VISITS, 0);
+        role.is_paused = end != HAND_OVER_ENDS;
+        role_step_take(&step, &role, NOW_MS);
+        const uint64_t now_ms = NOW_MS + ROLE_PINS_MS - (end == TIME_ENDS ? 0 : 1);
+        ck_assert(stop_holds(now_ms, end != PINS_END) == role.is_paused);
+        ck_assert(!step.awaits_pins);
+        /* A part that is still prepared does not begin the wait again. */
+        stop_holds(now_ms, true);
+        ck_assert(step.holds_writes == role.is_paused);
+    }
+}
+END_TEST
+
 START_TEST(writes_that_were_held_go_on_once_the_node_is_a_replica) {
     begin();
     pause_writes();
@@ -259,6 +289,7 @@ int main(void) {
         what_ran_under_a_lease_that_was_given_up_does_not_leave_under_the_next,
         a_lease_of_an_earlier_epoch_proves_nothing,
         writes_count_as_held_when_no_reply_to_one_waits,
+        a_hand_over_waits_a_while_for_pins,
         writes_that_were_held_go_on_once_the_node_is_a_replica,
         a_role_that_is_told_during_a_stop_gets_a_stop_of_its_own,
         requests_wait_for_a_lease_no_longer_than_for_a_successor,
