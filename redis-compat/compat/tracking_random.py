@@ -125,15 +125,29 @@ def seed_run(pair: Pair, protocol: int, seed: int, steps: int, may_be_late: bool
     """Returns None, or where the servers part. The last two clients use BCAST. With `may_be_late`, Tarn's
     invalidations may come behind the reply to a PING."""
     dice = random.Random(seed)
-    sides = [[Client(server.port, pair.arrangement, protocol, protocol == 2 or i % 2 == 1)
-              for i in range(CLIENTS)] for server in pair.sides]
+
+    def connect(port: int, who: int) -> Client:
+        """A new client with this number."""
+        return Client(port, pair.arrangement, protocol, protocol == 2 or who % 2 == 1)
+
+    sides = [[connect(server.port, who) for who in range(CLIENTS)] for server in pair.sides]
+    switched_off: set[int] = set()
     history = []
     try:
         for step in range(steps):
             who = dice.randrange(CLIENTS)
             commands = commands_draw(dice, who >= CLIENTS - 2, step) if step else [["FLUSHALL"]]
+            if commands[0] == ["CLIENT", "TRACKING", "off"]:
+                switched_off.add(who)
             if may_be_late and commands[0][:3] == ["CLIENT", "TRACKING", "on"]:
                 commands.append(["DBSIZE"])   # A client hears of a flush only from nodes that it has used.
+                # Redis still tells of keys that were read before CLIENT TRACKING off. Another node of Tarn forgets
+                # those after an idle second. A new connection has none on either side.
+                if who in switched_off:
+                    switched_off.remove(who)
+                    for clients, server in zip(sides, pair.sides):
+                        clients[who].close()
+                        clients[who] = connect(server.port, who)
             if pair.arrangement == SPREAD and commands[0][0] == "SELECT":
                 commands = [["SELECT", "0"]]   # The same name in another database may belong to another shard.
             commands = [pair.arrangement.adapt(" ".join(words)).split() for words in commands]
