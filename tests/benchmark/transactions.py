@@ -13,7 +13,7 @@ from contextlib import ExitStack, suppress
 from typing import Any, NamedTuple
 
 import failover
-from forwarding import KEYS, SERVER_CORES, SHARD_KEYS, SHARDS, Bench, Way, proxy_start, report
+from forwarding import ALL_CORES, KEYS, SERVER_CORES, SHARD_KEYS, SHARDS, Bench, Way, proxy_start, report
 from peers import in_turns
 from server import free_port
 
@@ -55,12 +55,12 @@ class Cluster:
         failover.wait_until("the replicas do not follow", lambda: all(node.is_synced() for node in self.nodes[SHARDS:]))
         time.sleep(failover.SETTLE_SECONDS)
 
-    def way(self, bench: Bench) -> Way:
-        """The first node's standalone port. Moves all nodes to the servers' core, and fills the cluster."""
+    def way(self, bench: Bench, cores: set[int] = SERVER_CORES) -> Way:
+        """The first node's standalone port. Moves all nodes to these cores, and fills the cluster."""
         for node in self.nodes:
             node.pid = node.process.pid
             for thread in os.listdir(f"/proc/{node.pid}/task"):
-                os.sched_setaffinity(int(thread), SERVER_CORES)
+                os.sched_setaffinity(int(thread), cores)
         way = Way(self.ports[0], self.nodes)
         bench.fill(way, "--command", "set", "--keys", KEYS)
         return way
@@ -84,7 +84,7 @@ def compare(bench: Bench, name: str, loads: list[Load], target: float) -> None:
 
 def strict_row(bench: Bench, stack: ExitStack) -> None:
     """Atomic requests over shards, against a forwarded request for one key."""
-    way = Cluster(stack, bench.tarn).way(bench)
+    way = Cluster(stack, bench.tarn).way(bench, ALL_CORES)
     for name, words, single, target in (("multi-latency", MULTI, SET, MULTI_LATENCY_TARGET),
                                         ("multi-cpu", MULTI, SET, MULTI_CPU_TARGET),
                                         ("mget-latency", MGET, GET, MGET_LATENCY_TARGET)):

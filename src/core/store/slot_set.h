@@ -80,8 +80,10 @@ static inline void slot_set_keep(struct slot_set *set, const struct slot_set *ke
     }
 }
 
+/* Whether the set has no slot: the first byte is 0, and each byte equals the next one. A replica
+ * asks this in each tick. */
 static inline bool slot_set_is_empty(const struct slot_set *set) {
-    return slot_set_count(set) == 0;
+    return set->bits[0] == 0 && memcmp(set->bits, set->bits + 1, SLOT_SET_BYTES - 1) == 0;
 }
 
 #endif
