@@ -26,6 +26,7 @@ import read_leases
 import replication
 import reshard
 import scripts
+import shipped
 import streams
 import threads
 import threads_auto
@@ -49,7 +50,8 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "access": access.run, "moves": moves.run, "leases": read_leases.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
-    "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run}
+    "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
+    "shipped": shipped.run}
 
 
 class Bench:
@@ -174,7 +176,7 @@ def main():
                         "{threads} and {dir} are replaced; may be given several times")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding or transactions; a name may be a pattern")
+                        "forwarding, transactions or shipped; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="rounds of every row")
     parser.add_argument("--seconds", type=float, help="measured time of one run")
     parser.add_argument("--keys", type=int, help=f"how many keys {', '.join(PARTS)} fill servers with")
