@@ -352,7 +352,7 @@ END_TEST
 
 START_TEST(sorted_set_of_a_hundred_thousand_members_stays_in_order) {
     struct model *model = model_open(5, 100000);
-    while (model->count < 60000) {
+    while (model->count < SEEDS_OF(60000)) {
         put(model);
     }
     expect_all(model);

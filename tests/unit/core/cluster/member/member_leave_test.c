@@ -1,7 +1,10 @@
 /* Nodes that are told to stop, one soon after the other, in a cluster without other faults
  * (tests/simulation/cluster_world.h). */
+#include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 
+/* A build with sanitizers tries only some of the moments. */
+#define STRIDE (SEEDS_PART == 1 ? UINT64_C(1) : UINT64_C(7))
 #define SAVING_MS 300 /* a node saves before its process ends */
 #define PRIMARIES 5
 
@@ -120,7 +123,7 @@ END_TEST
 /* The first one need not wait, and saves. Its process ends while the second one's vote is taken. */
 START_TEST(a_voter_that_may_end_at_any_moment_is_not_counted_on) {
     for (size_t last = 0; last < 3; last++) {
-        for (uint64_t i = 0; i < 100; i++) {
+        for (uint64_t i = 0; i < 100; i += STRIDE) {
             uint64_t ends_ms = i % 10 * WORLD_TURN_MS;
             form_shard_of(3, 1, 1);
             pass_ms(1000);
@@ -202,7 +205,7 @@ static void stop_four(bool is_leader_early, uint64_t apart_ms) {
 }
 
 START_TEST(a_voter_that_is_gone_before_the_others_are_told_to_stop_keeps_its_vote) {
-    for (uint64_t apart_ms = 0; apart_ms <= 200; apart_ms += WORLD_TURN_MS) {
+    for (uint64_t apart_ms = 0; apart_ms <= 200; apart_ms += STRIDE * WORLD_TURN_MS) {
         for (int is_leader_early = 0; is_leader_early < 2; is_leader_early++) {
             form_shard_of(4, 1, 1);
             AWAIT(voters_of(&world->nodes[0]) == 3);
