@@ -57,9 +57,8 @@ struct forwarder {
     struct scatter *scatter;   /* the requests of a relaxed client that are under way, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
-    bool
-        repeats_over_shards; /* several shards have run that EXEC, and shown no monitor any of it */
-    struct fanout *fanout;   /* of the next request, or NULL */
+    bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
+    struct fanout *fanout;     /* of the next request, or NULL */
     struct written_shards written;
 };
 
