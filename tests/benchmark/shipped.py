@@ -103,7 +103,7 @@ def measure(bench: Bench, setup: Setup, row: Row, seed: int) -> Cost:
         os.sync()
         cpu_before, written_before = settled_totals(primary)
         result = bench.load(primary, *row.arguments(), "--pipeline", row.pipeline, "--warmup", 0, "--seed", seed,
-                            "--seconds", RUN_SECONDS * bench.seconds, *(["--connections", 8] if row.size >= MIB else []))
+                            "--seconds", RUN_SECONDS * bench.seconds)
         cpu, written = settled_totals(primary)
         return Cost((cpu - cpu_before) * 1e6 / result["commands"],
                     (written - written_before) / result["commands"] / row.size, result["per_second"])
