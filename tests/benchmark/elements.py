@@ -1,4 +1,4 @@
-"""Lists, sets and sorted sets: CPU per command and memory, Tarn beside its peers.
+"""Lists, sets, sorted sets and small hashes: CPU per command and memory, Tarn beside its peers.
 
 Elements have ten bytes.
 """
@@ -19,6 +19,7 @@ SERVER_CORE = 0
 MEMBERS = 1_000_000
 ALGEBRA_MEMBERS = 100_000
 PLACES = 100_000
+HASHES = 100_000
 SMALL_COLLECTIONS = 200_000
 SMALL_ELEMENTS = 10
 PIPELINE = 16
@@ -111,6 +112,12 @@ def rows_make() -> list[Row]:
         return many("GEOADD", "k", lambda n: [f"{n * 0.618034 % 1 * 12:.6f}",
                                               f"{n / PLACES * 12:.6f}", element(n)], PLACES)
 
+    def hashes() -> Iterator[Command]:
+        """Small hashes that all have the same field names."""
+        for key in range(HASHES):
+            yield ["HSET", f"k{key:09d}"] + [part for number in range(SMALL_ELEMENTS)
+                                             for part in (f"field{number}", element(key * 10 + number))]
+
     busy, ranges, algebra = BUSY, Target(of_old_redis=0.6), Target(of_old_redis=0.5)
     return [
         Row("LPUSH", "LPUSH k e#", busy),
@@ -125,6 +132,7 @@ def rows_make() -> list[Row]:
         Row("ZINCRBY", "ZINCRBY k 1 e#", busy, filled("ZADD", scored), text_bytes=6),
         Row("LRANGE of 100", "LRANGE k 0 99", ranges, filled("RPUSH", member, 1000)),
         Row("ZRANGE of 100", "ZRANGE k 0 99", ranges, filled("ZADD", scored, 1000)),
+        Row("HGETALL of 10", "HGETALL k#", Target(0.5), hashes, numbers=HASHES),
         Row("SMEMBERS of 100", "SMEMBERS k", ranges, filled("SADD", member, 100)),
         Row("ZRANGEBYSCORE LIMIT 10", "ZRANGEBYSCORE k # +inf LIMIT 0 10", ranges,
             filled("ZADD", scored)),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from elements import BUSY, PIPELINE, SERVER_CORE, Command, Row, cpu_table, element, send, used_bytes
 from peers import Bench, Program, Target, figures_measure, heading, line
@@ -24,6 +24,8 @@ DOCUMENT = json.dumps({
 }, separators=(",", ":"))
 
 ONE_CALL = "return redis.call('GET', KEYS[1])"
+# The load generator splits a request at spaces, so the text of an EVAL has none.
+ONE_CALL_BY_TEXT = "EVAL return(redis.call('GET',KEYS[1])) 1 key:#"
 # A counter with a time to live, as rate limiters have it.
 THREE_CALLS = """
 redis.call('SET', KEYS[1], 0, 'EX', ARGV[2], 'NX')
@@ -93,7 +95,9 @@ def loaded_kb(program: Program) -> float:
 
 def run(bench: Bench) -> None:
     """Prints both tables."""
-    cpu_table(bench, "scripts: CPU per EVALSHA, microseconds", [script.row() for script in SCRIPTS_RUN])
+    rows = [script.row() for script in SCRIPTS_RUN]
+    rows.append(replace(rows[0], name="EVAL, one redis.call()", words=ONE_CALL_BY_TEXT))
+    cpu_table(bench, "scripts: CPU per EVALSHA or EVAL, microseconds", rows)
     name = f"{SCRIPTS} loaded scripts"
     if bench.wants_row(name):
         print(heading(bench, "scripts: memory, KB"))
