@@ -281,6 +281,26 @@ START_TEST(a_script_does_not_change_the_cluster) {
 }
 END_TEST
 
+/* A worker remembers fewer recent scripts than these, so some take the place of others. */
+START_TEST(each_text_of_eval_runs_its_own_script_before_and_after_a_flush) {
+    struct server server = server_start(options[_i], NULL);
+    redisContext *client = server_connect(&server);
+    for (int round = 0; round < 6; round++) {
+        if (round == 3) {
+            EXPECT(client, "+OK", "SCRIPT FLUSH");
+        }
+        for (int number = 100; number < 200; number++) {
+            redisReply *reply = redisCommand(client, "EVAL return(%d) 0", number);
+            ck_assert_int_eq(reply->integer, number);
+            freeReplyObject(reply);
+        }
+    }
+    EXPECT_PART(client, "number_of_cached_scripts:100", "INFO memory");
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         functions_outlive_a_crash_and_a_snapshot,
@@ -295,6 +315,7 @@ int main(void) {
         a_script_asks_for_figures_behind_a_change_of_libraries,
         commands_that_wait_for_something_answer_a_script_at_once,
         a_script_does_not_change_the_cluster,
+        each_text_of_eval_runs_its_own_script_before_and_after_a_flush,
     };
     Suite *suite = suite_create("scripts");
     TCase *cases = tcase_create("scripts");

@@ -15,15 +15,15 @@ static struct compiled *compile(struct session *session, struct machine *machine
     return compiled;
 }
 
-/* NULL: the reply says why. */
+/* Finds or compiles the script of an EVAL. NULL: the reply says why the script does not compile. */
 static struct compiled *find_source(struct session *session, struct machine *machine) {
     struct span source = session->args[1];
-    unsigned char sha[SHA1_BYTES];
-    sha1_bytes(source, sha);
-    struct compiled *compiled = machine_find(machine, sha);
+    struct compiled *compiled = machine_find_source(machine, source);
     if (LIKELY(compiled != NULL)) {
         return compiled;
     }
+    unsigned char sha[SHA1_BYTES];
+    sha1_bytes(source, sha);
     compiled = compile(session, machine, sha, source);
     if (compiled != NULL) {
         bool stays = (session->connection->flags & CONNECTION_IMPORTS) != 0;

@@ -1,6 +1,7 @@
 #include "node/scripts/machine.h"
 
 #include "base/bytes.h"
+#include "base/hash/hash.h"
 #include "base/hex.h"
 #include "base/interpreter/libraries.h"
 #include "base/memory.h"
@@ -154,6 +155,22 @@ struct compiled *machine_find_name(struct machine *machine, struct span name) {
     }
     unsigned char sha[SHA1_BYTES];
     struct compiled *found = script_parse_sha(name, sha) ? machine_find(machine, sha) : NULL;
+    if (found != NULL) {
+        *recent = found;
+    }
+    return found;
+}
+
+struct compiled *machine_find_source(struct machine *machine, struct span source) {
+    struct compiled **recent =
+        &machine->recent[checksum_bytes(source) >> (64 - MACHINE_RECENT_BITS)];
+    const struct script *script = *recent == NULL ? NULL : (*recent)->script;
+    if (LIKELY(script != NULL && span_equal(span_of(script->source, script->length), source))) {
+        return *recent;
+    }
+    unsigned char sha[SHA1_BYTES];
+    sha1_bytes(source, sha);
+    struct compiled *found = machine_find(machine, sha);
     if (found != NULL) {
         *recent = found;
     }

@@ -65,7 +65,7 @@ struct number_text {
 struct machine {
     struct interpreter *interpreter;
     struct sha_table functions;                        /* of struct compiled */
-    struct compiled *recent[1 << MACHINE_RECENT_BITS]; /* by a hash of the name */
+    struct compiled *recent[1 << MACHINE_RECENT_BITS]; /* by a hash of the name or text */
     struct function_set libraries;
     struct script_run *run;      /* the one that is under way, or NULL */
     struct span *args;           /* of redis.call() */
@@ -93,6 +93,8 @@ static inline struct compiled *machine_find(const struct machine *machine,
 }
 /* The same by the text of the SHA-1. */
 struct compiled *machine_find_name(struct machine *machine, struct span name);
+/* The same by the script's text. A script that ran recently is found without its SHA-1. */
+struct compiled *machine_find_source(struct machine *machine, struct span source);
 /* Makes a function of the source. NULL: the error is appended. The caller adds the script that the
  * function holds. */
 struct compiled *machine_compile(struct machine *machine, const unsigned char sha[SHA1_BYTES],
