@@ -4,10 +4,23 @@
 
 /* ---- HGETALL, HKEYS, HVALS ---- */
 
-void hash_reply_pair(struct span field, struct span value, void *reply) {
+/* Writes a bulk string into room that was reserved. Returns the end of the string. */
+static inline char *write_bulk(char *place, struct span text) {
+    place = reply_write_header(place, '$', (int64_t)text.length);
+    if (text.length != 0) {
+        memcpy(place, text.bytes, text.length);
+    }
+    memcpy(place + text.length, "\r\n", 2);
+    return place + text.length + 2;
+}
+
+void hash_reply_pair(struct span field, struct span value, void *context) {
+    struct reply *reply = context;
     if (!reply_is_full(reply)) {
-        reply_bulk(reply, field);
-        reply_bulk(reply, value);
+        char *place = buffer_reserve(&reply->buffer, 2 * (REPLY_HEADER_BYTES_MAX + 2) +
+                                                         field.length + value.length);
+        buffer_commit(&reply->buffer,
+                      (size_t)(write_bulk(write_bulk(place, field), value) - place));
     }
 }
 

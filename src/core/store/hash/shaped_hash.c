@@ -207,9 +207,11 @@ void shaped_hash_each(const struct entry *entry, element_visit *visit, void *con
     const unsigned char *value = shaped.values;
     for (uint32_t i = 0; i < shaped.shape->count; i++) {
         char scratches[2][LISTPACK_NUMBER_TEXT_MAX];
-        visit(shape_name(shaped.shape, i, scratches[0]), listpack_text(value, 0, scratches[1]),
-              context);
-        value += listpack_bodies_bytes(value, 1);
+        const struct span text = listpack_text(value, 0, scratches[1]);
+        visit(shape_name(shaped.shape, i, scratches[0]), text, context);
+        /* The body of a string ends with its text. Only a number is read a second time. */
+        value = text.bytes != scratches[1] ? (const unsigned char *)text.bytes + text.length
+                                           : value + listpack_bodies_bytes(value, 1);
     }
 }
 
