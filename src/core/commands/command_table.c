@@ -101,11 +101,11 @@ static uint8_t first_key_of(const struct command *command) {
     return command->run != NULL && is_fixed ? (uint8_t)spec->begin : 0;
 }
 
+/* Whether the command has its first key at a fixed place, ends in one run, and never waits. */
 static bool is_plain(const struct command *command) {
     const unsigned special = COMMAND_GATHERS | COMMAND_WAITS | COMMAND_BLOCKING | COMMAND_PROTECTED;
     return first_key_of(command) != 0 && command->session == NULL &&
-           (command->flags & special) == 0 && (command->rules & RULE_RESTORES) == 0 &&
-           command->find_features == NULL;
+           (command->flags & special) == 0 && (command->rules & RULE_RESTORES) == 0;
 }
 
 /* Adds the command and its subcommands, with the facts that each request needs of a row. */

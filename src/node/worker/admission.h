@@ -56,7 +56,8 @@ static inline bool admission_has_plain_client(const struct connection *connectio
 }
 
 /* The common case at little cost: a plain command, of a client without rules, on a node that holds
- * nothing back. True means that admission_decide() would grant it. */
+ * nothing back. True means that admission_decide() would grant it, but for a level of features
+ * that depends on the arguments: the caller must check `find_features` of the row. */
 static inline bool admission_is_plain(const struct worker *worker,
                                       const struct connection *connection,
                                       const struct request *request) {

@@ -773,6 +773,19 @@ static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
     return DISPATCH_DONE;
 }
 
+/* Runs a plain request whose level of features depends on its arguments: XADD. A level that the
+ * node may not write yet needs the full admission. Out of line, because the call of find_features
+ * would make dispatch_request() save registers for every GET. */
+__attribute__((noinline)) static enum dispatch_outcome
+dispatch_by_features(struct worker *worker, struct connection *connection,
+                     const struct request *request, bool is_stopped, const struct route *route) {
+    const unsigned level = request->command->command->find_features(
+        request_args(connection, request), request->args_count);
+    return level <= atomic_load_explicit(&worker->node->features.allowed, memory_order_relaxed)
+               ? dispatch_plain(worker, connection, request, is_stopped)
+               : dispatch_any(worker, connection, request, is_stopped, route);
+}
+
 enum dispatch_outcome dispatch_request(struct worker *worker, struct connection *connection,
                                        const struct request *request, bool is_stopped,
                                        const struct route *route) {
@@ -782,7 +795,9 @@ enum dispatch_outcome dispatch_request(struct worker *worker, struct connection 
     connection->last_command = request->command;
     if (LIKELY(route->kind == ROUTE_HERE && !connection_in_multi(connection) &&
                admission_is_plain(worker, connection, request))) {
-        return dispatch_plain(worker, connection, request, is_stopped);
+        return LIKELY(request->command->command->find_features == NULL)
+                   ? dispatch_plain(worker, connection, request, is_stopped)
+                   : dispatch_by_features(worker, connection, request, is_stopped, route);
     }
     return dispatch_any(worker, connection, request, is_stopped, route);
 }

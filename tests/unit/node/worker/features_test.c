@@ -13,12 +13,23 @@ static void novel_run(struct call *call) {
     reply_ok(call->reply);
 }
 
+/* Only the value "new" needs the level, as only some options of XADD do. */
+static unsigned maybe_features(const struct span *args, uint32_t args_count) {
+    return span_is(args[args_count - 1], "new") ? FEATURES_PROBE : 0;
+}
+
 static const struct command novel_commands[] = {
     {.name = "novel",
      .arity = 3,
      .flags = COMMAND_WRITE,
      .keys = COMMAND_FIRST_KEY(KEY_OW),
      .features = FEATURES_PROBE,
+     .run = novel_run},
+    {.name = "maybe",
+     .arity = 3,
+     .flags = COMMAND_WRITE,
+     .keys = COMMAND_FIRST_KEY(KEY_OW),
+     .find_features = maybe_features,
      .run = novel_run},
     {0},
 };
@@ -84,6 +95,19 @@ START_TEST(it_waits_while_the_cluster_agrees_on_what_all_know) {
 }
 END_TEST
 
+START_TEST(a_level_that_depends_on_the_arguments_is_checked_for_each_request) {
+    struct workers *workers = workers_new(1);
+    features_init(&workers->node.features);
+    struct peer peer = peer_new(workers, 0);
+    limit(workers, FEATURES_OF_CLUSTER, 0, 0, "10.0.0.1:7000, 10.0.0.2:7000");
+    expect(workers, &peer, "MAYBE key old\r\nMAYBE key new\r\nGET key\r\n",
+           "+OK\r\n" REFUSAL "$3\r\nold\r\n");
+    features_free(&workers->node.features);
+    workers_free(workers);
+    close(peer.fd);
+}
+END_TEST
+
 int main(void) {
     Suite *suite = suite_create("features");
     TCase *tcase = tcase_create("admission");
@@ -92,6 +116,7 @@ int main(void) {
         tcase, a_command_that_writes_what_is_new_is_refused_while_somebody_does_not_know_it, 0,
         FEATURES_SIDES);
     tcase_add_test(tcase, it_waits_while_the_cluster_agrees_on_what_all_know);
+    tcase_add_test(tcase, a_level_that_depends_on_the_arguments_is_checked_for_each_request);
     suite_add_tcase(suite, tcase);
     return unit_run(suite);
 }
