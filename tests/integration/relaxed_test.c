@@ -33,6 +33,12 @@ static void check_replies(const struct server *front, redisContext *client) {
     for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
         expect_next(client, replies[i]);
     }
+    send_at_once(client, "XADD a 1 f v\r\nXADD b 2 f v\r\nXADD a 1-* f v\r\n"
+                         "XADD b IDMP p x * f v\r\nXLEN b\r\nDEL a b\r\n");
+    const char *const of_streams[] = {"1-0", "2-0", "1-1", "-0", ":2", ":2"};
+    for (size_t i = 0; i < UNIT_COUNT(of_streams); i++) {
+        expect_next(client, of_streams[i]);
+    }
     ck_assert_int_eq(figure(front, "tarn_forward_transactions"), 0);
     EXPECT(client, "+OK", "RENAME c a");
     ck_assert_int_eq(figure(front, "tarn_forward_transactions"), 1);
