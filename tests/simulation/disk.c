@@ -26,6 +26,7 @@ struct inode {
     uint64_t live_size;
     uint64_t durable_size;
     uint64_t capacity;
+    bool has_write_back_error;
 };
 
 struct name {
@@ -49,6 +50,7 @@ struct change {
 struct disk_file {
     struct simulated_disk *disk;
     struct inode *inode;
+    bool is_direct;
 };
 
 struct folder {
@@ -81,6 +83,8 @@ struct simulated_disk {
     bool is_stopped;
     simulated_disk_meanwhile meanwhile;
     void *meanwhile_context;
+    void (*before_read)(void *context);
+    void *before_read_context;
 };
 
 /* ---- names ---- */
@@ -253,6 +257,7 @@ static int file_write(struct disk_file *file, const struct iovec *parts, size_t 
     uint64_t whole = 0;
     for (size_t i = 0; i < count; i++) {
         whole += parts[i].iov_len;
+        ASSERT(!file->is_direct || (parts[i].iov_len | offset) % SECTOR_BYTES == 0);
     }
     if (status == 0 && lacks_room(file, offset + whole)) {
         return -ENOSPC;
@@ -271,6 +276,9 @@ static int file_write(struct disk_file *file, const struct iovec *parts, size_t 
 
 static int64_t file_read(struct disk_file *file, void *bytes, size_t length, uint64_t offset) {
     const struct inode *inode = file->inode;
+    if (file->disk->before_read != NULL) {
+        file->disk->before_read(file->disk->before_read_context);
+    }
     if (file->disk->is_stopped) {
         return -EIO;
     }
@@ -344,6 +352,27 @@ static int file_truncate(struct disk_file *file, uint64_t size) {
 
 static int64_t file_size(struct disk_file *file) {
     return file->disk->is_stopped ? -EIO : (int64_t)file->inode->live_size;
+}
+
+/* A direct write is like any other until the sync: it may be in the drive's cache. */
+static int file_set_direct(struct disk_file *file, bool is_direct) {
+    int status = call_begin(file->disk);
+    file->is_direct = status == 0 ? is_direct : file->is_direct;
+    return status;
+}
+
+/* The file must not grow while it is mapped. */
+static int file_map(struct disk_file *file, size_t size, const unsigned char **mapping) {
+    ASSERT(size <= file->inode->live_size);
+    *mapping = (const unsigned char *)file->inode->live;
+    return call_begin(file->disk);
+}
+
+/* Tells of a failed simulated_disk_write_back(). */
+static int file_check_write_back(struct disk_file *file) {
+    int status = file->inode->has_write_back_error ? -EIO : call_begin(file->disk);
+    file->inode->has_write_back_error = false;
+    return status;
 }
 
 /* ---- the folder ---- */
@@ -496,6 +525,10 @@ static struct disk interface_of(struct handle *handle) {
         .remove_inside = folder_remove_inside,
         .end = folder_end,
         .link = folder_link,
+        .block_bytes = SECTOR_BYTES,
+        .set_direct = file_set_direct,
+        .map = file_map,
+        .check_write_back = file_check_write_back,
     };
 }
 
@@ -560,6 +593,28 @@ void simulated_disk_set_meanwhile(struct simulated_disk *disk, simulated_disk_me
                                   void *context) {
     disk->meanwhile = meanwhile;
     disk->meanwhile_context = context;
+}
+
+void simulated_disk_write_back(struct simulated_disk *disk, const char *name, bool fails) {
+    const struct name *found = name_find(&disk->root.live, name);
+    if (found == NULL) {
+        return;
+    }
+    struct inode *inode = found->inode;
+    for (uint64_t i = 0; i < inode->capacity / SECTOR_BYTES; i++) {
+        if (fails) {
+            memcpy(inode->live + i * SECTOR_BYTES, inode->durable + i * SECTOR_BYTES, SECTOR_BYTES);
+        }
+        sector_settle(inode, i);
+    }
+    inode->durable_size = inode->live_size;
+    inode->has_write_back_error = fails;
+}
+
+void simulated_disk_set_before_read(struct simulated_disk *disk, void (*before_read)(void *context),
+                                    void *context) {
+    disk->before_read = before_read;
+    disk->before_read_context = context;
 }
 
 void simulated_disk_stop(struct simulated_disk *disk) {

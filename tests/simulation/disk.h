@@ -8,7 +8,10 @@
  *   failing calls    from some call on, so many of them; a write may get a part done; a sync may
  *                    write some sectors, and drop others for good although they read as written
  *   no room          no file grows, and what has its size goes on
+ *   write-back       of one file at a chosen moment; a failed one brings old sectors back
  *   bit flips        anywhere in a file
+ *
+ * A block for direct writes is a sector, and a direct write that is not aligned ends the test.
  *
  * Folders stand in it, too (disk_make_inside()). A folder is renamed with all that is in it. Its
  * names are synced apart from others. Whoever has opened one closes it before power is lost.
@@ -37,6 +40,13 @@ void simulated_disk_fail(struct simulated_disk *disk, uint64_t skip, uint64_t co
 void simulated_disk_heal(struct simulated_disk *disk);
 /* There is no room left, or there is again. */
 void simulated_disk_fill(struct simulated_disk *disk, bool is_full);
+
+/* The system writes the root's file of this name back by itself, if there is one. If that fails,
+ * the sectors get their old content again, and check_write_back() tells of it once. */
+void simulated_disk_write_back(struct simulated_disk *disk, const char *name, bool fails);
+/* Calls it before each read: what other threads would do between two reads. NULL: no more. */
+void simulated_disk_set_before_read(struct simulated_disk *disk, void (*before_read)(void *context),
+                                    void *context);
 
 /* Calls it at the end of each sync of a file, when nothing that is written from then on is covered:
  * what another thread would do meanwhile. NULL: no more. */

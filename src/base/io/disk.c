@@ -11,17 +11,22 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
-#define PARTS_AT_ONCE 64
+#define BLOCK_BYTES 4096
 
 struct disk_file {
     int fd;
+    void *mapping; /* or NULL */
+    size_t mapped_bytes;
 };
 
 struct folder {
@@ -46,11 +51,15 @@ static struct disk_file *file_open(void *context, const char *name, bool create,
         flock(fd, LOCK_SH | LOCK_NB); /* For file_is_in_use(). */
     }
     struct disk_file *file = memory_alloc(sizeof(*file));
-    file->fd = fd;
+    *file = (struct disk_file){.fd = fd};
     return file;
 }
 
+/* Closes the file, and ends its mapping. */
 static void file_close(struct disk_file *file) {
+    if (file->mapping != NULL) {
+        munmap(file->mapping, file->mapped_bytes);
+    }
     close(file->fd);
     memory_free(file);
 }
@@ -69,8 +78,8 @@ static void parts_advance(struct iovec **parts, size_t *count, size_t written) {
 }
 
 static int write_some(int fd, const struct iovec *parts, size_t count, uint64_t offset) {
-    struct iovec left_parts[PARTS_AT_ONCE];
-    ASSERT(count <= PARTS_AT_ONCE);
+    struct iovec left_parts[DISK_PARTS_AT_ONCE];
+    ASSERT(count <= DISK_PARTS_AT_ONCE);
     memcpy(left_parts, parts, count * sizeof(*parts));
     struct iovec *left = left_parts;
     parts_advance(&left, &count, 0);
@@ -93,8 +102,8 @@ static int write_some(int fd, const struct iovec *parts, size_t count, uint64_t 
 
 static int file_write(struct disk_file *file, const struct iovec *parts, size_t count,
                       uint64_t offset) {
-    for (size_t i = 0; i < count; i += PARTS_AT_ONCE) {
-        size_t now = count - i < PARTS_AT_ONCE ? count - i : PARTS_AT_ONCE;
+    for (size_t i = 0; i < count; i += DISK_PARTS_AT_ONCE) {
+        size_t now = count - i < DISK_PARTS_AT_ONCE ? count - i : DISK_PARTS_AT_ONCE;
         int status = write_some(file->fd, parts + i, now, offset);
         if (status != 0) {
             return status;
@@ -158,6 +167,44 @@ static bool file_identify(struct disk_file *file, struct disk_identity *identity
     identity->inode = status.st_ino;
     identity->written_ms = (int64_t)status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000;
     return true;
+}
+
+/* Other file systems ignore O_DIRECT, or copy on write, so that room cannot be set aside. */
+static int file_set_direct(struct disk_file *file, bool is_direct) {
+    struct statfs system;
+    int flags = fcntl(file->fd, F_GETFL);
+    if (flags < 0 || fstatfs(file->fd, &system) != 0) {
+        return -errno;
+    }
+    if (system.f_type != EXT4_SUPER_MAGIC && system.f_type != XFS_SUPER_MAGIC) {
+        return -EOPNOTSUPP;
+    }
+    return status_of(fcntl(file->fd, F_SETFL, is_direct ? flags | O_DIRECT : flags & ~O_DIRECT));
+}
+
+/* The mapping is shared, so it shows later writes to the file. */
+static int file_map(struct disk_file *file, size_t size, const unsigned char **mapping) {
+    ASSERT(file->mapping == NULL);
+    void *mapped = mmap(NULL, size, PROT_READ, MAP_SHARED, file->fd, 0);
+    if (mapped == MAP_FAILED) {
+        return -errno;
+    }
+    file->mapping = mapped;
+    file->mapped_bytes = size;
+    *mapping = mapped;
+    return 0;
+}
+
+/* Linux reports the error of any page of the file, whatever the range. A range behind the mapping
+ * has no page to wait for. */
+static int file_check_write_back(struct disk_file *file) {
+    return status_of(
+        sync_file_range(file->fd, (off_t)file->mapped_bytes, 1, SYNC_FILE_RANGE_WAIT_BEFORE));
+}
+
+/* Only a hint, so a failure does not matter. */
+static void file_read_ahead(struct disk_file *file, uint64_t offset, uint64_t length) {
+    (void)posix_fadvise(file->fd, (off_t)offset, (off_t)length, POSIX_FADV_WILLNEED);
 }
 
 static int folder_rename(void *context, const char *from, const char *to) {
@@ -295,6 +342,11 @@ static void open_folder(struct disk *disk, int fd) {
         .remove_inside = folder_remove_inside,
         .end = folder_end,
         .link = folder_link,
+        .block_bytes = BLOCK_BYTES,
+        .set_direct = file_set_direct,
+        .map = file_map,
+        .check_write_back = file_check_write_back,
+        .read_ahead = file_read_ahead,
     };
 }
 

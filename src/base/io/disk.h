@@ -17,6 +17,7 @@ struct iovec;
 
 #define DISK_NAME_BYTES_MAX 128 /* of a file's name, with its zero */
 #define DISK_LOCK_NAME "lock"   /* the file that lock() claims */
+#define DISK_PARTS_AT_ONCE 64   /* write() makes a system call for each so many parts */
 
 struct disk_file;
 
@@ -70,6 +71,21 @@ struct disk {
      * one. -EEXIST: the name is taken. The target's sync_names() makes it durable. */
     int (*link)(void *context, const char *name, const struct disk *target,
                 const char *target_name);
+
+    /* Direct writes bypass the page cache. Their offset, and each part's address and length, are
+     * multiples of block_bytes. 0: this disk has no direct writes, nor the functions below. */
+    size_t block_bytes;
+    /* Makes write() on this opening of the file direct, or buffered again. A direct write still
+     * needs sync(). -EOPNOTSUPP: the file system is neither ext4 nor XFS. */
+    int (*set_direct)(struct disk_file *file, bool is_direct);
+    /* Maps the file's first `size` bytes until close(), once. Use the mapping only as the source of
+     * a write(): reading it on a failing disk ends the process. */
+    int (*map)(struct disk_file *file, size_t size, const unsigned char **mapping);
+    /* Answers the error, if the system has failed to write a page of the file back since the last
+     * call. Such a page may have its old content again. Starts no write-back. */
+    int (*check_write_back)(struct disk_file *file);
+    /* Asks the system to read this range into its cache, without waiting. */
+    void (*read_ahead)(struct disk_file *file, uint64_t offset, uint64_t length);
 };
 
 /* The real one: the folder `path`. If it is not there, it is made, and its name is synced. 0 or a
