@@ -4,6 +4,7 @@
 
 #include "base/io/clock.h"
 #include "base/io/files.h"
+#include "core/oplog/tail.h"
 
 #include <fcntl.h>
 #include <ftw.h>
@@ -110,7 +111,7 @@ static size_t first_segment(const struct segments *segments, const struct bases 
 }
 
 /* A cut shortens a file in place, so two logs must never share one. Only segments that this cut
- * removes are linked. */
+ * removes are linked. After a crash the tail has frames that the segments lack. */
 static int copy_log(const struct copy *above, const struct segments *segments, size_t first,
                     uint64_t position) {
     struct copy copy = enter(above, LOG_HOME_LOG, LOG_HOME_LOG);
@@ -118,6 +119,9 @@ static int copy_log(const struct copy *above, const struct segments *segments, s
         char name[SEGMENT_NAME_BYTES];
         segment_name_write(name, segments->found[i].name);
         (segments->found[i].name.first > position ? link_file : copy_file)(&copy, name);
+    }
+    if (copy.error == 0 && (faccessat(copy.source, TAIL_NAME, F_OK, 0) == 0 || errno != ENOENT)) {
+        copy_file(&copy, TAIL_NAME);
     }
     return leave(&copy);
 }

@@ -191,10 +191,11 @@ static void print_segment(const struct segment_found *found) {
     char parent[HISTORY_TEXT_BYTES];
     history_format(history, &found->header.history);
     history_format(parent, &found->header.parent);
-    printf("%s first=%llu bytes=%llu history=%s begin=%llu parent=%s\n", name,
+    printf("%s first=%llu bytes=%llu history=%s begin=%llu parent=%s%s\n", name,
            (unsigned long long)found->header.first, (unsigned long long)found->size, history,
            (unsigned long long)found->header.begin,
-           history_is_none(&found->header.parent) ? "none" : parent);
+           history_is_none(&found->header.parent) ? "none" : parent,
+           found->header.tail.id != 0 ? " direct" : "");
 }
 
 static int list(const struct segments *segments) {

@@ -31,7 +31,7 @@
 /* So many pipelines or transactions go between two questions whether the log is synced. */
 #define SYNC_EVERY 8
 #define SYNC_US_MAX 2000
-#define ARGUMENTS_MAX 40
+#define ARGUMENTS_MAX 48
 
 struct writer {
     struct storm *storm;
@@ -149,10 +149,11 @@ static void options_choose(struct storm *storm) {
              "--workers %u --appendfsync %s --log-segment-size %u "
              "--auto-aof-rewrite-min-size %u --rdbcompression %s --hash-max-listpack-entries %u "
              "--list-max-listpack-size %u --set-max-listpack-entries %u "
-             "--set-max-intset-entries %u --zset-max-listpack-entries %u --undo-window %u",
+             "--set-max-intset-entries %u --zset-max-listpack-entries %u --undo-window %u "
+             "--log-direct %s",
              workers, sync, 4096U << random_below(random, 10), 1048576U << random_below(random, 5),
              random_below(random, 4) == 0 ? "no" : "yes", entries, entries, entries, entries,
-             entries, random_below(random, 3));
+             entries, random_below(random, 3), random_below(random, 2) == 0 ? "no" : "yes");
 }
 
 static void server_start(struct storm *storm) {

@@ -134,7 +134,7 @@ END_TEST
 
 /* A snapshot of the new primary lets its log go, but for what the old one may come back for. */
 START_TEST(the_log_is_kept_from_where_a_promoted_replica_left_its_primary) {
-    static const char segments[] = "--log-segment-size 1mb";
+    static const char segments[] = "--log-direct yes --log-segment-size 1mb";
     struct server one = server_start(server_worker_options[_i], debug, segments, NULL);
     struct server two = server_start(server_worker_options[1 - _i], debug, segments, NULL);
     redisContext *first = server_connect(&one);

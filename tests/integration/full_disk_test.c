@@ -1,6 +1,9 @@
 /* A disk without room: data can be deleted, writes go on behind that, and a start finds its way. */
 #include "tests/integration/small_disk.h"
 
+/* The rounds of server_worker_options, one with plain and one with direct segments. */
+static const char *const log_options[] = {"--workers 1", "--workers 3 " DISK_DIRECT};
+
 /* Room is given by and by: what deletes may be refused for a moment. */
 static void expect_deletions(redisContext *client) {
     expect_soon(client, ":1", "DEL key:1");
@@ -14,7 +17,7 @@ static void expect_deletions(redisContext *client) {
 START_TEST(data_that_outgrows_the_disk_can_be_deleted_and_writes_go_on) {
     struct server server;
     struct disk_place place;
-    if (!server_start_on(&server, &place, server_worker_options[_i])) {
+    if (!server_start_on(&server, &place, log_options[_i])) {
         return;
     }
     redisContext *client = server_connect(&server);
@@ -27,7 +30,7 @@ START_TEST(data_that_outgrows_the_disk_can_be_deleted_and_writes_go_on) {
     expect_soon(client, "+OK", "SET key value");
     redisFree(client);
     server_kill(&server);
-    server_restart(&server, server_worker_options[_i], place.option, NULL);
+    server_restart(&server, log_options[_i], place.option, NULL);
     client = server_connect(&server);
     EXPECT(client, ":1", "DBSIZE");
     redisFree(client);
@@ -38,7 +41,7 @@ END_TEST
 START_TEST(a_start_on_a_disk_without_a_free_byte_lets_data_be_deleted) {
     struct server server;
     struct disk_place place;
-    if (!server_start_on(&server, &place, server_worker_options[_i])) {
+    if (!server_start_on(&server, &place, log_options[_i])) {
         return;
     }
     redisContext *client = server_connect(&server);
@@ -51,7 +54,7 @@ START_TEST(a_start_on_a_disk_without_a_free_byte_lets_data_be_deleted) {
     fill_disk(&place, "others");
     server_kill(&server);
     fill_disk(&place, "more");
-    server_restart(&server, server_worker_options[_i], place.option, NULL);
+    server_restart(&server, log_options[_i], place.option, NULL);
     client = server_connect(&server);
     EXPECT(client, ":100", "DBSIZE");
     write_until_refused(client);

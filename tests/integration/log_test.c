@@ -367,6 +367,33 @@ START_TEST(redis_loads_what_is_exported) {
 }
 END_TEST
 
+/* Until the first sync, only the tail has the writes of a direct segment. */
+START_TEST(a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log) {
+    struct fixture *fixture = fixture_open();
+    static const char start[] =
+        "{ $bin/tarn-server --port 0 --unixsocket $PWD/t.sock --dir $PWD/s --save '' "
+        "--appendfsync no --log-direct yes --log-segment-size 1mb > out 2>&1 & } && pid=$! && "
+        "cli='redis-cli -s t.sock'; " WAIT_FOR_PONG;
+    ck_assert_int_eq(run(fixture,
+                         "mkdir s && %s $cli SET kept 1; $cli FLUSHALL; $cli SET later 1; "
+                         "kill -9 $pid; wait",
+                         start),
+                     0);
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log verify s/log | grep -o '[0-9]* frames'"), 0);
+    ck_assert_str_eq(fixture->output, "3 frames\n");
+    ck_assert_int_eq(
+        run(fixture, "$bin/tarn-log cut s/log $($bin/tarn-log dump s/log | "
+                     "awk -F '[ =]' '/^frame/ && ++n == 2 { print $3 }') && test ! -e s/log/tail"),
+        EX_OK);
+    ck_assert_int_eq(
+        run(fixture, "$bin/tarn-log verify s/before-cut-*/log | grep -o '[0-9]* frames'"), 0);
+    ck_assert_str_eq(fixture->output, "3 frames\n");
+    ck_assert_int_eq(run(fixture, "%s $cli KEYS '*'; kill -9 $pid; wait; rm -r s", start), 0);
+    ck_assert_str_eq(fixture->output, "kept\n");
+    fixture_close(fixture);
+}
+END_TEST
+
 /* The snapshot has made the log's beginning go. */
 START_TEST(redis_loads_what_a_snapshot_and_the_log_behind_it_hold_together) {
     struct fixture *fixture = fixture_open();
@@ -502,6 +529,7 @@ int main(void) {
         log_is_not_cut_while_a_snapshot_has_what_would_go,
         log_is_not_cut_if_no_start_could_load_what_is_left,
         log_that_a_server_has_open_is_not_cut,
+        a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log,
         redis_loads_what_is_exported,
         redis_loads_what_a_snapshot_and_the_log_behind_it_hold_together,
         what_has_diverged_is_listed_with_its_keys_and_exported,

@@ -18,6 +18,7 @@ struct machine {
     struct server server;
     struct power *power;
     uint32_t sync_us;
+    bool is_direct; /* its log, with odd seeds */
 };
 
 /* The build of this test made the recorder, and the test runs in that build's folder. */
@@ -29,13 +30,16 @@ static const char *recorder(void) {
 
 static void machine_start(struct machine *machine, const char *options, const char *more) {
     power_join(machine->power, recorder(), machine->sync_us);
-    server_restart(&machine->server, "--save", options, more, NULL);
+    const char *way =
+        machine->is_direct ? "--log-direct yes --log-segment-size 256kb" : "--log-direct no";
+    server_restart(&machine->server, way, "--save", options, more, NULL);
     power_leave();
 }
 
 static struct machine machine_new_with(int seed, uint32_t sync_us, const char *options,
                                        const char *more) {
-    struct machine machine = {.server = {.port = server_free_port()}, .sync_us = sync_us};
+    struct machine machine = {
+        .server = {.port = server_free_port()}, .sync_us = sync_us, .is_direct = seed % 2 == 1};
     unit_folder_make(machine.server.folder);
     machine.power = power_new(machine.server.folder, (uint64_t)seed);
     machine_start(&machine, options, more);

@@ -263,7 +263,7 @@ START_TEST(replica_that_lags_knows_all_slots_that_have_changed) {
 END_TEST
 
 /* Only replicas keep old log on disk. */
-#define TRIMMED "--log-segment-size 1mb --undo-window 0"
+#define TRIMMED "--log-direct yes --log-segment-size 1mb --undo-window 0"
 
 START_TEST(log_is_kept_for_a_replica_that_is_away) {
     struct server server = server_start(DEBUGGABLE, "--appendonly yes", TRIMMED, NULL);

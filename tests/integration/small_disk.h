@@ -1,5 +1,6 @@
 /* A small disk for one server of an integration test, in which others write, too: a file system in
- * memory, which is the test's alone.
+ * memory, which is the test's alone. A server with DISK_DIRECT among its options gets ext4 in a
+ * file instead, where the machine allows that, because its log needs direct writes.
  *
  *     struct disk_place place;
  *     if (!server_start_on(&server, &place, "--workers 1")) {
@@ -20,9 +21,11 @@
 #include <sched.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #define DISK_BYTES ((size_t)64 << 20)
 #define BLOCK_BYTES ((size_t)64 << 10)
+#define DISK_DIRECT "--log-direct yes"
 
 /* The data's folder, on a disk of its own, in which others write, too. */
 struct disk_place {
@@ -36,8 +39,24 @@ static inline void place_size(const struct disk_place *place, unsigned long flag
     ck_assert_int_eq(mount("tarn-test", place->path, "tmpfs", flags, options), 0);
 }
 
+/* Mounts a new ext4 file system at the place. False: this machine has no loop device, or lacks the
+ * programs. */
+static inline bool place_mount_ext4(const struct disk_place *place) {
+    static const char script[] =
+        "exec >/dev/null 2>&1; PATH=$PATH:/usr/sbin:/sbin; trap 'rm -f \"$0.image\"' EXIT; "
+        "mkfs.ext4 -q -b 4096 -m 0 -N 1024 \"$0.image\" 64M && mount -o loop \"$0.image\" \"$0\"";
+    pid_t pid = fork();
+    if (pid == 0) {
+        execl("/bin/sh", "sh", "-c", script, place->path, (char *)NULL);
+        _exit(EXIT_FAILURE);
+    }
+    int status = 0;
+    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
 /* False: this machine does not let the test have a disk. */
-static inline bool place_make(struct disk_place *place, const struct server *server) {
+static inline bool place_make(struct disk_place *place, const struct server *server,
+                              bool wants_ext4) {
     if (unshare(CLONE_NEWNS) != 0) {
         unit_skip("no disk of its own is allowed here");
         return false;
@@ -46,7 +65,9 @@ static inline bool place_make(struct disk_place *place, const struct server *ser
     snprintf(place->path, sizeof(place->path), "%s/data", server->folder);
     snprintf(place->option, sizeof(place->option), "--dir %s", place->path);
     ck_assert_int_eq(mkdir(place->path, 0700), 0);
-    place_size(place, 0, DISK_BYTES);
+    if (!wants_ext4 || !place_mount_ext4(place)) {
+        place_size(place, 0, DISK_BYTES);
+    }
     return true;
 }
 
@@ -75,7 +96,7 @@ static inline bool server_start_on(struct server *server, struct disk_place *pla
                                    const char *options) {
     *server = (struct server){.port = server_free_port()};
     unit_folder_make(server->folder);
-    if (!place_make(place, server)) {
+    if (!place_make(place, server, strstr(options, DISK_DIRECT) != NULL)) {
         ck_assert_int_eq(rmdir(server->folder), 0);
         return false;
     }

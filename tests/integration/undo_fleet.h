@@ -25,6 +25,7 @@
 #define FLEET_TRIES (SERVER_PATIENCE_SECONDS * 100)
 /* Small segments and frequent snapshots, so that files come and go. */
 #define FLEET_OPTIONS                                                                              \
+    "--log-direct yes "                                                                            \
     "--log-segment-size 128kb --auto-aof-rewrite-min-size 512kb --enable-debug-command yes"
 #define FLEET_CLUSTER_OPTIONS                                                                      \
     "--cluster-enabled yes --cluster-replica-no-failover yes " NODE_TIMEOUT
@@ -144,7 +145,7 @@ static inline bool fleet_start(struct fleet *fleet, enum fleet_kind kind, struct
         struct server *node = &fleet->nodes[i];
         node->port = server_free_port();
         unit_folder_make(node->folder);
-        if (kind == FLEET_SMALL_DISK && !place_make(&fleet->place, node)) {
+        if (kind == FLEET_SMALL_DISK && !place_make(&fleet->place, node, false)) {
             ck_assert_int_eq(rmdir(node->folder), 0);
             return false;
         }

@@ -283,6 +283,7 @@ static struct oplog_plan plan_make(struct node *node) {
         .disk = &node->disk,
         .begin = end_of(node),
         .sync = (enum oplog_sync)below(node->world, 3),
+        .direct = node->world->seed % 2 == 1 ? OPLOG_DIRECT_YES : OPLOG_DIRECT_NO,
         .segment_bytes = 200 + below(node->world, 4000),
         .progress = no_progress,
         .is_stepwise = true,

@@ -504,6 +504,7 @@ static void log_open(struct world *world, const struct history *parent, uint64_t
         .parent = *parent,
         .begin = begin,
         .sync = OPLOG_SYNC_NO,
+        .direct = below(world, 2) == 0 ? OPLOG_DIRECT_YES : OPLOG_DIRECT_NO,
         .segment_bytes = 2000 + below(world, 20000),
         .progress = no_progress,
         .is_stepwise = true,

@@ -6,6 +6,7 @@
 #include "base/io/own_file.h"
 #include "base/memory.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/settling.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -301,6 +302,7 @@ static int file_begin(struct saver *saver, const struct history *history,
     }
     ASSERT(history_equal(&saver->header.history, history));
     saver->header.first = frame->position;
+    saver->header.tail = TAIL_NOWHERE;
     int error = 0;
     saver->file = own_file_make(kept, NEXT_NAME, OWN_FILE_MAGIC, &error);
     if (saver->file == NULL) {
@@ -614,6 +616,7 @@ int divergence_cut(const struct disk *log, const struct history *history, uint64
         kept--;
     }
     status = status == 0 && kept == 0 ? -ENOENT : status;
+    status = status != 0 ? status : oplog_settle_tail(log);
     status = status != 0 ? status : segments_remove_from(&segments, kept, log);
     segments_free(&segments);
     return status != 0 ? status : oplog_cut(log, position);

@@ -1,5 +1,6 @@
 /* The inside of struct oplog, for the files that are it: oplog.c (appends, lifecycle), writer.c and
- * syncer.c (what their threads do, a step at a time), held.c (frames in memory). See oplog.h.
+ * syncer.c (what their threads do, a step at a time), held.c (frames in memory), direct.c (which
+ * segments are direct, and the life of the tail). See oplog.h.
  *
  * A frame's way: pending -> unsynced -> spare.
  *
@@ -22,6 +23,7 @@
 #include "base/io/thread.h"
 #include "base/list.h"
 #include "core/oplog/oplog.h"
+#include "core/oplog/tail.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -39,11 +41,13 @@ struct held_frame {
     struct oplog_batch content;
 };
 
-/* A segment that is full: the syncer cuts it to its size, syncs and closes it. */
+/* A segment that is full: the syncer stores it, cuts it to its size, syncs and closes it. */
 struct full_segment {
     struct list link;
     struct disk_file *file;
+    uint64_t first;
     uint64_t size;
+    struct tail_place tail;
 };
 
 /* A file of the folder. */
@@ -58,6 +62,30 @@ struct segment_record {
 struct pending_turn {
     struct list link;
     struct history_origin origin;
+};
+
+/* The life of a tail. Only the writer's steps make and remove it.
+ *
+ *   NONE -> FILLING      direct segments are wanted [tail_begin()]
+ *   FILLING -> READY     all of the file is cached [tail_go_on()]
+ *   either -> RETIRED    a failure, or direct segments are not wanted any more [direct_retire()]
+ *   RETIRED -> NONE      all its frames are synced [tail_end()]
+ */
+enum tail_state { TAIL_NONE, TAIL_FILLING, TAIL_READY, TAIL_RETIRED };
+
+struct direct {
+    enum oplog_direct mode;
+    enum tail_state state;
+    struct tail *tail;
+    bool was_tried;     /* to make a tail, since the current segment began */
+    bool has_made_file; /* or has tried to: the folder may have a tail of this log */
+    bool is_refused;    /* by the file system, for good */
+    /* Ring addresses go on from one tail to the next. */
+    uint64_t end;               /* ring address behind the last header or frame */
+    atomic_uint_least64_t keep; /* ring address of the oldest block that a store may need */
+    uint64_t end_position;      /* behind the last frame in the tail */
+    int64_t segment_began_us;   /* of the current segment, plain or direct */
+    uint64_t segments;
 };
 
 struct oplog {
@@ -92,7 +120,10 @@ struct oplog {
     struct disk_file *file; /* NULL: the next write begins a segment. Written by who is_writing */
     uint64_t file_first;
     uint64_t file_room;          /* bytes set aside for it, with its header; 0: none */
+    struct tail_place file_tail; /* nowhere while there is no file */
+    struct direct direct;
     struct disk_file *next_file; /* the writer's alone: made ahead */
+    struct tail_place next_tail; /* likewise: what its header says */
     atomic_uint_least64_t next_room;
     bool next_was_tried;
     bool names_changed;     /* since the last sync of names */
@@ -151,17 +182,37 @@ void held_frames_free(struct list *frames);
 
 /* writer.c */
 
-/* Writes `count` frames, which follow one another in their list, to the file. 0 or a negative
- * errno. Without the mutex. */
-int writer_write_frames(const struct oplog *oplog, struct disk_file *file, uint64_t file_first,
-                        struct list *first_link, size_t count);
+/* Writes the first `count` pending frames, from first_link on, to the current segment or its tail.
+ * 0 or a negative errno. Without the mutex, by the thread that has set is_writing. */
+int writer_write_frames(const struct oplog *oplog, struct list *first_link, size_t count);
 /* The first `count` pending frames have been written, or failed to be. */
 void writer_written(struct oplog *oplog, size_t count, int status);
-/* The first segment of the history, durable. */
+/* The first segment of the history, durable. With the mutex, which is let go meanwhile. */
 int writer_begin(struct oplog *oplog);
 /* With the mutex, which is let go meanwhile. False: nothing to do. */
 bool writer_step(struct oplog *oplog);
 void writer_main(void *oplog);
+
+/* direct.c: with the mutex. */
+
+/* Whether the frame may go to the current segment. A plain segment takes any frame. */
+bool direct_takes(const struct oplog *oplog, const struct held_frame *frame);
+/* Whether the frame has to wait until a sync has made room in the ring. */
+bool direct_must_wait(const struct oplog *oplog, const struct held_frame *frame);
+/* Chooses the place in the tail for the next segment, whose first frame has so many bytes (0: not
+ * known). Nowhere: the segment is to be plain. */
+struct tail_place direct_choose(struct oplog *oplog, uint64_t frame_bytes);
+/* Notes that a new segment has become the current one. */
+void direct_entered(struct oplog *oplog);
+/* Notes that frames have been written to the current segment. */
+void direct_written(struct oplog *oplog);
+/* Nothing more is written to the tail, if there is one. */
+void direct_retire(struct oplog *oplog);
+/* Whether direct_step() has something to do. */
+bool direct_has_work(const struct oplog *oplog);
+/* Makes, fills or removes the tail: one short step of the writer. Lets go of the mutex
+ * meanwhile. */
+void direct_step(struct oplog *oplog);
 
 /* syncer.c */
 

@@ -10,6 +10,7 @@
 #include "core/oplog/engine.h"
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/settling.h"
 
 #include <errno.h>
 #include <sys/uio.h>
@@ -54,8 +55,8 @@ void oplog_tell_progress(struct oplog *oplog) {
 static bool may_write_directly(const struct oplog *oplog, const struct held_frame *frame) {
     return oplog->pending.next == &frame->link && list_is_empty(&oplog->turns) &&
            !oplog->is_writing && !oplog->is_syncing && !oplog->must_rebuild &&
-           !segment_is_full(oplog, frame->position) &&
-           oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
+           !segment_is_full(oplog, frame->position) && direct_takes(oplog, frame) &&
+           !direct_must_wait(oplog, frame) && oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
            atomic_load_explicit(&oplog->error, memory_order_relaxed) == 0;
 }
 
@@ -92,7 +93,7 @@ static uint64_t append_unlock(struct oplog *oplog, struct oplog_batch *batch,
     if (may_write_directly(oplog, frame)) {
         oplog->is_writing = true;
         mutex_unlock(&oplog->mutex);
-        int status = writer_write_frames(oplog, oplog->file, oplog->file_first, &frame->link, 1);
+        int status = writer_write_frames(oplog, &frame->link, 1);
         mutex_lock(&oplog->mutex);
         oplog->is_writing = false;
         writer_written(oplog, 1, status);
@@ -207,6 +208,7 @@ static void leave_beginning(struct oplog *oplog, struct history_origin *origin) 
         origin->begin = 1;
         atomic_store(&oplog->end, 1);
         atomic_store(&oplog->written, 1);
+        direct_written(oplog);
     }
 }
 
@@ -342,6 +344,7 @@ static void segments_keep(struct oplog *oplog, const struct segments *segments) 
     }
 }
 
+/* Claims the folder, checks the log in it, and begins the first segment. */
 static int segments_begin(struct oplog *oplog) {
     const struct disk *disk = oplog->plan.disk;
     struct segments segments = SEGMENTS_EMPTY;
@@ -350,9 +353,13 @@ static int segments_begin(struct oplog *oplog) {
     if (status == 0 && !may_go_on(&oplog->plan, &segments)) {
         status = -EEXIST;
     }
+    /* A close that failed has left its tail, and no recovery may have come since. */
+    status = status != 0 ? status : oplog_settle_tail(disk);
     if (status == 0) {
         segments_keep(oplog, &segments);
+        mutex_lock(&oplog->mutex);
         status = writer_begin(oplog);
+        mutex_unlock(&oplog->mutex);
     }
     segments_free(&segments);
     return status;
@@ -370,6 +377,26 @@ static void conditions_init(struct oplog *oplog) {
     clock_condition_init(&oplog->settled);
     /* Workers take it for a moment while they have stores: a short spin is cheaper than a sleep. */
     mutex_init_spinning(&oplog->mutex, MUTEX_OPLOG);
+}
+
+/* Frees the log, whose files are closed and whose frames are freed. */
+static void oplog_free(struct oplog *oplog) {
+    segments_forget(oplog);
+    mutex_destroy(&oplog->mutex);
+    pthread_cond_destroy(&oplog->writer_wake);
+    pthread_cond_destroy(&oplog->syncer_wake);
+    pthread_cond_destroy(&oplog->settled);
+    memory_free(oplog);
+}
+
+/* Closes the tail. Its file goes only if all frames in it are synced: otherwise it has the only
+ * copy of frames whose replies have left. */
+static void tail_leave(struct oplog *oplog) {
+    struct direct *direct = &oplog->direct;
+    tail_close(direct->tail);
+    if (direct->has_made_file && atomic_load(&oplog->synced) >= direct->end_position) {
+        tail_remove(oplog->plan.disk);
+    }
 }
 
 /* Starts the threads that write and sync the log. */
@@ -393,6 +420,7 @@ static void state_init(struct oplog *oplog) {
     atomic_init(&oplog->synced, plan->begin);
     atomic_init(&oplog->sync, (int)plan->sync);
     atomic_init(&oplog->segment_bytes, plan->segment_bytes);
+    oplog->direct.mode = plan->direct;
 }
 
 struct oplog *oplog_open(const struct oplog_plan *plan, int *error) {
@@ -411,14 +439,14 @@ struct oplog *oplog_open(const struct oplog_plan *plan, int *error) {
     };
     oplog->writing = oplog->origin;
     state_init(oplog);
+    conditions_init(oplog);
     *error = segments_begin(oplog);
     if (*error != 0) {
-        segments_forget(oplog);
-        memory_free(oplog);
+        tail_leave(oplog);
+        oplog_free(oplog);
         return NULL;
     }
     oplog->sync_began_us = clock_monotonic_us();
-    conditions_init(oplog);
     if (!plan->is_stepwise) {
         threads_start(oplog);
     }
@@ -482,16 +510,12 @@ int oplog_close(struct oplog *oplog) {
     threads_stop(oplog);
     int status = finish(oplog);
     files_close(oplog);
-    segments_forget(oplog);
+    tail_leave(oplog);
     turns_forget(oplog);
     held_frames_free(&oplog->pending);
     held_frames_free(&oplog->unsynced);
     held_frames_free(&oplog->spare);
-    mutex_destroy(&oplog->mutex);
-    pthread_cond_destroy(&oplog->writer_wake);
-    pthread_cond_destroy(&oplog->syncer_wake);
-    pthread_cond_destroy(&oplog->settled);
-    memory_free(oplog);
+    oplog_free(oplog);
     return status;
 }
 
@@ -568,10 +592,17 @@ static uint64_t unwritten_bytes(const struct oplog *oplog) {
     return bytes;
 }
 
+/* The size of the tail's file, or 0. With the mutex. */
+static uint64_t tail_bytes(const struct oplog *oplog) {
+    const struct tail *tail = oplog->direct.tail;
+    return tail == NULL ? 0 : tail->ring_offset + tail->ring_bytes;
+}
+
 uint64_t oplog_disk_bytes(struct oplog *oplog) {
     mutex_lock(&oplog->mutex);
     uint64_t bytes = atomic_load(&oplog->written) - first_position(oplog) +
-                     oplog->segments_count * OPLOG_SEGMENT_HEADER_BYTES + unwritten_bytes(oplog);
+                     oplog->segments_count * OPLOG_SEGMENT_HEADER_BYTES + unwritten_bytes(oplog) +
+                     tail_bytes(oplog);
     mutex_unlock(&oplog->mutex);
     return bytes;
 }
@@ -596,6 +627,9 @@ void oplog_figures_read(struct oplog *oplog, struct oplog_figures *figures) {
         .spare_bytes =
             oplog->spare_bytes + oplog->synced_bytes + oplog_batch_held_bytes(&oplog->open),
         .segments = segments,
+        .direct_segments = oplog->direct.segments,
+        .tail_bytes = tail_bytes(oplog),
+        .is_direct = oplog->file_tail.id != 0,
         .turns_pending = list_count(&oplog->turns),
         .appends = oplog->appends,
         .appends_handed_over = oplog->appends_handed_over,

@@ -31,6 +31,10 @@
  *
  * Segments follow one another without a gap. The next one's file is made ahead of time, with room
  * set aside, so that the change costs a header and a rename.
+ *
+ * A segment is plain or direct for its whole life. A frame of a plain segment is written to the
+ * segment's file. A frame of a direct segment is written to the tail (tail.h), and the syncer
+ * stores it in the segment's file before each sync. All of the above holds for both kinds.
  */
 #ifndef TARN_OPLOG_OPLOG_H
 #define TARN_OPLOG_OPLOG_H
@@ -54,6 +58,15 @@
 
 enum oplog_sync { OPLOG_SYNC_NO, OPLOG_SYNC_EVERYSEC, OPLOG_SYNC_ALWAYS };
 
+/* Which segments are direct, where the disk allows it. AUTO: those that follow a segment that was
+ * filled at OPLOG_DIRECT_BYTES_PER_SECOND. */
+enum oplog_direct { OPLOG_DIRECT_NO, OPLOG_DIRECT_AUTO, OPLOG_DIRECT_YES };
+/* The system writes the tail back about twice a minute. At this rate that adds an eighth to the
+ * bytes written. Segments stay direct down to half of the rate. */
+#define OPLOG_DIRECT_BYTES_PER_SECOND ((uint64_t)8 * 1024 * 1024)
+/* With AUTO, smaller segments are plain: their tail would not hold what a sync covers. */
+#define OPLOG_DIRECT_SEGMENT_BYTES_MIN (4 * OPLOG_SYNC_BYTES)
+
 struct oplog;
 
 struct oplog_plan {
@@ -68,6 +81,7 @@ struct oplog_plan {
     bool is_unrelated; /* history_origin.is_unrelated */
     unsigned char node_id[OPLOG_NODE_ID_BYTES];
     enum oplog_sync sync;
+    enum oplog_direct direct;
     uint64_t segment_bytes; /* 0: OPLOG_SEGMENT_BYTES */
     /* The safe or the synced position advanced, or an error came or went. Called by the log's
      * threads, and from within oplog_append(); must not wait, nor call the log except to ask. */
@@ -81,7 +95,8 @@ struct oplog_plan {
  * Blocks. */
 struct oplog *oplog_open(const struct oplog_plan *plan, int *error);
 /* Writes and syncs all that was appended, trying each once, and frees the log. 0, or the negative
- * errno because of which something was lost. Nobody may use the log any more. Blocks. */
+ * errno because of which something was lost; the tail then stays in the folder. Nobody may use the
+ * log any more. Blocks. */
 int oplog_close(struct oplog *oplog);
 
 /* As a frame's time: the wall clock at the instant at which the frame gets its position. So the
@@ -165,6 +180,9 @@ bool oplog_is_full(const struct oplog *oplog);
 /* Replies wait for syncs. Any thread, cheap. */
 bool oplog_syncs_always(const struct oplog *oplog);
 void oplog_set_sync(struct oplog *oplog, enum oplog_sync sync);
+/* With NO, a direct segment ends before the next frame. Otherwise the change counts from the next
+ * segment on. Any thread, waits for nothing. */
+void oplog_set_direct(struct oplog *oplog, enum oplog_direct direct);
 
 /* Copies the frame that begins at the position from memory: content is cleared first. So a node
  * whose disk fails can still give away what it has. False: it is synced, or there is none. Any
@@ -179,7 +197,7 @@ int oplog_sync_wait(struct oplog *oplog);
 /* Asks for the same sync without waiting: progress() tells of it. Any thread. */
 void oplog_sync_soon(struct oplog *oplog);
 
-/* Bytes that the files take on disk, room set aside included. Any thread, cheap. */
+/* Bytes that the files take on disk, the tail and room set aside included. Any thread, cheap. */
 uint64_t oplog_disk_bytes(struct oplog *oplog);
 /* Of these, room set aside that nothing is written to yet. Any thread, cheap. */
 uint64_t oplog_unwritten_bytes(struct oplog *oplog);
@@ -217,7 +235,10 @@ struct oplog_figures {
     uint64_t spare_bytes;    /* in memory, synced: for the next appends, or to be freed */
     uint64_t size_bytes;     /* of all segments, without room set aside */
     uint64_t segments;
-    uint64_t turns_pending; /* not on disk yet */
+    uint64_t direct_segments; /* begun since the log was opened */
+    uint64_t tail_bytes;      /* of the tail's file, 0: there is none */
+    bool is_direct;           /* the current segment */
+    uint64_t turns_pending;   /* not on disk yet */
     uint64_t appends;
     uint64_t appends_handed_over; /* those that the writer thread wrote */
     uint64_t syncs;

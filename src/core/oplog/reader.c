@@ -5,11 +5,23 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/tail.h"
 
 #include <errno.h>
 
 /* A buffer that one large frame made larger than this is not kept for the small ones behind it. */
 #define KEPT_BYTES_MAX (OPLOG_READ_BYTES * 8)
+/* The system is asked to read ahead for so many reads of a direct segment. */
+#define READ_AHEAD_READS 4
+
+/* Bytes of the current segment. */
+struct window {
+    unsigned char *bytes;
+    size_t at_once; /* as much is read, where a frame does not need more */
+    size_t capacity;
+    size_t length;
+    uint64_t offset; /* of the first one */
+};
 
 struct oplog_reader {
     struct oplog_reader_plan plan;
@@ -20,12 +32,13 @@ struct oplog_reader {
     uint64_t synced;
     uint64_t torn_bytes;
 
-    /* Bytes of the file. */
-    unsigned char *bytes;
-    size_t at_once; /* as much is read, where a frame does not need more */
-    size_t capacity;
-    size_t length;
-    uint64_t offset; /* of the first one */
+    /* As the segment was listed when `file` was opened. */
+    struct tail_place place;
+    uint64_t size;
+    struct tail *tail; /* NULL: no tail mirrors the segment */
+
+    struct window in_file;
+    struct window in_tail;
 };
 
 /* Why a place does not hold what it should. */
@@ -48,61 +61,93 @@ static enum oplog_read fail(struct oplog_reader *reader, const char *what, int s
     return OPLOG_READ_FAILED;
 }
 
-static bool room_make(struct oplog_reader *reader, size_t length) {
-    size_t wanted = length > reader->at_once ? length : reader->at_once;
-    if (reader->capacity >= wanted &&
-        (reader->capacity <= KEPT_BYTES_MAX || length > KEPT_BYTES_MAX)) {
+/* Gives the window memory for a read of at least `length` bytes. False: there is none. */
+static bool room_make(struct window *window, size_t length) {
+    size_t wanted = length > window->at_once ? length : window->at_once;
+    if (window->capacity >= wanted &&
+        (window->capacity <= KEPT_BYTES_MAX || length > KEPT_BYTES_MAX)) {
         return true;
     }
-    memory_free(reader->bytes);
-    reader->length = 0;
-    reader->bytes = memory_try_alloc(wanted);
-    reader->capacity = reader->bytes == NULL ? 0 : wanted;
-    return reader->bytes != NULL;
+    memory_free(window->bytes);
+    window->length = 0;
+    window->bytes = memory_try_alloc(wanted);
+    window->capacity = window->bytes == NULL ? 0 : wanted;
+    return window->bytes != NULL;
 }
 
 /* How much is read at once for so many bytes: what stands behind the reader's end is of no use
  * yet. */
-static size_t read_length(const struct oplog_reader *reader, uint64_t offset, size_t length) {
+static size_t read_length(const struct oplog_reader *reader, const struct window *window,
+                          size_t length) {
+    uint64_t offset = window->offset;
     uint64_t first = reader->segments.found[reader->index].name.first;
     uint64_t end = reader->plan.to <= first ? 0 : segment_offset(first, reader->plan.to);
-    size_t wanted = reader->at_once;
+    size_t wanted = window->at_once;
     if (reader->plan.to != OPLOG_READ_ALL && end < offset + wanted) {
         wanted = end > offset ? (size_t)(end - offset) : 0;
     }
     return length > wanted ? length : wanted;
 }
 
-/* Has `length` bytes of the file at hand, or those that there are: *bytes. Answers how many, or a
- * negative errno. */
-static int64_t fill(struct oplog_reader *reader, uint64_t offset, size_t length,
-                    const unsigned char **bytes) {
-    bool is_here = offset >= reader->offset && offset - reader->offset <= reader->length &&
-                   reader->length - (offset - reader->offset) >= length;
+/* Reads the segment's bytes at the window's offset, from its file or from the tail. Answers how
+ * many, or a negative errno. */
+static int64_t window_read(struct oplog_reader *reader, struct window *window, size_t length) {
+    const struct disk *disk = reader->plan.disk;
+    uint64_t offset = window->offset;
+    if (window == &reader->in_tail) {
+        /* A frame counts only if the file has room for it, so that settling needs none. */
+        uint64_t room = reader->size > offset ? reader->size - offset : 0;
+        return tail_read(reader->tail, window->bytes, length < room ? length : (size_t)room,
+                         reader->place.address + offset);
+    }
+    int64_t count = disk->read(reader->file, window->bytes, length, offset);
+    if (reader->plan.is_live && reader->place.id != 0 && disk->read_ahead != NULL &&
+        count >= (int64_t)window->at_once) {
+        /* A direct segment is not cached, and the thread has other work than to wait for it. */
+        disk->read_ahead(reader->file, offset + length, READ_AHEAD_READS * window->at_once);
+    }
+    return count;
+}
+
+/* Has `length` bytes of the segment in the window, or those that there are: *bytes. Answers how
+ * many, or a negative errno. */
+static int64_t fill(struct oplog_reader *reader, struct window *window, uint64_t offset,
+                    size_t length, const unsigned char **bytes) {
+    bool is_here = offset >= window->offset && offset - window->offset <= window->length &&
+                   window->length - (offset - window->offset) >= length;
     if (!is_here) {
-        if (!room_make(reader, length)) {
+        if (!room_make(window, length)) {
             return -ENOMEM;
         }
-        size_t wanted = read_length(reader, offset, length);
-        int64_t got = reader->plan.disk->read(reader->file, reader->bytes, wanted, offset);
-        reader->length = got < 0 ? 0 : (size_t)got;
-        reader->offset = offset;
+        window->offset = offset;
+        int64_t got = window_read(reader, window, read_length(reader, window, length));
+        window->length = got < 0 ? 0 : (size_t)got;
         if (got < 0) {
             return got;
         }
-        if (reader->length == reader->at_once && reader->at_once < OPLOG_READ_BYTES) {
-            reader->at_once *= 2;
+        if (window->length == window->at_once && window->at_once < OPLOG_READ_BYTES) {
+            window->at_once *= 2;
         }
     }
-    size_t skip = (size_t)(offset - reader->offset);
-    *bytes = reader->bytes + skip;
-    size_t available = reader->length - skip;
+    size_t skip = (size_t)(offset - window->offset);
+    *bytes = window->bytes + skip;
+    size_t available = window->length - skip;
     return (int64_t)(available < length ? available : length);
 }
 
-static void forget_bytes(struct oplog_reader *reader) {
-    reader->length = 0;
-    reader->offset = 0;
+/* Drops the window's bytes from the offset on. */
+static void window_cut(struct window *window, uint64_t offset) {
+    if (offset < window->offset) {
+        window->length = 0;
+    } else if (offset - window->offset < window->length) {
+        window->length = (size_t)(offset - window->offset);
+    }
+}
+
+/* Drops all that was read of the segment from the offset on. */
+static void forget_bytes(struct oplog_reader *reader, uint64_t offset) {
+    window_cut(&reader->in_file, offset);
+    window_cut(&reader->in_tail, offset);
 }
 
 /* ---- segments ---- */
@@ -121,9 +166,26 @@ static void file_close(struct oplog_reader *reader) {
         reader->plan.disk->close(reader->file);
         reader->file = NULL;
     }
-    forget_bytes(reader);
+    tail_close(reader->tail);
+    reader->tail = NULL;
+    forget_bytes(reader, 0);
 }
 
+/* Opens the tail if it mirrors the current segment. A direct segment without it is complete, or
+ * has lost its end with the power. */
+static enum oplog_read tail_attach(struct oplog_reader *reader) {
+    const struct segment_found *found = segment_at(reader, reader->index);
+    reader->place = found->problem == NULL ? found->header.tail : TAIL_NOWHERE;
+    reader->size = found->size;
+    int status = reader->place.id == 0 ? 0 : tail_open(reader->plan.disk, &reader->tail);
+    if (reader->tail != NULL && reader->tail->id != reader->place.id) {
+        tail_close(reader->tail);
+        reader->tail = NULL;
+    }
+    return status != 0 ? fail(reader, "read the file \"" TAIL_NAME "\"", status) : OPLOG_READ_FRAME;
+}
+
+/* Makes the segment at the index the current one. FRAME or FAILED. */
 static enum oplog_read file_open(struct oplog_reader *reader, size_t index) {
     file_close(reader);
     reader->index = index;
@@ -132,7 +194,7 @@ static enum oplog_read file_open(struct oplog_reader *reader, size_t index) {
     segment_name_write(name, segment_at(reader, index)->name);
     int error = 0;
     reader->file = disk->open(disk->context, name, false, &error);
-    return reader->file == NULL ? fail(reader, "open", error) : OPLOG_READ_FRAME;
+    return reader->file == NULL ? fail(reader, "open", error) : tail_attach(reader);
 }
 
 /* The last segment that begins at or before the position and has a header. */
@@ -182,7 +244,7 @@ static int64_t content_end(struct oplog_reader *reader, uint64_t offset) {
     uint64_t end = offset;
     for (;;) {
         const unsigned char *bytes;
-        int64_t count = fill(reader, offset, OPLOG_READ_BYTES_MIN, &bytes);
+        int64_t count = fill(reader, &reader->in_file, offset, OPLOG_READ_BYTES_MIN, &bytes);
         if (count <= 0) {
             return count < 0 ? count : (int64_t)end;
         }
@@ -223,7 +285,7 @@ static bool bytes_prove(const unsigned char *bytes, size_t count, uint64_t offse
 static int file_proves(struct oplog_reader *reader, uint64_t offset, const struct proof *proof) {
     for (;;) {
         const unsigned char *bytes;
-        int64_t count = fill(reader, offset, OPLOG_READ_BYTES_MIN, &bytes);
+        int64_t count = fill(reader, &reader->in_file, offset, OPLOG_READ_BYTES_MIN, &bytes);
         if (count < OPLOG_FRAME_HEADER_BYTES) {
             return count < 0 ? (int)count : 0;
         }
@@ -239,7 +301,8 @@ static int file_proves(struct oplog_reader *reader, uint64_t offset, const struc
 static int was_synced(struct oplog_reader *reader, uint64_t offset) {
     size_t broken = reader->index;
     uint64_t epoch = segment_at(reader, broken)->name.epoch;
-    int answer = 0;
+    /* The frames that say so may be in the tail alone. But the floor passes only synced bytes. */
+    int answer = reader->tail != NULL && reader->place.address + offset < reader->tail->floor;
     for (size_t i = broken; answer == 0 && i < reader->segments.count; i++) {
         const struct segment_found *found = segment_at(reader, i);
         const struct history *history = segment_history(reader, i);
@@ -326,11 +389,11 @@ static void problem_count(struct problem *problem, uint64_t wanted, uint64_t act
     problem->numbers[1] = actual;
 }
 
-/* The header of the frame at the offset. FRAME, FAILED, or END: there is none, see problem. */
-static enum oplog_read header_read(struct oplog_reader *reader, uint64_t offset,
+/* The header of the frame at problem->offset. FRAME, FAILED, or END: there is none, see problem. */
+static enum oplog_read header_read(struct oplog_reader *reader, struct window *window,
                                    struct frame_header *header, struct problem *problem) {
     const unsigned char *bytes = NULL;
-    int64_t count = fill(reader, offset, OPLOG_FRAME_HEADER_BYTES, &bytes);
+    int64_t count = fill(reader, window, problem->offset, OPLOG_FRAME_HEADER_BYTES, &bytes);
     if (count < 0) {
         return fail(reader, "read", (int)count);
     }
@@ -351,12 +414,13 @@ static enum oplog_read header_read(struct oplog_reader *reader, uint64_t offset,
     return OPLOG_READ_FRAME;
 }
 
-/* The content, which stands at the offset. As header_read(). */
-static enum oplog_read content_read(struct oplog_reader *reader, uint64_t offset,
+/* The content behind that header. As header_read(). */
+static enum oplog_read content_read(struct oplog_reader *reader, struct window *window,
                                     const struct frame_header *header, struct span *content,
                                     struct problem *problem) {
     const unsigned char *bytes = NULL;
-    uint64_t ahead = reader->offset + reader->length - offset;
+    uint64_t offset = problem->offset + OPLOG_FRAME_HEADER_BYTES;
+    uint64_t ahead = window->offset + window->length - offset;
     if (header->length > ahead) {
         /* Before memory is taken for it. */
         int64_t size = reader->plan.disk->size(reader->file);
@@ -370,7 +434,7 @@ static enum oplog_read content_read(struct oplog_reader *reader, uint64_t offset
             return OPLOG_READ_END;
         }
     }
-    int64_t count = fill(reader, offset, (size_t)header->length, &bytes);
+    int64_t count = fill(reader, window, offset, (size_t)header->length, &bytes);
     if (count < 0) {
         return fail(reader, "read the content of a frame", (int)count);
     }
@@ -384,24 +448,51 @@ static enum oplog_read content_read(struct oplog_reader *reader, uint64_t offset
     return OPLOG_READ_FRAME;
 }
 
-static enum oplog_read frame_read(struct oplog_reader *reader, struct oplog_frame *frame,
-                                  struct problem *problem) {
+/* The frame at the position, from the window's file. As header_read(). */
+static enum oplog_read frame_read_in(struct oplog_reader *reader, struct window *window,
+                                     struct oplog_frame *frame, struct problem *problem) {
     uint64_t first = segment_at(reader, reader->index)->name.first;
     uint64_t offset = segment_offset(first, reader->position);
     *problem = (struct problem){.offset = offset};
     struct frame_header header;
-    enum oplog_read status = header_read(reader, offset, &header, problem);
+    enum oplog_read status = header_read(reader, window, &header, problem);
     if (status == OPLOG_READ_FRAME) {
-        status = content_read(reader, offset + OPLOG_FRAME_HEADER_BYTES, &header, &frame->content,
-                              problem);
+        status = content_read(reader, window, &header, &frame->content, problem);
     }
     if (status == OPLOG_READ_FRAME) {
         frame->position = header.position;
         frame->end = header.position + OPLOG_FRAME_HEADER_BYTES + header.length;
         frame->synced = header.synced;
         frame->time_ms = header.time_ms;
+        frame->is_from_tail = window == &reader->in_tail;
     }
     return status;
+}
+
+/* The frame at the position, from the segment's file or the tail. As header_read(); the problem is
+ * that of the segment's file. */
+static enum oplog_read frame_read(struct oplog_reader *reader, struct oplog_frame *frame,
+                                  struct problem *problem) {
+    struct window *file = &reader->in_file;
+    struct window *tail = &reader->in_tail;
+    if (reader->tail == NULL) {
+        return frame_read_in(reader, file, frame, problem);
+    }
+    /* After a loss of power the floor may be older than the ring. Then only the segment's file can
+     * be trusted with the frames that it has. */
+    bool is_live = reader->plan.is_live;
+    enum oplog_read status = frame_read_in(reader, is_live ? tail : file, frame, problem);
+    if (status == OPLOG_READ_END) {
+        status = frame_read_in(reader, is_live ? file : tail, frame, problem);
+    }
+    if (status != OPLOG_READ_END) {
+        return status;
+    }
+    /* The windows may be older than the frame. A frame leaves the tail only after it has been
+     * stored, so fresh reads in this order cannot miss it. */
+    forget_bytes(reader, 0);
+    status = frame_read_in(reader, tail, frame, problem);
+    return status != OPLOG_READ_END ? status : frame_read_in(reader, file, frame, problem);
 }
 
 static enum oplog_read look_again(struct oplog_reader *reader) {
@@ -432,7 +523,10 @@ static enum oplog_read newer_segment(struct oplog_reader *reader) {
     size_t index = segment_find(&reader->segments, reader->position);
     const struct segment_name *other = &reader->segments.found[index].name;
     if (other->first == name.first && other->epoch == name.epoch) {
-        return OPLOG_READ_END;
+        /* A plain segment may have taken the name of a direct one. */
+        const struct segment_found *found = segment_at(reader, index);
+        bool is_replaced = found->problem == NULL && found->header.tail.id != reader->place.id;
+        return is_replaced ? file_open(reader, index) : OPLOG_READ_END;
     }
     return other->first == reader->position && index == reader->index + 1
                ? OPLOG_READ_FRAME
@@ -546,6 +640,9 @@ static enum oplog_read begin(struct oplog_reader *reader) {
         struct problem problem = {.expected = "the header of a segment", .found = found->problem};
         return damaged(reader, &problem);
     }
+    if (reader->plan.is_live) {
+        reader->position = reader->plan.from;
+    }
     return OPLOG_READ_END;
 }
 
@@ -553,7 +650,8 @@ enum oplog_read oplog_reader_open(const struct oplog_reader_plan *plan,
                                   struct oplog_reader **made) {
     struct oplog_reader *reader = memory_alloc_zeroed(sizeof(*reader));
     reader->plan = *plan;
-    reader->at_once = OPLOG_READ_BYTES_MIN;
+    reader->in_file.at_once = OPLOG_READ_BYTES_MIN;
+    reader->in_tail.at_once = OPLOG_READ_BYTES_MIN;
     enum oplog_read status = begin(reader);
     if (status != OPLOG_READ_END) {
         oplog_reader_close(reader);
@@ -567,7 +665,8 @@ void oplog_reader_close(struct oplog_reader *reader) {
     if (reader != NULL) {
         file_close(reader);
         segments_free(&reader->segments);
-        memory_free(reader->bytes);
+        memory_free(reader->in_file.bytes);
+        memory_free(reader->in_tail.bytes);
         memory_free(reader);
     }
 }
@@ -577,16 +676,11 @@ void oplog_reader_set_end(struct oplog_reader *reader, uint64_t to) {
     uint64_t former = reader->plan.to;
     reader->plan.to = to;
     if (reader->file == NULL || former == OPLOG_READ_ALL) {
-        forget_bytes(reader);
+        forget_bytes(reader, 0);
         return;
     }
     uint64_t first = segment_at(reader, reader->index)->name.first;
-    uint64_t end = former <= first ? 0 : segment_offset(first, former);
-    if (end < reader->offset) {
-        forget_bytes(reader);
-    } else if (end - reader->offset < reader->length) {
-        reader->length = (size_t)(end - reader->offset);
-    }
+    forget_bytes(reader, former <= first ? 0 : segment_offset(first, former));
 }
 
 uint64_t oplog_reader_position(const struct oplog_reader *reader) {

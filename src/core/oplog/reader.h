@@ -4,7 +4,10 @@
  * Lifecycle: oplog_reader_open(), oplog_reader_next() until it answers something else than a frame,
  * oplog_reader_close(). One owner, one thread at a time; blocks. Memory: as
  * much as is read at once, OPLOG_READ_BYTES_MIN at first and twice that after each full read up to
- * OPLOG_READ_BYTES, or what the largest frame takes.
+ * OPLOG_READ_BYTES, or what the largest frame takes; twice that in a direct segment.
+ *
+ * A frame of a direct segment comes from the segment's file or from the tail (tail.h). A bad frame
+ * in the tail is never damage: the segment's file decides.
  *
  * What does not read as a frame is one of three things:
  *
@@ -34,6 +37,7 @@ struct oplog_frame {
     uint64_t end;    /* position behind it */
     uint64_t synced; /* up to which the log was synced when the frame was made */
     int64_t time_ms;
+    bool is_from_tail;
 };
 
 enum oplog_read {
@@ -50,6 +54,9 @@ struct oplog_reader_plan {
     uint64_t to;           /* nothing from here on; OPLOG_READ_ALL, or what has been written: a log
                             * that ends before is damaged */
     struct buffer *report; /* sentences for the user are appended */
+    /* This process has the log open, and `to` is a written position. The reader then begins at
+     * `from` without checking the frames before it, and prefers the tail to the disk. */
+    bool is_live;
 };
 
 /* END with a reader; or DAMAGED (`from` stands before the first segment) or FAILED, and no reader.

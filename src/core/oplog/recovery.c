@@ -4,6 +4,8 @@
 #include "base/io/own_file.h"
 #include "base/memory.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/settling.h"
+#include "core/oplog/tail.h"
 
 #include <errno.h>
 #include <sys/uio.h>
@@ -46,6 +48,7 @@ static int synced_cut(const struct disk *disk, const struct segment_found *found
     struct segment_found empty = *found;
     empty.name.first = position;
     empty.header.first = position;
+    empty.header.tail = TAIL_NOWHERE;
     int status = segment_begin(disk, &empty);
     if (status != 0 || found->name.first == position) {
         return status; /* The old one had the same name, and is gone. */
@@ -75,10 +78,12 @@ static int log_cut(const struct disk *disk, uint64_t position, bool was_synced) 
 }
 
 int oplog_cut(const struct disk *disk, uint64_t position) {
-    return log_cut(disk, position, true);
+    int status = oplog_settle_tail(disk);
+    return status != 0 ? status : log_cut(disk, position, true);
 }
 
-/* The oldest go first: what is left after a loss of power still knows the last history. */
+/* The oldest go first: what is left after a loss of power still knows the last history. The
+ * tail goes last, since it completes the segments that are left. Without them it means nothing. */
 int oplog_remove(const struct disk *disk) {
     struct segments segments = SEGMENTS_EMPTY;
     int status = segments_read(&segments, disk);
@@ -87,7 +92,7 @@ int oplog_remove(const struct disk *disk) {
         status = status != 0 ? status : disk->sync_names(disk->context);
     }
     segments_free(&segments);
-    return status;
+    return status != 0 ? status : tail_remove(disk);
 }
 
 /* ---- histories ---- */
@@ -203,13 +208,17 @@ static enum oplog_status read_all(const struct oplog_recovery_plan *plan,
     return status_of(read);
 }
 
-static enum oplog_status cut_torn(const struct oplog_recovery_plan *plan,
-                                  struct oplog_recovery *recovery) {
-    recovery->is_torn = true;
-    if (plan->is_torn_refused) {
+/* The first changes to a log that has passed its checks: settles the tail, and cuts a torn end. */
+static enum oplog_status settle_and_cut(const struct oplog_recovery_plan *plan,
+                                        struct oplog_recovery *recovery) {
+    if (recovery->is_torn && plan->is_torn_refused) {
         return OPLOG_TORN;
     }
-    int status = log_cut(plan->disk, recovery->end, false);
+    int status = oplog_settle_tail(plan->disk);
+    if (status != 0) {
+        return report_errno(recovery, "copy the file \"" TAIL_NAME "\" into the segments", status);
+    }
+    status = recovery->is_torn ? log_cut(plan->disk, recovery->end, false) : 0;
     return status != 0 ? report_errno(recovery, "cut the torn tail", status) : OPLOG_DONE;
 }
 
@@ -361,8 +370,9 @@ enum oplog_status oplog_recover(const struct oplog_recovery_plan *plan,
     }
     uint64_t synced = 0;
     status = read_all(plan, recovery, &synced);
-    if (status == OPLOG_TORN) {
-        status = cut_torn(plan, recovery);
+    recovery->is_torn = status == OPLOG_TORN;
+    if (status == OPLOG_DONE || status == OPLOG_TORN) {
+        status = settle_and_cut(plan, recovery);
     }
     if (status == OPLOG_DONE && recovery->end < plan->from) {
         return replace_by_snapshot(plan, recovery);

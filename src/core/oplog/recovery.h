@@ -8,7 +8,8 @@
  *
  * Blocks. Takes the folder's lock. What changes is a torn tail, and a log that lies wholly before
  * `from`; what no frame says to be synced is written again in its place, for after a failed sync
- * the kernel may hold bytes that it takes for written although they are not.
+ * the kernel may hold bytes that it takes for written although they are not. The file `tail` is
+ * settled before all that (settling.h).
  */
 #ifndef TARN_OPLOG_RECOVERY_H
 #define TARN_OPLOG_RECOVERY_H
@@ -67,7 +68,8 @@ void oplog_recovery_free(struct oplog_recovery *recovery);
  * a failure again is allowed. */
 int oplog_cut(const struct disk *disk, uint64_t position);
 
-/* Removes all segments: when the log is switched off, or a snapshot replaces it. As oplog_cut(). */
+/* Removes all segments and the tail: when the log is switched off, or a snapshot replaces it. As
+ * oplog_cut(). */
 int oplog_remove(const struct disk *disk);
 
 #endif

@@ -19,6 +19,7 @@ void segment_header_write(unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES],
     memset(bytes, 0, OPLOG_SEGMENT_HEADER_BYTES);
     memcpy(bytes, MAGIC, sizeof(MAGIC));
     bytes_store_u32(bytes + 8, OPLOG_FORMAT);
+    bytes_store_u32(bytes + 12, header->tail.id);
     bytes_store_u64(bytes + 16, header->history.epoch);
     memcpy(bytes + 24, header->history.id, HISTORY_ID_BYTES);
     memcpy(bytes + 44, header->node_id, OPLOG_NODE_ID_BYTES);
@@ -27,6 +28,7 @@ void segment_header_write(unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES],
     bytes_store_u64(bytes + 80, header->parent.epoch);
     memcpy(bytes + 88, header->parent.id, HISTORY_ID_BYTES);
     bytes_store_u32(bytes + 108, header->is_unrelated);
+    bytes_store_u64(bytes + 112, header->tail.address);
     bytes_store_u64(bytes + SEGMENT_CHECKSUM_AT,
                     checksum_bytes(span_of(bytes, SEGMENT_CHECKSUM_AT)));
 }
@@ -51,6 +53,8 @@ const char *segment_header_read(const unsigned char bytes[OPLOG_SEGMENT_HEADER_B
     header->parent.epoch = bytes_load_u64(bytes + 80);
     memcpy(header->parent.id, bytes + 88, HISTORY_ID_BYTES);
     header->is_unrelated = bytes_load_u32(bytes + 108) != 0;
+    header->tail.id = bytes_load_u32(bytes + 12);
+    header->tail.address = bytes_load_u64(bytes + 112);
     return NULL;
 }
 

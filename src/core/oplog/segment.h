@@ -9,7 +9,7 @@
  *   OFFSET  SIZE  MEANING
  *   0       8     magic "TARNLOG\0"
  *   8       4     format version, OPLOG_FORMAT
- *   12      4     zero
+ *   12      4     id of the tail that mirrors a direct segment (tail.h); 0: a plain segment
  *   16      8     epoch of the history
  *   24      20    id of the history
  *   44      20    id of the node
@@ -18,7 +18,7 @@
  *   80      8     epoch of the parent history, 0: none
  *   88      20    id of the parent history
  *   108     4     1: the history is not related to its parent (history_origin.is_unrelated), else 0
- *   112     8     zero
+ *   112     8     ring address of a direct segment's first byte, else 0
  *   120     8     checksum of bytes 0 to 119
  *
  * Frame: what one tick of a worker changed; all of it counts, or nothing
@@ -48,6 +48,14 @@
 #define SEGMENT_NAME_BYTES 48    /* with its zero */
 #define NEXT_SEGMENT_NAME "next" /* before it has its name */
 
+/* Where the tail mirrors a segment. */
+struct tail_place {
+    uint32_t id; /* 0: nowhere, the segment is plain */
+    uint64_t address;
+};
+
+#define TAIL_NOWHERE ((struct tail_place){.id = 0})
+
 struct segment_header {
     struct history history;
     struct history parent;
@@ -55,6 +63,7 @@ struct segment_header {
     uint64_t begin;    /* of the history */
     uint64_t first;    /* position of the first frame */
     unsigned char node_id[OPLOG_NODE_ID_BYTES];
+    struct tail_place tail;
 };
 
 struct frame_header {

@@ -1,5 +1,6 @@
 #include "core/oplog/engine.h"
 
+#include "base/assertion.h"
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
@@ -10,9 +11,13 @@
 
 /* What one sync covers. */
 struct sync_work {
+    uint64_t synced; /* before this sync */
     uint64_t target;
     struct disk_file *file;
     uint64_t file_first; /* if there is a file */
+    struct tail_place file_tail;
+    const struct tail *tail; /* stays while any of its frames is not synced */
+    uint64_t tail_end;       /* ring address behind the target */
     struct list full;
     bool has_names;
 };
@@ -23,6 +28,20 @@ static void list_move(struct list *from, struct list *to) {
     }
 }
 
+/* Copies a direct segment's unsynced frames from the tail to its file. */
+static int store(const struct sync_work *work, const struct full_segment *segment) {
+    uint64_t from = work->synced > segment->first ? work->synced : segment->first;
+    struct tail_range range = {.address = segment->tail.address,
+                               .begin = segment_offset(segment->first, from),
+                               .end = segment->size};
+    if (segment->tail.id == 0 || range.begin >= range.end) {
+        return 0;
+    }
+    ASSERT(work->tail != NULL);
+    ASSERT(work->tail->id == segment->tail.id);
+    return tail_store(work->tail, segment->file, range);
+}
+
 /* Without the mutex. Full segments are closed whatever happens: after a failure nobody syncs them
  * again. */
 static int sync_files(struct oplog *oplog, struct sync_work *work) {
@@ -30,6 +49,7 @@ static int sync_files(struct oplog *oplog, struct sync_work *work) {
     int status = 0;
     for (struct list *link; (link = list_pop_front(&work->full)) != NULL;) {
         struct full_segment *full = LIST_ENTRY(link, struct full_segment, link);
+        status = status != 0 ? status : store(work, full);
         if (status == 0) {
             /* Room set aside that was not needed: no harm if it stays. */
             disk->truncate(full->file, full->size);
@@ -39,7 +59,13 @@ static int sync_files(struct oplog *oplog, struct sync_work *work) {
         memory_free(full);
     }
     if (status == 0 && work->file != NULL) {
-        status = disk->sync(work->file);
+        status = store(work, &(struct full_segment){
+                                 .file = work->file,
+                                 .first = work->file_first,
+                                 .size = segment_offset(work->file_first, work->target),
+                                 .tail = work->file_tail,
+                             });
+        status = status != 0 ? status : disk->sync(work->file);
     }
     if (status == 0 && work->has_names) {
         status = disk->sync_names(disk->context);
@@ -70,6 +96,11 @@ static void sync_succeeded(struct oplog *oplog, const struct sync_work *work) {
     oplog->last_sync_ms = clock_wall_ms();
     oplog->sync_error = 0;
     atomic_store_explicit(&oplog->synced, target, memory_order_release);
+    if (work->tail_end != 0) {
+        /* The next store writes the last block again. */
+        atomic_store(&oplog->direct.keep,
+                     work->tail_end - work->tail_end % oplog->plan.disk->block_bytes);
+    }
     if (work->file != NULL) {
         oplog->durable_first = work->file_first;
     }
@@ -100,9 +131,13 @@ static void sync_failed(struct oplog *oplog, int status) {
 bool syncer_step(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
     struct sync_work work = {
+        .synced = atomic_load_explicit(&oplog->synced, memory_order_relaxed),
         .target = atomic_load_explicit(&oplog->written, memory_order_relaxed),
         .file = oplog->file,
         .file_first = oplog->file_first,
+        .file_tail = oplog->file_tail,
+        .tail = oplog->direct.tail,
+        .tail_end = oplog->direct.end,
         .has_names = oplog->names_changed,
     };
     bool has_work = work.target != atomic_load(&oplog->synced) || !list_is_empty(&oplog->full) ||
@@ -128,7 +163,8 @@ bool syncer_step(struct oplog *oplog) {
     }
     oplog_error_update(oplog);
     pthread_cond_broadcast(&oplog->settled);
-    if (oplog->must_rebuild || !list_is_empty(&oplog->pending) || !list_is_empty(&oplog->turns)) {
+    if (oplog->must_rebuild || !list_is_empty(&oplog->pending) || !list_is_empty(&oplog->turns) ||
+        direct_has_work(oplog)) {
         pthread_cond_signal(&oplog->writer_wake);
     }
     oplog_tell_progress(oplog);

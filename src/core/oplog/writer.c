@@ -17,9 +17,29 @@
 
 /* ---- frames ---- */
 
-int writer_write_frames(const struct oplog *oplog, struct disk_file *file, uint64_t file_first,
+/* The segment that frames are written to. */
+struct target {
+    struct disk_file *file;
+    uint64_t first;
+    struct tail_place tail;
+};
+
+/* Writes the parts at an offset of the segment: to its file, or to the tail if it is direct. The
+ * parts have room for one more. */
+static int target_write(const struct oplog *oplog, const struct target *target,
+                        struct tail_write write, uint64_t offset) {
+    if (target->tail.id == 0) {
+        return oplog->plan.disk->write(target->file, write.parts, write.count, offset);
+    }
+    write.address = target->tail.address + offset;
+    write.keep = atomic_load(&oplog->direct.keep);
+    return tail_write(oplog->direct.tail, &write);
+}
+
+/* Writes `count` frames, which follow one another in their list. Without the mutex. */
+static int frames_write(const struct oplog *oplog, const struct target *target,
                         struct list *first_link, size_t count) {
-    size_t parts_max = 0;
+    size_t parts_max = 1; /* for the tail's zeros */
     struct list *link = NULL;
     for (size_t i = 0; i < count; i++) {
         /* What follows the last one is not ours to look at: it may be appended just now. */
@@ -39,15 +59,23 @@ int writer_write_frames(const struct oplog *oplog, struct disk_file *file, uint6
     }
     uint64_t position = LIST_ENTRY(first_link, struct held_frame, link)->position;
     int status =
-        oplog->plan.disk->write(file, parts, parts_count, segment_offset(file_first, position));
+        target_write(oplog, target, (struct tail_write){.parts = parts, .count = parts_count},
+                     segment_offset(target->first, position));
     if (parts != few) {
         memory_free(parts);
     }
     return status;
 }
 
+int writer_write_frames(const struct oplog *oplog, struct list *first_link, size_t count) {
+    struct target target = {
+        .file = oplog->file, .first = oplog->file_first, .tail = oplog->file_tail};
+    return frames_write(oplog, &target, first_link, count);
+}
+
 /* Notes the error of a write, and when to try again. */
 static void written_failed(struct oplog *oplog, int status) {
+    direct_retire(oplog);
     oplog->failures++;
     oplog->last_error = -status;
     oplog->write_error = -status;
@@ -92,6 +120,7 @@ void writer_written(struct oplog *oplog, size_t count, int status) {
         list_push_back(&oplog->unsynced, link);
         atomic_store_explicit(&oplog->written, held_frame_end(frame), memory_order_release);
     }
+    direct_written(oplog);
     if (!list_is_empty(&oplog->pending) || oplog->must_rebuild || wants_next(oplog)) {
         pthread_cond_signal(&oplog->writer_wake);
     }
@@ -114,6 +143,19 @@ static size_t frames_at_once(const struct list *frames, const struct list *link,
             break;
         }
         count++;
+    }
+    return count;
+}
+
+/* How many of the first `count` pending frames the current segment takes now; at least one. */
+static size_t frames_taken(const struct oplog *oplog, size_t count) {
+    const struct list *link = oplog->pending.next;
+    for (size_t taken = 1; taken < count; taken++) {
+        link = link->next;
+        const struct held_frame *frame = LIST_ENTRY(link, const struct held_frame, link);
+        if (!direct_takes(oplog, frame) || direct_must_wait(oplog, frame)) {
+            return taken;
+        }
     }
     return count;
 }
@@ -142,6 +184,7 @@ static int next_make(const struct oplog *oplog, struct disk_file **made, uint64_
 static void next_drop(struct oplog *oplog) {
     oplog->plan.disk->close(oplog->next_file);
     oplog->next_file = NULL;
+    oplog->next_tail = TAIL_NOWHERE;
     atomic_store(&oplog->next_room, 0);
 }
 
@@ -156,20 +199,56 @@ static int next_ensure(struct oplog *oplog) {
     return status;
 }
 
-static int next_write_header(struct oplog *oplog, const struct history_origin *origin,
-                             uint64_t first) {
+/* A segment that is to begin. */
+struct beginning {
+    const struct history_origin *origin;
+    uint64_t first;
+    uint64_t frame_bytes;   /* of its first frame; 0: not known */
+    bool is_durable;        /* before any frame is written to it */
+    struct tail_place tail; /* if it can be direct */
+};
+
+/* Writes the header to the next file, and to the tail if the segment has a place there. */
+static int next_write_header(struct oplog *oplog, const struct beginning *beginning) {
+    const struct history_origin *origin = beginning->origin;
     unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES];
     struct segment_header header = {
         .history = origin->history,
         .parent = origin->parent,
         .is_unrelated = origin->is_unrelated,
         .begin = origin->begin,
-        .first = first,
+        .first = beginning->first,
+        .tail = beginning->tail,
     };
     memcpy(header.node_id, oplog->plan.node_id, OPLOG_NODE_ID_BYTES);
     segment_header_write(bytes, &header);
-    struct iovec part = {.iov_base = bytes, .iov_len = sizeof(bytes)};
-    return oplog->plan.disk->write(oplog->next_file, &part, 1, 0);
+    struct iovec parts[2] = {{.iov_base = bytes, .iov_len = sizeof(bytes)}};
+    int status = oplog->plan.disk->write(oplog->next_file, parts, 1, 0);
+    if (status != 0 || beginning->tail.id == 0) {
+        return status;
+    }
+    return target_write(oplog, &(struct target){.tail = beginning->tail},
+                        (struct tail_write){.parts = parts, .count = 1}, 0);
+}
+
+/* Whether the next file has all of its room set aside, and enough for its first frame. */
+static bool next_has_room(const struct oplog *oplog, uint64_t frame_bytes) {
+    const struct disk *disk = oplog->plan.disk;
+    uint64_t room = atomic_load(&oplog->next_room);
+    return room - room % disk->block_bytes >= OPLOG_SEGMENT_HEADER_BYTES + frame_bytes &&
+           disk->size(oplog->next_file) >= (int64_t)room;
+}
+
+/* Gives the next file the header of a direct segment, or of a plain one if that fails. */
+static int next_prepare(struct oplog *oplog, struct beginning beginning) {
+    if (beginning.tail.id != 0 && next_has_room(oplog, beginning.frame_bytes) &&
+        next_write_header(oplog, &beginning) == 0 &&
+        oplog->plan.disk->set_direct(oplog->next_file, true) == 0) {
+        oplog->next_tail = beginning.tail;
+        return 0;
+    }
+    beginning.tail = TAIL_NOWHERE;
+    return next_write_header(oplog, &beginning);
 }
 
 static int next_rename(const struct oplog *oplog, const struct history_origin *origin,
@@ -183,13 +262,15 @@ static int next_rename(const struct oplog *oplog, const struct history_origin *o
     return disk->rename(disk->context, NEXT_SEGMENT_NAME, name);
 }
 
-/* The next file, which has its name now, is the one to write to. With the mutex, or while the log
- * is being opened. */
+/* The next file, which has its name now, is the one to write to. With the mutex. */
 static void next_enter(struct oplog *oplog, uint64_t first) {
     oplog->file = oplog->next_file;
     oplog->file_first = first;
     oplog->file_room = atomic_exchange(&oplog->next_room, 0);
+    oplog->file_tail = oplog->next_tail;
+    direct_entered(oplog);
     oplog->next_file = NULL;
+    oplog->next_tail = TAIL_NOWHERE;
     oplog->next_was_tried = false;
     oplog->names_changed = true;
     oplog->must_renew = false;
@@ -206,31 +287,44 @@ static void next_enter(struct oplog *oplog, uint64_t first) {
     }
 }
 
-/* Without the mutex, by who has set is_writing. */
-static int next_begin(struct oplog *oplog, uint64_t first) {
+/* Gives the next file its header and its name. Without the mutex. */
+static int next_name(struct oplog *oplog, const struct beginning *beginning) {
+    const struct disk *disk = oplog->plan.disk;
+    bool is_durable = beginning->is_durable;
     int status = next_ensure(oplog);
-    status = status != 0 ? status : next_write_header(oplog, &oplog->writing, first);
-    return status != 0 ? status : next_rename(oplog, &oplog->writing, first);
+    status = status != 0 ? status : next_prepare(oplog, *beginning);
+    status = status != 0 || !is_durable ? status : disk->sync(oplog->next_file);
+    status = status != 0 ? status : next_rename(oplog, beginning->origin, beginning->first);
+    status = status != 0 || !is_durable ? status : disk->sync_names(disk->context);
+    if (status != 0 && oplog->next_file != NULL && (is_durable || oplog->next_tail.id != 0)) {
+        next_drop(oplog);
+    }
+    return status;
 }
 
-/* As next_begin(), durable, and in that history. */
-static int next_begin_durably(struct oplog *oplog, const struct history_origin *origin,
-                              uint64_t first) {
-    const struct disk *disk = oplog->plan.disk;
-    int status = next_ensure(oplog);
-    status = status != 0 ? status : next_write_header(oplog, origin, first);
-    status = status != 0 ? status : disk->sync(oplog->next_file);
-    status = status != 0 ? status : next_rename(oplog, origin, first);
-    return status != 0 ? status : disk->sync_names(disk->context);
+/* Makes the next file ready for next_enter(), direct if it can be. By the thread that has set
+ * is_writing. With the mutex, which is let go meanwhile. */
+static int next_begin(struct oplog *oplog, struct beginning beginning) {
+    ASSERT_HELD(&oplog->mutex);
+    beginning.tail = direct_choose(oplog, beginning.frame_bytes);
+    mutex_unlock(&oplog->mutex);
+    int status = next_name(oplog, &beginning);
+    mutex_lock(&oplog->mutex);
+    if (oplog->next_tail.id != beginning.tail.id) {
+        direct_retire(oplog);
+    }
+    return status;
 }
 
 int writer_begin(struct oplog *oplog) {
     uint64_t first = oplog->plan.begin;
-    int status = next_begin_durably(oplog, &oplog->writing, first);
+    oplog->file_first = first;
+    while (direct_has_work(oplog)) {
+        direct_step(oplog);
+    }
+    int status = next_begin(
+        oplog, (struct beginning){.origin = &oplog->writing, .first = first, .is_durable = true});
     if (status != 0) {
-        if (oplog->next_file != NULL) {
-            next_drop(oplog);
-        }
         return status;
     }
     next_enter(oplog, first);
@@ -241,10 +335,13 @@ int writer_begin(struct oplog *oplog) {
 static void segment_leave(struct oplog *oplog) {
     struct full_segment *full = memory_alloc(sizeof(*full));
     full->file = oplog->file;
+    full->first = oplog->file_first;
+    full->tail = oplog->file_tail;
     full->size = segment_offset(oplog->file_first,
                                 atomic_load_explicit(&oplog->written, memory_order_relaxed));
     list_push_back(&oplog->full, &full->link);
     oplog->file = NULL;
+    oplog->file_tail = TAIL_NOWHERE;
 }
 
 /* ---- after a failed sync ---- */
@@ -287,11 +384,13 @@ static int superseded_remove(struct oplog *oplog, uint64_t first) {
 
 static int rewrite_unsynced(struct oplog *oplog, uint64_t first) {
     int status = next_ensure(oplog);
-    status = status != 0 ? status : next_write_header(oplog, &oplog->writing, first);
+    struct beginning beginning = {.origin = &oplog->writing, .first = first};
+    status = status != 0 ? status : next_write_header(oplog, &beginning);
+    struct target target = {.file = oplog->next_file, .first = first};
     struct list *link = oplog->unsynced.next;
     while (status == 0 && link != &oplog->unsynced) {
         size_t count = frames_at_once(&oplog->unsynced, link, 0);
-        status = writer_write_frames(oplog, oplog->next_file, first, link, count);
+        status = frames_write(oplog, &target, link, count);
         for (size_t i = 0; i < count; i++) {
             link = link->next;
         }
@@ -312,6 +411,7 @@ static void files_drop(struct oplog *oplog) {
     if (oplog->file != NULL) {
         oplog->plan.disk->close(oplog->file);
         oplog->file = NULL;
+        oplog->file_tail = TAIL_NOWHERE;
     }
 }
 
@@ -320,6 +420,7 @@ static void rebuild(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
     oplog->is_writing = true;
     files_drop(oplog);
+    direct_retire(oplog);
     uint64_t first = atomic_load(&oplog->synced);
     mutex_unlock(&oplog->mutex);
     int status = rewrite_unsynced(oplog, first);
@@ -365,14 +466,10 @@ static void turn_enter(struct oplog *oplog) {
     struct pending_turn *turn = LIST_ENTRY(oplog->turns.next, struct pending_turn, link);
     const struct history_origin *origin = &turn->origin;
     oplog->is_writing = true;
-    mutex_unlock(&oplog->mutex);
-    int status = next_begin_durably(oplog, origin, origin->begin);
-    mutex_lock(&oplog->mutex);
+    int status = next_begin(
+        oplog, (struct beginning){.origin = origin, .first = origin->begin, .is_durable = true});
     oplog->is_writing = false;
     if (status != 0) {
-        if (oplog->next_file != NULL) {
-            next_drop(oplog);
-        }
         written_failed(oplog, status);
         return;
     }
@@ -391,9 +488,11 @@ static void turn_enter(struct oplog *oplog) {
 
 /* ---- the thread ---- */
 
+/* Whether a frame is pending that waits for neither a turn nor a sync. */
 static bool may_write(const struct oplog *oplog) {
     return !list_is_empty(&oplog->pending) && !turn_is_next(oplog) &&
-           oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX;
+           oplog->unsynced_bytes < OPLOG_UNSYNCED_BYTES_MAX &&
+           !direct_must_wait(oplog, LIST_ENTRY(oplog->pending.next, struct held_frame, link));
 }
 
 /* Where the segment that is written to ends at the latest. */
@@ -408,15 +507,19 @@ static uint64_t position_max(const struct oplog *oplog) {
 static void write_pending(struct oplog *oplog) {
     ASSERT_HELD(&oplog->mutex);
     oplog->is_writing = true;
-    uint64_t first = LIST_ENTRY(oplog->pending.next, struct held_frame, link)->position;
-    if (oplog->file != NULL && segment_is_full(oplog, first)) {
+    const struct held_frame *frame = LIST_ENTRY(oplog->pending.next, struct held_frame, link);
+    uint64_t first = frame->position;
+    if (oplog->file != NULL && (segment_is_full(oplog, first) || !direct_takes(oplog, frame))) {
         segment_leave(oplog);
     }
     int status = 0;
     if (oplog->file == NULL) {
-        mutex_unlock(&oplog->mutex);
-        status = next_begin(oplog, first);
-        mutex_lock(&oplog->mutex);
+        /* In place of an empty direct segment, which may be the first one of its history. */
+        bool is_replacing = first == oplog->file_first;
+        status = next_begin(oplog, (struct beginning){.origin = &oplog->writing,
+                                                      .first = first,
+                                                      .frame_bytes = frame->bytes,
+                                                      .is_durable = is_replacing});
         if (status == 0) {
             next_enter(oplog, first);
         }
@@ -424,9 +527,9 @@ static void write_pending(struct oplog *oplog) {
     size_t count = 0;
     if (status == 0) {
         struct list *link = oplog->pending.next;
-        count = frames_at_once(&oplog->pending, link, position_max(oplog));
+        count = frames_taken(oplog, frames_at_once(&oplog->pending, link, position_max(oplog)));
         mutex_unlock(&oplog->mutex);
-        status = writer_write_frames(oplog, oplog->file, oplog->file_first, link, count);
+        status = writer_write_frames(oplog, link, count);
         mutex_lock(&oplog->mutex);
     }
     oplog->is_writing = false;
@@ -464,12 +567,18 @@ static void room_fit(struct oplog *oplog) {
                     atomic_load_explicit(&oplog->segment_bytes, memory_order_relaxed);
     uint64_t used = segment_offset(oplog->file_first,
                                    atomic_load_explicit(&oplog->written, memory_order_relaxed));
+    uint64_t kept = used > size ? used : size;
+    if (oplog->file_tail.id != 0) {
+        /* The store of the last frame writes a whole block. */
+        uint64_t block_bytes = oplog->plan.disk->block_bytes;
+        kept = (kept + block_bytes - 1) / block_bytes * block_bytes;
+    }
     uint64_t file_room = oplog->file_room;
     uint64_t next_room = atomic_load(&oplog->next_room);
     oplog->must_fit = false;
     oplog->is_writing = true;
     mutex_unlock(&oplog->mutex);
-    room_cut(oplog, oplog->file, &file_room, used > size ? used : size);
+    room_cut(oplog, oplog->file, &file_room, kept);
     room_cut(oplog, oplog->next_file, &next_room, size);
     mutex_lock(&oplog->mutex);
     oplog->is_writing = false;
@@ -490,9 +599,7 @@ static void renew(struct oplog *oplog) {
     oplog->must_renew = false;
     oplog->is_writing = true;
     segment_leave(oplog);
-    mutex_unlock(&oplog->mutex);
-    int status = next_begin(oplog, first);
-    mutex_lock(&oplog->mutex);
+    int status = next_begin(oplog, (struct beginning){.origin = &oplog->writing, .first = first});
     oplog->is_writing = false;
     if (status == 0) {
         next_enter(oplog, first);
@@ -524,6 +631,9 @@ bool writer_step(struct oplog *oplog) {
         return true;
     } else if (wants_next(oplog)) {
         make_next_ahead(oplog);
+        return true;
+    } else if (direct_has_work(oplog)) {
+        direct_step(oplog);
         return true;
     } else {
         return false;

@@ -388,6 +388,7 @@ static bool log_open(struct feed *feed, uint64_t end) {
         .from = feed->base,
         .to = end,
         .report = &feed->report,
+        .is_live = true,
     };
     return oplog_reader_open(&plan, &feed->reader) == OPLOG_READ_END;
 }

@@ -233,8 +233,11 @@ static bool set_end(struct redis_cursor *cursor, const struct disk *log, uint64_
         oplog_reader_set_end(cursor->reader, end);
         return true;
     }
-    struct oplog_reader_plan plan = {
-        .disk = log, .from = cursor->at.position, .to = end, .report = &cursor->report};
+    struct oplog_reader_plan plan = {.disk = log,
+                                     .from = cursor->at.position,
+                                     .to = end,
+                                     .report = &cursor->report,
+                                     .is_live = true};
     return oplog_reader_open(&plan, &cursor->reader) == OPLOG_READ_END;
 }
 

@@ -52,8 +52,11 @@ int snapshot_write_tail(struct snapshot_writer *writer, const struct snapshot_ta
     if (tail->begin == tail->end) {
         return 0;
     }
-    struct oplog_reader_plan plan = {
-        .disk = tail->log, .from = tail->begin, .to = tail->end, .report = tail->report};
+    struct oplog_reader_plan plan = {.disk = tail->log,
+                                     .from = tail->begin,
+                                     .to = tail->end,
+                                     .report = tail->report,
+                                     .is_live = true};
     struct oplog_reader *reader = NULL;
     oplog_reader_open(&plan, &reader);
     if (reader == NULL) {

@@ -3,6 +3,7 @@
 #include "core/snapshot/snapshot_sizes.h"
 
 #include "base/bytes.h"
+#include "base/io/direct_stream.h"
 #include "base/io/own_file.h"
 #include "base/memory.h"
 
@@ -40,7 +41,9 @@ struct snapshot_writer {
     uint64_t header_checksum;
     uint64_t sum;
     uint64_t raw_bytes;
-    uint64_t written; /* bytes that the file has */
+    bool wants_direct;            /* from the first full piece on */
+    struct direct_stream *direct; /* NULL: writes are buffered */
+    uint64_t written;             /* bytes that the file or `direct` has */
     uint64_t synced;
     struct buffer pending; /* what follows them */
     struct buffer scratch; /* room for what is compressed */
@@ -75,7 +78,12 @@ static int write_out(struct snapshot_writer *writer, struct span first, struct s
             length += spans[i].length;
         }
     }
-    int status = count == 0 ? 0 : writer->disk.write(writer->file, parts, count, writer->written);
+    int status = 0;
+    if (writer->direct != NULL) {
+        status = direct_stream_write(writer->direct, parts, count);
+    } else if (count > 0) {
+        status = writer->disk.write(writer->file, parts, count, writer->written);
+    }
     if (status != 0) {
         return fail(writer, status, "cannot write");
     }
@@ -91,7 +99,13 @@ static int write_out(struct snapshot_writer *writer, struct span first, struct s
 
 /* Writes both, by and by. */
 static int put(struct snapshot_writer *writer, struct span first, struct span second) {
-    if (writer->pending.length + first.length + second.length > SNAPSHOT_WRITE_BYTES) {
+    bool is_full = writer->pending.length + first.length + second.length > SNAPSHOT_WRITE_BYTES;
+    if (is_full && writer->wants_direct) {
+        ASSERT(writer->written == 0);
+        writer->wants_direct = false;
+        writer->direct = direct_stream_new(&writer->disk, writer->file);
+    }
+    if (is_full || writer->direct != NULL) {
         return write_out(writer, first, second);
     }
     buffer_append_span(&writer->pending, first);
@@ -102,6 +116,7 @@ static int put(struct snapshot_writer *writer, struct span first, struct span se
 /* ---- lifecycle ---- */
 
 static void writer_free(struct snapshot_writer *writer) {
+    direct_stream_free(writer->direct);
     buffer_free(&writer->pending);
     buffer_free(&writer->scratch);
     memory_free(writer->chunks);
@@ -114,6 +129,7 @@ struct snapshot_writer *snapshot_writer_new(const struct snapshot_writer_plan *p
     writer->disk = plan->disk;
     writer->report = plan->report;
     writer->is_compressed = plan->is_compressed;
+    writer->wants_direct = plan->is_direct;
     writer->untried_next = 1;
     writer->begin = plan->header.begin;
     writer->position_max = plan->header.begin;
@@ -308,6 +324,10 @@ static int complete(struct snapshot_writer *writer, const struct snapshot_finish
     status = write_out(writer, span_of(bytes, sizeof(bytes)), span_of(NULL, 0));
     if (status != 0) {
         return status;
+    }
+    status = writer->direct == NULL ? 0 : direct_stream_finish(writer->direct);
+    if (status != 0) {
+        return fail(writer, status, "cannot write");
     }
     status = writer->disk.sync(writer->file);
     return status == 0 ? 0 : fail(writer, status, "cannot sync");

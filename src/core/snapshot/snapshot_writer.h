@@ -27,7 +27,8 @@ struct snapshot_writer_plan {
     struct disk disk;
     const char *name; /* temporary; a file of this name is replaced */
     struct snapshot_header header;
-    bool is_compressed;    /* lz4 where it helps */
+    bool is_compressed; /* lz4 where it helps */
+    bool is_direct;     /* bypass the page cache, where the disk can: nobody reads the file soon */
     struct buffer *report; /* sentences about errors are appended; outlives the writer */
 };
 

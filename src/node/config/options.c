@@ -65,6 +65,13 @@ static const struct option_word facilities[] = {
     {"local7", FACILITY(23)}, {NULL, 0},
 };
 
+static const struct option_word log_direct_modes[] = {
+    {"auto", LOG_DIRECT_AUTO},
+    {"yes", LOG_DIRECT_YES},
+    {"no", LOG_DIRECT_NO},
+    {NULL, 0},
+};
+
 static const struct option_word fsync_policies[] = {
     {"everysec", APPEND_FSYNC_EVERYSEC},
     {"always", APPEND_FSYNC_ALWAYS},
@@ -802,6 +809,17 @@ static const struct option rows[] = {
         .max = INT64_C(1) << 40,
         .default_text = "64mb",
         .help = "Size from which on the log goes on in a new file; old files go one by one.",
+    },
+    {
+        .name = "log-direct",
+        .type = OPTION_ENUM,
+        .offset = offsetof(struct server_options, log_direct),
+        .words = log_direct_modes,
+        .default_text = "auto",
+        .help = "Whether the log, and the snapshots that shorten it, bypass the page cache on ext4 "
+                "and XFS. That saves processor time, and a crash loses no more. With auto, the log "
+                "does so while it grows by 8mb a second. Its newest writes are then in the file "
+                "log/tail: never remove that file. yes and no are for tests and emergencies.",
     },
     {
         .name = "log-size-max",

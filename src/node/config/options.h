@@ -27,6 +27,8 @@ enum supervised { SUPERVISED_NO, SUPERVISED_AUTO, SUPERVISED_SYSTEMD, SUPERVISED
 /* Who may use what can harm the server: enable-debug-command and its like. */
 enum access_scope { ACCESS_NOBODY, ACCESS_LOCAL, ACCESS_ANYBODY };
 
+enum log_direct { LOG_DIRECT_AUTO, LOG_DIRECT_YES, LOG_DIRECT_NO };
+
 enum append_fsync { APPEND_FSYNC_NO, APPEND_FSYNC_EVERYSEC, APPEND_FSYNC_ALWAYS };
 
 /* shutdown-on-sigint, shutdown-on-sigterm */
@@ -96,6 +98,7 @@ struct server_options {
     /* Persistence */
     bool appendonly;
     enum append_fsync appendfsync;
+    enum log_direct log_direct;
     struct save_points save;
     char *dbfilename;
     bool stop_writes_on_bgsave_error;

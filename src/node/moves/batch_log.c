@@ -26,8 +26,11 @@ void batch_log_add_image(struct batch_log *log, uint16_t slot, uint64_t position
 /* False: the report says why there is no frame at the position. */
 static bool read_frame(struct batch_log *log, uint64_t end) {
     if (log->reader == NULL) {
-        const struct oplog_reader_plan plan = {
-            .disk = log->folder, .from = log->position, .to = end, .report = &log->report};
+        const struct oplog_reader_plan plan = {.disk = log->folder,
+                                               .from = log->position,
+                                               .to = end,
+                                               .report = &log->report,
+                                               .is_live = true};
         if (oplog_reader_open(&plan, &log->reader) != OPLOG_READ_END) {
             return false;
         }

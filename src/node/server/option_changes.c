@@ -93,12 +93,14 @@ static bool change_appendonly(void *context, struct buffer *error) {
     return true;
 }
 
-static bool change_appendfsync(void *context, struct buffer *error) {
+/* Tells the log how it is to write: appendfsync and log-direct. */
+static bool change_log_writing(void *context, struct buffer *error) {
     const struct server *server = context;
     const struct node_state *state = node_state(&server->node);
     (void)error;
     if (state->log != NULL && state->log_gates) {
         oplog_set_sync(state->log, saving_sync(&server->options->server));
+        oplog_set_direct(state->log, saving_direct(&server->options->server));
     }
     return true;
 }
@@ -231,7 +233,8 @@ void option_changes_register(struct server *server) {
         {"loglevel", change_log},
         {"dir", change_dir},
         {"appendonly", change_appendonly},
-        {"appendfsync", change_appendfsync},
+        {"appendfsync", change_log_writing},
+        {"log-direct", change_log_writing},
         {"repl-backlog-size", change_backlog},
         {"repl-backlog-ttl", change_replication},
         {"repl-absent-log-size", change_replication},

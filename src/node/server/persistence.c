@@ -522,6 +522,7 @@ static int open_log(struct server *server, struct saving_plan *plan) {
     struct oplog_plan log = {
         .disk = persistence->log_folder,
         .sync = saving_sync(&server->options->server),
+        .direct = saving_direct(&server->options->server),
         .segment_bytes = saving_segment_bytes(&server->options->server),
         .progress = gate_progress,
         .context = &server->node,

@@ -2,6 +2,7 @@
 
 #include "base/io/own_file.h"
 #include "core/oplog/recovery.h"
+#include "core/oplog/tail.h"
 #include "node/snapshot/absent_file.h"
 #include "node/snapshot/saving.h"
 
@@ -12,7 +13,7 @@
 
 /* Beside the segments. */
 static const char *const names[] = {NEXT_SEGMENT_NAME, ABSENT_FILE_NAME, ABSENT_FILE_TEMPORARY_NAME,
-                                    SAVING_RESERVE};
+                                    SAVING_RESERVE, TAIL_NAME};
 /* Of file systems and desktops; what follows may be anything. */
 static const char *const strange_names[] = {"lost+found", ".nfs", ".fuse_hidden", ".DS_Store"};
 

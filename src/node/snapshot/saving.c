@@ -19,6 +19,17 @@
 /* A snapshot without keys, and the log that it may need, take less. */
 #define SNAPSHOT_BYTES_LEAST ((uint64_t)1024 * 1024)
 
+enum oplog_direct saving_direct(const struct server_options *options) {
+    switch (options->log_direct) {
+    case LOG_DIRECT_YES:
+        return OPLOG_DIRECT_YES;
+    case LOG_DIRECT_NO:
+        return OPLOG_DIRECT_NO;
+    default:
+        return OPLOG_DIRECT_AUTO;
+    }
+}
+
 enum oplog_sync saving_sync(const struct server_options *options) {
     switch (options->appendfsync) {
     case APPEND_FSYNC_ALWAYS:

@@ -126,6 +126,8 @@ void saving_reserve_make_way(const struct disk *log_folder);
 uint64_t saving_segment_bytes(const struct server_options *options);
 /* appendfsync, as the log knows it. */
 enum oplog_sync saving_sync(const struct server_options *options);
+/* log-direct, as the log knows it. */
+enum oplog_direct saving_direct(const struct server_options *options);
 
 /* The files from which earlier moments are rebuilt. The struct must not move while it is open. */
 struct saving_past {

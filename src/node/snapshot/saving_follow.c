@@ -292,6 +292,7 @@ static bool open_log(struct saving *saving, const struct log_place *place, struc
     struct oplog_plan plan = {
         .disk = saving->log_folder,
         .sync = is_memory ? OPLOG_SYNC_NO : saving_sync(saving_options(saving)),
+        .direct = is_memory ? OPLOG_DIRECT_NO : saving_direct(saving_options(saving)),
         .segment_bytes = saving_log_segment_bytes(saving, saving->log_kind),
         .progress = gate_progress,
         .context = &saving->server->node,

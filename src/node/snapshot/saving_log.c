@@ -268,10 +268,11 @@ void saving_log_trim(struct saving *saving) {
 
 /* ---- the log that is kept ---- */
 
-/* CONFIG SET appendfsync changes a log that gates. */
+/* CONFIG SET of appendfsync or log-direct changes a log that gates. */
 static void let_log_gate(void *context) {
     struct saving *saving = context;
     oplog_set_sync(saving->log, saving_sync(saving_options(saving)));
+    oplog_set_direct(saving->log, saving_direct(saving_options(saving)));
     node_state_writable(&saving->server->node)->log_gates = true;
     for (uint32_t i = 0; i < saving->server->node.worker_count; i++) {
         gate_follow(saving->server->node.workers[i]);

@@ -118,6 +118,7 @@ struct saving {
     char start_name[DISK_NAME_BYTES_MAX];
     char *start_dir;
     struct buffer sizes; /* of databases: snapshot_sizes.h */
+    bool is_direct;      /* the snapshot bypasses the page cache */
     bool is_compressed;
     bool new_is_for_start; /* under the name that a start looks for: else it is a copy */
     uint64_t new_raw_bytes;

@@ -56,6 +56,9 @@ static void begin_image(void *context) {
     saving_undo_configure(saving);
     mutex_unlock(&saving->mutex);
     saving->is_compressed = saving_options(saving)->rdbcompression;
+    /* Other snapshots are read again at once, for the RDB file or by the next start. */
+    saving->is_direct =
+        saving->job == SAVING_REWRITE && saving_options(saving)->log_direct != LOG_DIRECT_NO;
     saving->changes_at_begin = saving_changes(node);
     count_keys(saving);
     saving->cutting = cutting_begin(node, saving->server->options->store.maxmemory != 0);
@@ -152,6 +155,7 @@ static struct snapshot_writer *writer_new(const struct saving *saving, const str
                 .is_shared = saving->log_kind == SAVING_LOG_MEMORY,
             },
         .is_compressed = saving->is_compressed,
+        .is_direct = saving->is_direct,
         .report = report,
     };
     memcpy(plan.header.node_id, saving->node_id, sizeof(plan.header.node_id));

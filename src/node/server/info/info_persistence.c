@@ -33,6 +33,9 @@ static void append_log(struct buffer *info, const struct server *server,
     info_unsigned(info, "tarn_log_unsynced_bytes", log->unsynced_bytes);
     info_unsigned(info, "tarn_log_appends", log->appends);
     info_unsigned(info, "tarn_log_appends_handed_over", log->appends_handed_over);
+    info_unsigned(info, "tarn_log_direct", log->is_direct);
+    info_unsigned(info, "tarn_log_direct_segments", log->direct_segments);
+    info_unsigned(info, "tarn_log_tail_bytes", log->tail_bytes);
     info_unsigned(info, "tarn_log_syncs", log->syncs);
     info_unsigned(info, "tarn_log_failures", log->failures);
     info_unsigned(info, "tarn_log_writes_held", status->has_log ? writes_held : 0);

@@ -1,0 +1,269 @@
+/* Direct segments and their tail: the cases that tests/simulation/oplog_simulation meets seldom or
+ * never, and the real disk with the log's threads. */
+#include "core/oplog/tail.h"
+
+#include "tests/simulation/disk.h"
+#include "tests/unit/core/oplog/place.h"
+
+#include <errno.h>
+#include <sys/uio.h>
+
+#define FRAME_BYTES ((size_t)100)
+#define RING_BYTES ((uint64_t)2048)
+#define SMALL_SEGMENT_BYTES ((uint64_t)1024 * 1024)
+
+/* A log with direct segments on a simulated disk. */
+struct fixture {
+    struct simulated_disk *simulated;
+    struct disk disk;
+    struct oplog *oplog;
+};
+
+/* Opens a new log; plan has only what differs from test to test. */
+static struct oplog *log_open(const struct disk *disk, struct oplog_plan plan) {
+    plan.disk = disk;
+    plan.history = history_fork(&plan.parent);
+    plan.progress = place_no_progress;
+    int error = 0;
+    struct oplog *oplog = oplog_open(&plan, &error);
+    ck_assert_int_eq(error, 0);
+    return oplog;
+}
+
+/* A fixture with this mode and this size of segments. */
+static void fixture_open(struct fixture *fixture, enum oplog_direct direct, uint64_t bytes) {
+    fixture->simulated = simulated_disk_new(1);
+    fixture->disk = simulated_disk_interface(fixture->simulated);
+    fixture->oplog = log_open(
+        &fixture->disk,
+        (struct oplog_plan){.direct = direct, .segment_bytes = bytes, .is_stepwise = true});
+}
+
+/* Ends the fixture's process. */
+static void fixture_kill(const struct fixture *fixture) {
+    simulated_disk_stop(fixture->simulated);
+    oplog_close(fixture->oplog);
+    simulated_disk_start(fixture->simulated);
+}
+
+/* Appends a frame of this size, whose content follows from its position. */
+static void append(struct oplog *oplog, size_t frame_bytes) {
+    struct oplog_batch batch = OPLOG_BATCH_EMPTY;
+    size_t length = frame_bytes - OPLOG_FRAME_HEADER_BYTES;
+    memset(buffer_reserve(&batch.bytes, length), (int)(oplog_end_position(oplog) % 127), length);
+    buffer_commit(&batch.bytes, length);
+    oplog_append(oplog, &batch, 1);
+    oplog_batch_free(&batch);
+}
+
+/* Checks a frame of append(). */
+static bool frame_check(void *context, const struct oplog_frame *frame) {
+    (void)context;
+    ck_assert(frame->content.bytes[frame->content.length - 1] == (char)(frame->position % 127));
+    return true;
+}
+
+/* Lets the writer do all that it can without a sync. */
+static void write_all(struct oplog *oplog) {
+    while (oplog_step_write(oplog)) {
+    }
+}
+
+/* Writes and syncs until nothing is left to do. */
+static void rest(struct oplog *oplog) {
+    while (oplog_step_write(oplog) || oplog_step_sync(oplog)) {
+    }
+}
+
+/* The log's figures now. */
+static struct oplog_figures figures_of(struct oplog *oplog) {
+    struct oplog_figures figures;
+    oplog_figures_read(oplog, &figures);
+    return figures;
+}
+
+/* Recovers the log with this result, and answers its end. */
+static uint64_t recover(const struct disk *disk, enum oplog_status wanted) {
+    struct oplog_recovery recovery;
+    struct oplog_recovery_plan plan = {.disk = disk, .apply = frame_check};
+    ck_assert_int_eq(oplog_recover(&plan, &recovery), wanted);
+    uint64_t end = recovery.end;
+    oplog_recovery_free(&recovery);
+    return end;
+}
+
+START_TEST(frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    for (int i = 0; i < 30; i++) {
+        append(fixture.oplog, FRAME_BYTES);
+    }
+    write_all(fixture.oplog);
+    ck_assert_uint_lt(oplog_written_position(fixture.oplog), RING_BYTES);
+    rest(fixture.oplog);
+    ck_assert_uint_eq(oplog_synced_position(fixture.oplog), 30 * FRAME_BYTES);
+    ck_assert_uint_eq(figures_of(fixture.oplog).segments, 1);
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+/* The log's threads sync only when they are asked to, and a small ring fills before 4 MiB do. */
+START_TEST(a_real_log_is_read_beside_its_threads_while_the_ring_goes_round) {
+    struct log_place place;
+    place_open(&place);
+    struct oplog *oplog =
+        log_open(&place.disk, (struct oplog_plan){.direct = OPLOG_DIRECT_YES,
+                                                  .segment_bytes = SMALL_SEGMENT_BYTES / 4});
+    if (!figures_of(oplog).is_direct) {
+        unit_skip("the file system has no direct segments");
+    }
+    struct buffer report = BUFFER_EMPTY;
+    struct oplog_reader *reader = NULL;
+    oplog_reader_open(
+        &(struct oplog_reader_plan){.disk = &place.disk, .report = &report, .is_live = true},
+        &reader);
+    for (size_t round = 0; round < 12; round++) {
+        for (size_t i = 0; i < 10 + round * round * 2; i++) {
+            append(oplog, FRAME_BYTES + i * 37 % 3000);
+        }
+        while (oplog_reader_position(reader) < oplog_end_position(oplog)) {
+            struct oplog_frame frame;
+            oplog_reader_set_end(reader, oplog_written_position(oplog));
+            enum oplog_read read = oplog_reader_next(reader, &frame);
+            ck_assert(read == OPLOG_READ_END
+                          ? usleep(100) == 0
+                          : read == OPLOG_READ_FRAME && frame_check(NULL, &frame));
+        }
+    }
+    oplog_reader_close(reader);
+    uint64_t end = oplog_end_position(oplog);
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    ck_assert(!disk_has(&place.disk, TAIL_NAME));
+    ck_assert_uint_eq(recover(&place.disk, OPLOG_DONE), end);
+    place_close(&place);
+}
+END_TEST
+
+START_TEST(a_large_frame_begins_a_plain_segment_and_the_next_segment_is_direct_again) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    append(fixture.oplog, RING_BYTES / 4);
+    ck_assert(figures_of(fixture.oplog).is_direct);
+    append(fixture.oplog, 2 * RING_BYTES);
+    write_all(fixture.oplog);
+    ck_assert(!figures_of(fixture.oplog).is_direct);
+    append(fixture.oplog, FRAME_BYTES);
+    write_all(fixture.oplog);
+    ck_assert(figures_of(fixture.oplog).is_direct);
+    uint64_t end = oplog_end_position(fixture.oplog);
+    fixture_kill(&fixture);
+    ck_assert_uint_eq(recover(&fixture.disk, OPLOG_DONE), end);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+START_TEST(without_room_for_a_whole_segment_the_segment_is_plain_and_the_tail_goes) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    simulated_disk_fill(fixture.simulated, true);
+    for (int i = 0; i < 45; i++) {
+        append(fixture.oplog, FRAME_BYTES);
+        oplog_step_write(fixture.oplog);
+        oplog_step_sync(fixture.oplog);
+    }
+    ck_assert_int_eq(oplog_error(fixture.oplog), ENOSPC);
+    ck_assert_uint_eq(oplog_synced_position(fixture.oplog), 40 * FRAME_BYTES);
+    simulated_disk_fill(fixture.simulated, false);
+    oplog_step_write(fixture.oplog);
+    ck_assert(!figures_of(fixture.oplog).is_direct);
+    oplog_set_direct(fixture.oplog, OPLOG_DIRECT_NO);
+    rest(fixture.oplog);
+    ck_assert(!disk_has(&fixture.disk, TAIL_NAME));
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+START_TEST(with_auto_a_log_of_small_segments_has_no_tail_however_fast_it_grows) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_AUTO, SMALL_SEGMENT_BYTES);
+    append(fixture.oplog, SMALL_SEGMENT_BYTES - 1);
+    rest(fixture.oplog);
+    ck_assert(!disk_has(&fixture.disk, TAIL_NAME));
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+/* All frames in the segment's file were made before the first sync, so none of them tells of it. */
+START_TEST(damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    for (int i = 0; i < 24; i++) {
+        append(fixture.oplog, FRAME_BYTES);
+    }
+    oplog_step_sync(fixture.oplog);
+    write_all(fixture.oplog);
+    fixture_kill(&fixture);
+    char name[SEGMENT_NAME_BYTES];
+    segment_name_write(name, (struct segment_name){.epoch = 1});
+    simulated_disk_flip_bit_at(fixture.simulated, name, 8 * segment_offset(0, FRAME_BYTES - 1));
+    recover(&fixture.disk, OPLOG_DAMAGED);
+    ck_assert(disk_has(&fixture.disk, TAIL_NAME));
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+START_TEST(a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tail) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    append(fixture.oplog, FRAME_BYTES);
+    struct oplog_plan plan = {.parent = oplog_origin(fixture.oplog).history,
+                              .begin = FRAME_BYTES,
+                              .direct = OPLOG_DIRECT_YES,
+                              .segment_bytes = 2 * RING_BYTES,
+                              .is_stepwise = true};
+    fixture_kill(&fixture);
+    ck_assert_int_eq(oplog_close(log_open(&fixture.disk, plan)), 0);
+    ck_assert_uint_eq(recover(&fixture.disk, OPLOG_DONE), FRAME_BYTES);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+/* The write wraps, so it takes several calls. Each of them is made the last one in turn. */
+START_TEST(a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_there) {
+    for (uint64_t calls = 0; calls < 3; calls++) {
+        struct simulated_disk *simulated = simulated_disk_new(calls);
+        struct disk disk = simulated_disk_interface(simulated);
+        struct tail *tail = NULL;
+        ck_assert_int_eq(tail_make(&disk, RING_BYTES, &tail), 0);
+        char bytes[FRAME_BYTES];
+        memset(bytes, 'x', sizeof(bytes));
+        struct iovec parts[3] = {{.iov_base = bytes, .iov_len = 1},
+                                 {.iov_base = bytes, .iov_len = sizeof(bytes)}};
+        struct tail_write write = {
+            .parts = parts, .count = 2, .address = RING_BYTES - 10, .keep = RING_BYTES / 2};
+        simulated_disk_fail(simulated, calls, UINT64_MAX, EIO);
+        ck_assert_int_eq(tail_write(tail, &write), -EIO);
+        ck_assert_int_eq(tail_read(tail, bytes, 1, write.address), 1);
+        ck_assert_int_eq(bytes[0], 0);
+        tail_close(tail);
+        simulated_disk_free(simulated);
+    }
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on,
+        a_real_log_is_read_beside_its_threads_while_the_ring_goes_round,
+        a_large_frame_begins_a_plain_segment_and_the_next_segment_is_direct_again,
+        without_room_for_a_whole_segment_the_segment_is_plain_and_the_tail_goes,
+        with_auto_a_log_of_small_segments_has_no_tail_however_fast_it_grows,
+        damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn,
+        a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tail,
+        a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_there,
+    };
+    return unit_run(unit_suite("tail", tests, UNIT_COUNT(tests)));
+}
