@@ -517,7 +517,6 @@ static struct oplog *open_log(struct simulation *simulation, const struct histor
         .parent = *parent,
         .begin = begin,
         .sync = (enum oplog_sync)below(simulation, 3),
-        .direct = simulation->seed % 2 == 1 ? OPLOG_DIRECT_YES : OPLOG_DIRECT_NO,
         .segment_bytes = 2000 + below(simulation, 60000),
         .progress = no_progress,
         .is_stepwise = true,

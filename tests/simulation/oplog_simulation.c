@@ -602,6 +602,11 @@ static void end_life(struct simulation *simulation) {
         check(simulation, !disk_has(&simulation->disk, TAIL_NAME), "a close leaves no tail");
         simulation->written = end;
         simulation->synced = end;
+    } else if (simulation->is_direct && below(simulation, 4) == 0) {
+        /* A close that fails on a disk that then works again must still leave the tail. */
+        simulated_disk_fail(simulation->simulated, below(simulation, 3), 1, EIO);
+        oplog_close(simulation->oplog);
+        simulated_disk_heal(simulation->simulated);
     } else {
         simulated_disk_stop(simulation->simulated);
         bool is_all = simulation->synced == end;

@@ -2,6 +2,7 @@
  * never, and the real disk with the log's threads. */
 #include "core/oplog/tail.h"
 
+#include "core/oplog/settling.h"
 #include "tests/simulation/disk.h"
 #include "tests/unit/core/oplog/place.h"
 
@@ -17,6 +18,7 @@ struct fixture {
     struct simulated_disk *simulated;
     struct disk disk;
     struct oplog *oplog;
+    size_t syncs; /* count_sync() */
 };
 
 /* Opens a new log; plan has only what differs from test to test. */
@@ -32,11 +34,16 @@ static struct oplog *log_open(const struct disk *disk, struct oplog_plan plan) {
 
 /* A fixture with this mode and this size of segments. */
 static void fixture_open(struct fixture *fixture, enum oplog_direct direct, uint64_t bytes) {
-    fixture->simulated = simulated_disk_new(1);
+    *fixture = (struct fixture){.simulated = simulated_disk_new(1)};
     fixture->disk = simulated_disk_interface(fixture->simulated);
     fixture->oplog = log_open(
         &fixture->disk,
         (struct oplog_plan){.direct = direct, .segment_bytes = bytes, .is_stepwise = true});
+}
+
+/* Counts a sync of a file in the fixture. */
+static void count_sync(void *fixture) {
+    ((struct fixture *)fixture)->syncs++;
 }
 
 /* Ends the fixture's process. */
@@ -231,6 +238,63 @@ START_TEST(a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tai
 }
 END_TEST
 
+/* The ring is so large that the floor rises by more than a frame at once. */
+START_TEST(a_full_ring_keeps_all_frames_that_are_not_synced) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 128 * RING_BYTES);
+    for (int i = 0; i < 1500; i++) {
+        append(fixture.oplog, FRAME_BYTES);
+        if (i == 10) {
+            rest(fixture.oplog);
+        }
+    }
+    write_all(fixture.oplog);
+    uint64_t written = oplog_written_position(fixture.oplog);
+    ck_assert_uint_lt(written, oplog_end_position(fixture.oplog));
+    fixture_kill(&fixture);
+    ck_assert_int_eq(oplog_settle_tail(&fixture.disk), 0);
+    simulated_disk_lose_power(fixture.simulated);
+    ck_assert_uint_eq(recover(&fixture.disk, OPLOG_DONE), written);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+/* A loss of power may take a segment's room, and leave its frames in the tail. */
+START_TEST(frames_without_room_in_their_segment_do_not_stop_a_start_on_a_full_disk) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    append(fixture.oplog, FRAME_BYTES);
+    append(fixture.oplog, FRAME_BYTES);
+    fixture_kill(&fixture);
+    char name[SEGMENT_NAME_BYTES];
+    segment_name_write(name, (struct segment_name){.epoch = 1});
+    int error = 0;
+    struct disk_file *file = fixture.disk.open(fixture.disk.context, name, false, &error);
+    ck_assert_int_eq(fixture.disk.truncate(file, segment_offset(0, 2 * FRAME_BYTES - 1)), 0);
+    fixture.disk.close(file);
+    simulated_disk_fill(fixture.simulated, true);
+    ck_assert_uint_eq(recover(&fixture.disk, OPLOG_DONE), FRAME_BYTES);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
+/* The calls of a store are a check, the write and a check. The sync of the segment is the next. */
+START_TEST(a_write_back_error_during_a_store_is_a_failed_sync) {
+    struct fixture fixture;
+    fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    append(fixture.oplog, FRAME_BYTES);
+    simulated_disk_fail(fixture.simulated, 2, 1, EIO);
+    uint64_t calls = simulated_disk_calls(fixture.simulated);
+    simulated_disk_set_meanwhile(fixture.simulated, count_sync, &fixture);
+    oplog_step_sync(fixture.oplog);
+    ck_assert_uint_eq(simulated_disk_calls(fixture.simulated), calls + 3);
+    ck_assert_uint_eq(fixture.syncs, 0);
+    ck_assert_int_eq(oplog_error(fixture.oplog), EIO);
+    ck_assert_int_eq(oplog_close(fixture.oplog), 0);
+    simulated_disk_free(fixture.simulated);
+}
+END_TEST
+
 /* The write wraps, so it takes several calls. Each of them is made the last one in turn. */
 START_TEST(a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_there) {
     for (uint64_t calls = 0; calls < 3; calls++) {
@@ -263,6 +327,9 @@ int main(void) {
         with_auto_a_log_of_small_segments_has_no_tail_however_fast_it_grows,
         damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn,
         a_log_that_goes_on_without_a_recovery_keeps_the_frames_of_the_old_tail,
+        a_full_ring_keeps_all_frames_that_are_not_synced,
+        frames_without_room_in_their_segment_do_not_stop_a_start_on_a_full_disk,
+        a_write_back_error_during_a_store_is_a_failed_sync,
         a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_there,
     };
     return unit_run(unit_suite("tail", tests, UNIT_COUNT(tests)));
