@@ -338,6 +338,10 @@ static bool has_requests(struct worker *worker, struct connection *connection) {
     return true;
 }
 
+/* A tick runs no further connection once its effects have this size. Large writes that a full log
+ * has held would otherwise make one frame, too large for the log's tail. */
+#define TICK_FRAME_BYTES ((uint64_t)2 * 1024 * 1024)
+
 /* The group has ended: its connections are the first of those that wait to run. */
 static void leave_group(struct worker *worker) {
     struct list *others = worker->runnable.next;
@@ -347,9 +351,11 @@ static void leave_group(struct worker *worker) {
 }
 
 /* Runs the requests of the group, connection by connection. A connection that has more input goes
- * on before the next one. If the tick ends in the middle, the others keep their places. */
-static void run_group(struct worker *worker, uint64_t most) {
-    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
+ * on before the next one. If the tick ends in the middle, the others keep their places.
+ * Returns false if the tick's frame has become so large that the tick has to end. */
+static bool run_group(struct worker *worker, uint64_t most) {
+    bool has_room = true;
+    for (struct list *link; has_room && (link = list_pop_front(&worker->group)) != NULL;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
         if (connection->requests == NULL) {
             if (!may_run_more(worker, most)) {
@@ -364,8 +370,10 @@ static void run_group(struct worker *worker, uint64_t most) {
         worker->running = connection;
         run_requests(worker, connection);
         worker->running = NULL;
+        has_room = oplog_batch_bytes(&worker->batch) < TICK_FRAME_BYTES;
     }
     leave_group(worker);
+    return has_room;
 }
 
 /* Parses the input of some connections, fetches their keys into the cache, and runs them: group by
@@ -373,7 +381,8 @@ static void run_group(struct worker *worker, uint64_t most) {
 static void run_stage(struct worker *worker) {
     struct connection *group[GROUP_CONNECTIONS_MAX];
     uint64_t most = requests_max(worker);
-    while (!list_is_empty(&worker->runnable) && may_run_more(worker, most)) {
+    bool has_room = true;
+    while (has_room && !list_is_empty(&worker->runnable) && may_run_more(worker, most)) {
         uint32_t count = 0;
         uint32_t requests = 0;
         uint64_t args = 0;
@@ -392,7 +401,7 @@ static void run_stage(struct worker *worker) {
             }
         }
         look_ahead(worker, group, count);
-        run_group(worker, most);
+        has_room = run_group(worker, most);
         release_stores(worker);
     }
     atomic_store_explicit(&worker->locks.long_since_ms, 0, memory_order_relaxed);
