@@ -170,6 +170,24 @@ START_TEST(a_large_frame_begins_a_plain_segment_and_the_next_segment_is_direct_a
 }
 END_TEST
 
+/* The history's first segment is direct, empty and durable when a plain one takes its name. */
+START_TEST(a_large_first_frame_does_not_let_a_loss_of_power_tear_the_first_header) {
+    for (uint64_t seed = 0; seed < 40; seed++) {
+        struct fixture fixture = {.simulated = simulated_disk_new(seed)};
+        fixture.disk = simulated_disk_interface(fixture.simulated);
+        fixture.oplog = log_open(&fixture.disk, (struct oplog_plan){.direct = OPLOG_DIRECT_YES,
+                                                                    .segment_bytes = 2 * RING_BYTES,
+                                                                    .is_stepwise = true});
+        append(fixture.oplog, RING_BYTES);
+        write_all(fixture.oplog);
+        fixture_kill(&fixture);
+        simulated_disk_lose_power(fixture.simulated);
+        recover(&fixture.disk, OPLOG_DONE);
+        simulated_disk_free(fixture.simulated);
+    }
+}
+END_TEST
+
 START_TEST(without_room_for_a_whole_segment_the_segment_is_plain_and_the_tail_goes) {
     struct fixture fixture;
     fixture_open(&fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
@@ -323,6 +341,7 @@ int main(void) {
         frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on,
         a_real_log_is_read_beside_its_threads_while_the_ring_goes_round,
         a_large_frame_begins_a_plain_segment_and_the_next_segment_is_direct_again,
+        a_large_first_frame_does_not_let_a_loss_of_power_tear_the_first_header,
         without_room_for_a_whole_segment_the_segment_is_plain_and_the_tail_goes,
         with_auto_a_log_of_small_segments_has_no_tail_however_fast_it_grows,
         damage_that_only_the_floor_shows_to_be_synced_is_not_cut_off_as_torn,
