@@ -338,10 +338,6 @@ static bool has_requests(struct worker *worker, struct connection *connection) {
     return true;
 }
 
-/* A tick runs no further connection once its effects have this size. Large writes that a full log
- * has held would otherwise make one frame, too large for the log's tail. */
-#define TICK_FRAME_BYTES ((uint64_t)2 * 1024 * 1024)
-
 /* The group has ended: its connections are the first of those that wait to run. */
 static void leave_group(struct worker *worker) {
     struct list *others = worker->runnable.next;

@@ -40,6 +40,9 @@
 #define TICK_WRITES_MAX 256 /* connections that are written to */
 /* Large values, which no cache holds, count twice. */
 #define TICK_WRITE_BYTES_MAX ((size_t)256 * 1024)
+/* A tick runs no further connection once its effects have this size. Large writes that a full log
+ * has held would otherwise make one frame, too large for the log's tail. */
+#define TICK_FRAME_BYTES ((uint64_t)2 * 1024 * 1024)
 #define TICK_ACCEPTS_MAX 64
 #define TICK_BURIED_ELEMENTS_MAX 512
 #define TICK_EXPIRE_BUCKETS_MAX 512
