@@ -1,7 +1,10 @@
 #include "node/worker/gate.h"
 
 #include "core/commands/effect_codec.h"
+#include "core/commands/keyspace/generic.h"
 #include "core/oplog/reader.h"
+
+#define WORKERS_OWN_COMMANDS generic_commands
 #include "tests/unit/node/worker/logged.h"
 
 static void settle(const struct logged *logged) {
@@ -362,6 +365,36 @@ static void fill(const struct logged *logged) {
     ck_assert(oplog_is_full(logged->oplog));
 }
 
+/* A copy to another slot is written to the log whole. */
+START_TEST(large_writes_of_several_connections_do_not_share_a_frame) {
+    struct logged logged;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    struct peer first = peer_at(&logged, 0);
+    struct peer second = peer_at(&logged, 0);
+    char command[64];
+    snprintf(command, sizeof(command), "SETRANGE large %llu x\r\n",
+             (unsigned long long)TICK_FRAME_BYTES);
+    peer_say(&first, command);
+    settle(&logged);
+    logged_sync(&logged);
+    settle(&logged);
+    snprintf(command, sizeof(command), ":%llu\r\n", (unsigned long long)TICK_FRAME_BYTES + 1);
+    peer_expect(&first, command);
+    struct oplog_figures before;
+    oplog_figures_read(logged.oplog, &before);
+    peer_say(&first, "COPY large a\r\n");
+    peer_say(&second, "COPY large b\r\n");
+    settle(&logged);
+    struct oplog_figures after;
+    oplog_figures_read(logged.oplog, &after);
+    ck_assert_uint_gt(after.end - before.end, 2 * TICK_FRAME_BYTES);
+    ck_assert_uint_eq(after.appends - before.appends, 2);
+    logged_free(&logged);
+    close(first.fd);
+    close(second.fd);
+}
+END_TEST
+
 START_TEST(a_full_log_holds_writes_and_lets_reads_go) {
     struct logged logged;
     logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
@@ -613,6 +646,7 @@ int main(void) {
         requests_behind_a_reply_that_waits_do_not_run,
         who_has_ended_only_its_own_side_hears_the_reply_that_waits,
         nothing_waits_for_a_log_that_does_not_gate,
+        large_writes_of_several_connections_do_not_share_a_frame,
         a_full_log_holds_writes_and_lets_reads_go,
         a_log_that_fails_refuses_writes_and_lets_reads_go,
         a_node_tells_whether_its_disk_is_full_or_fails,
