@@ -8,6 +8,7 @@
 #include "core/commands/log_export.h"
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/settling.h"
 #include "tools/diverged.h"
 #include "tools/home_cut.h"
 #include "tools/log_base.h"
@@ -216,6 +217,7 @@ static bool is_in_use(const struct disk *disk) {
     return disk->lock(disk->context) == -EBUSY;
 }
 
+/* Reads all frames, and prints what the log has. Returns the exit code. */
 static int verify(struct walk *walk, const struct segments *segments) {
     uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
     int code = walk_frames(walk, first, OPLOG_READ_ALL);
@@ -223,6 +225,9 @@ static int verify(struct walk *walk, const struct segments *segments) {
            code == EX_OK ? "whole" : "whole up to the last of these", segments->count,
            (unsigned long long)first, (unsigned long long)walk->end,
            (unsigned long long)walk->frames, (unsigned long long)walk->entries);
+    if (code == EX_OK && oplog_lacks_tail(walk->disk, walk->end) && !is_in_use(walk->disk)) {
+        fprintf(stderr, "tarn-log: " OPLOG_LACKS_TAIL "\n");
+    }
     if (code == EX_DATAERR && is_in_use(walk->disk)) {
         fprintf(stderr, "tarn-log: a server has the log open, and may have changed it meanwhile: "
                         "verify it again\n");

@@ -388,8 +388,19 @@ START_TEST(a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log) {
     ck_assert_int_eq(
         run(fixture, "$bin/tarn-log verify s/before-cut-*/log | grep -o '[0-9]* frames'"), 0);
     ck_assert_str_eq(fixture->output, "3 frames\n");
-    ck_assert_int_eq(run(fixture, "%s $cli KEYS '*'; kill -9 $pid; wait; rm -r s", start), 0);
+    ck_assert_int_eq(run(fixture, "%s $cli KEYS '*'; kill -9 $pid; wait", start), 0);
     ck_assert_str_eq(fixture->output, "kept\n");
+
+    /* A tail that is cut short gets a warning of the tool and of the server, and a whole one none.
+     * A file system without direct writes has no tail. */
+    ck_assert_int_eq(run(fixture,
+                         "test -e s/log/tail || { rm -r s; echo 2; exit; }; cp out said; "
+                         "$bin/tarn-log verify s/log >> said 2>&1; truncate -s 8192 s/log/tail; "
+                         "$bin/tarn-log verify s/log >> said 2>&1; %s kill -9 $pid; wait; "
+                         "cat said out | grep -c 'missing or damaged'; rm -r s said",
+                         start),
+                     0);
+    ck_assert_str_eq(fixture->output, "2\n");
     fixture_close(fixture);
 }
 END_TEST

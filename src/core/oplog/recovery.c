@@ -214,6 +214,7 @@ static enum oplog_status settle_and_cut(const struct oplog_recovery_plan *plan,
     if (recovery->is_torn && plan->is_torn_refused) {
         return OPLOG_TORN;
     }
+    recovery->lacks_tail = oplog_lacks_tail(plan->disk, recovery->end);
     int status = oplog_settle_tail(plan->disk);
     if (status != 0) {
         return report_errno(recovery, "copy the file \"" TAIL_NAME "\" into the segments", status);

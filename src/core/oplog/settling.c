@@ -95,6 +95,30 @@ static int segments_settle(const struct tail *tail) {
     return status;
 }
 
+/* Whether the folder has the tail with this id, in its full size. */
+static bool has_tail(const struct disk *disk, uint32_t id) {
+    struct tail *tail = NULL;
+    tail_open(disk, &tail);
+    bool is_whole = tail != NULL && tail->id == id &&
+                    disk->size(tail->file) >= (int64_t)(tail->ring_offset + tail->ring_bytes);
+    tail_close(tail);
+    return is_whole;
+}
+
+/* A close cuts the last segment to the size of its frames. */
+bool oplog_lacks_tail(const struct disk *disk, uint64_t end) {
+    struct segments segments = SEGMENTS_EMPTY;
+    bool lacks = false;
+    if (segments_read(&segments, disk) == 0 && segments.count > 0) {
+        const struct segment_found *last = &segments.found[segments.count - 1];
+        lacks = last->problem == NULL && last->header.tail.id != 0 && end >= last->name.first &&
+                last->size > segment_offset(last->name.first, end) &&
+                !has_tail(disk, last->header.tail.id);
+    }
+    segments_free(&segments);
+    return lacks;
+}
+
 int oplog_settle_tail(const struct disk *disk) {
     struct tail *tail = NULL;
     int status = tail_open(disk, &tail);

@@ -13,6 +13,14 @@
 
 #include "base/io/disk.h"
 
+#define OPLOG_LACKS_TAIL                                                                           \
+    "The last segment is direct and was not closed, but the file \"tail\" is missing or damaged. " \
+    "The writes since the last sync may be lost"
+
+/* Whether the log, whose frames end at this position, needs a tail that the folder lacks. A tail is
+ * never synced, so a loss of power can be the cause. Ask before settling. Blocks. */
+bool oplog_lacks_tail(const struct disk *disk, uint64_t end);
+
 /* Settles the folder's tail, if there is one. Nobody has the log open. 0 or a negative errno; a
  * failed call may be repeated. Blocks. */
 int oplog_settle_tail(const struct disk *disk);

@@ -819,7 +819,7 @@ static const struct option rows[] = {
         .help = "Whether the log, and the snapshots that shorten it, bypass the page cache on ext4 "
                 "and XFS. That saves processor time, and a crash loses no more. With auto, the log "
                 "does so while it grows by 8mb a second. Its newest writes are then in the file "
-                "log/tail: never remove that file. yes and no are for tests and emergencies.",
+                "log/tail: never remove that file. no switches this off. yes is for tests.",
     },
     {
         .name = "log-size-max",

@@ -12,6 +12,7 @@
 #include "base/numbers.h"
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
+#include "core/oplog/settling.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/server/first_import.h"
@@ -222,6 +223,9 @@ static int check_log(const struct server *server, struct persistence *persistenc
     } else {
         if (recovery.report.length > 0) {
             log_warning("The log: %.*s", (int)recovery.report.length, recovery.report.bytes);
+        }
+        if (recovery.lacks_tail) {
+            log_warning("The log: " OPLOG_LACKS_TAIL);
         }
         persistence->history = recovery.history;
         lineage_recovered(persistence, &recovery);
