@@ -176,10 +176,11 @@ static void link_up(void *context, const struct raft_id *id, const char *ip, uin
     member_link_up(part->member, id, ip, bus_port, now_ms(part));
 }
 
+/* The bus has lost its link to a node. */
 static void link_down(void *context, const struct raft_id *id, bool is_dead) {
     struct cluster_member *part = context;
     part->peers_ms = 0;
-    cluster_publications_forget(part->seat->publications, id);
+    cluster_publications_forget(part->seat->publications, id, member_is_relayed(part->member, id));
     member_link_down(part->member, id, is_dead, now_ms(part));
 }
 

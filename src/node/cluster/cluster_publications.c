@@ -200,9 +200,11 @@ void cluster_publications_send(struct cluster_publications *publications,
 /* ---- from other nodes ---- */
 
 void cluster_publications_forget(struct cluster_publications *publications,
-                                 const struct raft_id *source) {
+                                 const struct raft_id *source, bool is_relayed) {
     bus_parts_forget(publications->parts, source);
-    bus_parts_forget(publications->relayed_parts, source);
+    if (!is_relayed) {
+        bus_parts_forget(publications->relayed_parts, source);
+    }
 }
 
 /* Runs on the worker. */

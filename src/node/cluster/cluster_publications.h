@@ -47,8 +47,9 @@ void cluster_publications_receive_relayed(struct cluster_publications *publicati
                                           const struct raft_id *source, struct span body);
 /* What was received goes to the workers. */
 void cluster_publications_deliver(struct cluster_publications *publications);
-/* The link to the node has ended: the rest of its message does not come. */
+/* The link to the node has ended: the rest of its message does not come. With is_relayed, the
+ * node's messages come through other nodes, so a message on that route goes on. */
 void cluster_publications_forget(struct cluster_publications *publications,
-                                 const struct raft_id *source);
+                                 const struct raft_id *source, bool is_relayed);
 
 #endif
