@@ -55,7 +55,7 @@ class Cluster:
         failover.wait_until("the replicas do not follow", lambda: all(node.is_synced() for node in self.nodes[SHARDS:]))
         time.sleep(failover.SETTLE_SECONDS)
 
-    def way(self, bench: Bench, cores: set[int] = SERVER_CORES) -> Way:
+    def way(self, bench: Bench, cores: set[int]) -> Way:
         """The first node's standalone port. Moves all nodes to these cores, and fills the cluster."""
         for node in self.nodes:
             node.pid = node.process.pid
@@ -97,7 +97,8 @@ def relaxed_row(bench: Bench, stack: ExitStack) -> None:
     if program is None:
         print("relaxed: left out, since nutcracker is not installed")
         return
-    ways = [Cluster(stack, bench.tarn, "--cluster-relaxed", "yes").way(bench), proxy_start(stack, bench, program)]
+    ways = [Cluster(stack, bench.tarn, "--cluster-relaxed", "yes").way(bench, SERVER_CORES),
+            proxy_start(stack, bench, program)]
     bench.fill(ways[1], "--command", "set", "--keys", KEYS)
     for name, arguments in (("relaxed-mget", ("--words", MGET)), ("relaxed-get16", ("--words", GET, "--pipeline", 16))):
         compare(bench, name, [Load(way, arguments) for way in ways], RELAXED_TARGET)
@@ -106,7 +107,7 @@ def relaxed_row(bench: Bench, stack: ExitStack) -> None:
 def one_shard_row(bench: Bench, stack: ExitStack) -> None:
     """Forwarded requests for one key, against the server of --before."""
     if bench.options.before:
-        ways = [Cluster(stack, binary).way(bench) for binary in (bench.tarn, bench.options.before)]
+        ways = [Cluster(stack, binary).way(bench, SERVER_CORES) for binary in (bench.tarn, bench.options.before)]
         for name, words in (("one-shard-get16", GET), ("one-shard-set16", SET)):
             arguments = ("--words", words, "--pipeline", 16, *OTHER_SHARDS)
             compare(bench, name, [Load(way, arguments) for way in ways], ONE_SHARD_TARGET)
