@@ -609,7 +609,7 @@ uint64_t oplog_disk_bytes(struct oplog *oplog) {
 
 uint64_t oplog_unwritten_bytes(struct oplog *oplog) {
     mutex_lock(&oplog->mutex);
-    uint64_t bytes = unwritten_bytes(oplog);
+    uint64_t bytes = unwritten_bytes(oplog) + tail_bytes(oplog);
     mutex_unlock(&oplog->mutex);
     return bytes;
 }

@@ -199,7 +199,8 @@ void oplog_sync_soon(struct oplog *oplog);
 
 /* Bytes that the files take on disk, the tail and room set aside included. Any thread, cheap. */
 uint64_t oplog_disk_bytes(struct oplog *oplog);
-/* Of these, room set aside that nothing is written to yet. Any thread, cheap. */
+/* Of these, room set aside that nothing is written to yet, and the tail. A tail shrinks only with
+ * the next segment, so it must not be the reason why writes are refused. Any thread, cheap. */
 uint64_t oplog_unwritten_bytes(struct oplog *oplog);
 /* The size from which on the log goes on in a new segment; room set aside beyond it is let go soon.
  * False: it is as it was. Any thread, waits for nothing. */
