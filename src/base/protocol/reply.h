@@ -108,15 +108,20 @@ static inline void reply_integer(struct reply *reply, int64_t number) {
     reply_header(reply, ':', number);
 }
 
-static inline void reply_bulk(struct reply *reply, struct span bytes) {
-    char *place = buffer_reserve(&reply->buffer, REPLY_HEADER_BYTES_MAX + bytes.length + 2);
+/* Writes a bulk string into room that was reserved. Returns the end of the string. */
+static inline char *reply_write_bulk(char *place, struct span bytes) {
     char *end = reply_write_header(place, '$', (int64_t)bytes.length);
     if (bytes.length != 0) {
         memcpy(end, bytes.bytes, bytes.length);
         end += bytes.length;
     }
     memcpy(end, "\r\n", 2);
-    buffer_commit(&reply->buffer, (size_t)(end + 2 - place));
+    return end + 2;
+}
+
+static inline void reply_bulk(struct reply *reply, struct span bytes) {
+    char *place = buffer_reserve(&reply->buffer, REPLY_HEADER_BYTES_MAX + bytes.length + 2);
+    buffer_commit(&reply->buffer, (size_t)(reply_write_bulk(place, bytes) - place));
 }
 
 void reply_bulk_string(struct reply *reply, const char *string);

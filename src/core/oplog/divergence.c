@@ -267,16 +267,10 @@ static int joined_write(struct saver *saver) {
     return status;
 }
 
+/* Appends a frame to the divergence file. Small frames are joined into one write. */
 static int frame_write(struct saver *saver, const struct oplog_frame *frame) {
     unsigned char bytes[OPLOG_FRAME_HEADER_BYTES];
-    struct frame_header header = {
-        .length = frame->content.length,
-        .position = frame->position,
-        .time_ms = frame->time_ms,
-        .synced = frame->synced,
-        .checksum = checksum_bytes(frame->content),
-    };
-    frame_header_write(bytes, &header, &saver->header.history);
+    oplog_frame_header_write(bytes, frame, &saver->header.history);
     if (frame->content.length <= JOINED_CONTENT_BYTES_MAX) {
         buffer_append(&saver->joined, bytes, sizeof(bytes));
         buffer_append_span(&saver->joined, frame->content);

@@ -64,7 +64,8 @@ enum oplog_direct { OPLOG_DIRECT_NO, OPLOG_DIRECT_AUTO, OPLOG_DIRECT_YES };
 /* The system writes the tail back about twice a minute. At this rate that adds an eighth to the
  * bytes written. Segments stay direct down to half of the rate. */
 #define OPLOG_DIRECT_BYTES_PER_SECOND ((uint64_t)8 * 1024 * 1024)
-/* With AUTO, smaller segments are plain: their tail would not hold what a sync covers. */
+/* With AUTO, smaller segments are plain. The tail has half the size of a segment, and must hold the
+ * bytes of two syncs. */
 #define OPLOG_DIRECT_SEGMENT_BYTES_MIN (4 * OPLOG_SYNC_BYTES)
 
 struct oplog;

@@ -144,7 +144,7 @@ static void window_cut(struct window *window, uint64_t offset) {
     }
 }
 
-/* Drops all that was read of the segment from the offset on. */
+/* Drops the buffered bytes of the segment and of the tail, from the offset on. */
 static void forget_bytes(struct oplog_reader *reader, uint64_t offset) {
     window_cut(&reader->in_file, offset);
     window_cut(&reader->in_tail, offset);
@@ -681,6 +681,18 @@ void oplog_reader_set_end(struct oplog_reader *reader, uint64_t to) {
     }
     uint64_t first = segment_at(reader, reader->index)->name.first;
     forget_bytes(reader, former <= first ? 0 : segment_offset(first, former));
+}
+
+void oplog_frame_header_write(unsigned char bytes[OPLOG_FRAME_HEADER_BYTES],
+                              const struct oplog_frame *frame, const struct history *history) {
+    struct frame_header header = {
+        .length = frame->content.length,
+        .position = frame->position,
+        .time_ms = frame->time_ms,
+        .synced = frame->synced,
+        .checksum = checksum_bytes(frame->content),
+    };
+    frame_header_write(bytes, &header, history);
 }
 
 uint64_t oplog_reader_position(const struct oplog_reader *reader) {

@@ -24,6 +24,7 @@
 #include "base/buffer.h"
 #include "base/io/disk.h"
 #include "core/oplog/history.h"
+#include "core/oplog/segment.h"
 
 #define OPLOG_READ_BYTES_MIN ((size_t)64 * 1024)
 #define OPLOG_READ_BYTES ((size_t)1024 * 1024)
@@ -39,6 +40,10 @@ struct oplog_frame {
     int64_t time_ms;
     bool is_from_tail;
 };
+
+/* Encodes the header of a frame that was read, so that the frame can be written to another file. */
+void oplog_frame_header_write(unsigned char bytes[OPLOG_FRAME_HEADER_BYTES],
+                              const struct oplog_frame *frame, const struct history *history);
 
 enum oplog_read {
     OPLOG_READ_FRAME,

@@ -1,6 +1,5 @@
 #include "core/oplog/settling.h"
 
-#include "base/hash/hash.h"
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
 #include "core/oplog/tail.h"
@@ -19,14 +18,7 @@ struct settling {
 /* Writes the frame to its place in the segment's file. */
 static int frame_copy(const struct settling *settling, const struct oplog_frame *frame) {
     unsigned char bytes[OPLOG_FRAME_HEADER_BYTES];
-    struct frame_header header = {
-        .length = frame->content.length,
-        .position = frame->position,
-        .time_ms = frame->time_ms,
-        .synced = frame->synced,
-        .checksum = checksum_bytes(frame->content),
-    };
-    frame_header_write(bytes, &header, &settling->header->history);
+    oplog_frame_header_write(bytes, frame, &settling->header->history);
     struct iovec parts[] = {
         {.iov_base = bytes, .iov_len = sizeof(bytes)},
         {.iov_base = (void *)(uintptr_t)frame->content.bytes, .iov_len = frame->content.length},

@@ -499,7 +499,7 @@ static struct saving_figures figures_read(const struct saving *saving, uint64_t 
     uint64_t grown_bytes = log_grown(saving);
     return (struct saving_figures){
         .now_ms = now_ms,
-        /* What is published may be older than the base. */
+        /* The workers publish their counts late, so the sum may still be below the base. */
         .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
         .store_bytes = node_heap_bytes(node),
         .grown_bytes = grown_bytes,

@@ -90,9 +90,10 @@ void waiter_go_on(struct worker *worker, struct waiter *waiter);
 bool waiter_end(struct worker *worker, struct waiter *waiter);
 /* Gives the answer to the connection, if it is still there. On its home's thread. */
 void waiter_give(struct waiter *waiter);
-/* Takes a waiter that has kept its places out of its queues, and has the waiters behind served. The
- * caller loses the waiter. With `is_late`, the front has not come. That front may hang, and may
- * have many more waiters, so none of those in the same queues will keep its places. Any thread. */
+/* Removes an answered waiter from its queues, so that the next waiters are served. Releases the
+ * caller's reference. `is_late` means that the front has not fetched the element in time. The other
+ * waiters of these queues then may not keep their places: each waiter of a frozen front would
+ * block the queue again. Any thread. */
 void waiter_give_up_places(struct waiter *waiter, bool is_late);
 
 #endif

@@ -4,23 +4,13 @@
 
 /* ---- HGETALL, HKEYS, HVALS ---- */
 
-/* Writes a bulk string into room that was reserved. Returns the end of the string. */
-static inline char *write_bulk(char *place, struct span text) {
-    place = reply_write_header(place, '$', (int64_t)text.length);
-    if (text.length != 0) {
-        memcpy(place, text.bytes, text.length);
-    }
-    memcpy(place + text.length, "\r\n", 2);
-    return place + text.length + 2;
-}
-
 void hash_reply_pair(struct span field, struct span value, void *context) {
     struct reply *reply = context;
     if (!reply_is_full(reply)) {
         char *place = buffer_reserve(&reply->buffer, 2 * (REPLY_HEADER_BYTES_MAX + 2) +
                                                          field.length + value.length);
         buffer_commit(&reply->buffer,
-                      (size_t)(write_bulk(write_bulk(place, field), value) - place));
+                      (size_t)(reply_write_bulk(reply_write_bulk(place, field), value) - place));
     }
 }
 
