@@ -192,7 +192,7 @@ nobase_dist_doc_DATA = \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/hot-keys.md docs/metrics.md \
 	docs/access.md docs/containers.md docs/notifications.md docs/tracking.md \
-	docs/one-server.md docs/operations.md docs/page.md \
+	docs/one-server.md docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \

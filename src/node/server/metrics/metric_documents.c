@@ -35,9 +35,10 @@ static void append_manual_row(struct buffer *text, const struct metric *metric) 
     buffer_format(text, " | %s |\n", metric->help);
 }
 
+/* Appends a Markdown table for each group of metrics, and one with the conditions of the alerts. */
 void metrics_print_manual(struct buffer *text) {
     buffer_append_string(text, "<!-- Made by `tarn-server --print-metrics` " ORIGIN ". -->\n"
-                               "# Metrics and alerts\n\n"
+                               "# Metrics\n\n"
                                "[monitoring.md](monitoring.md) tells how to scrape them. A metric "
                                "is absent where it has no meaning, such as\n"
                                "those of a cluster on a single node.\n");
