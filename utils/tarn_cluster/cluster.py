@@ -11,6 +11,7 @@ from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, NodeError
 from .node import Node, database_keys, owners_of, parse_info, parse_zones, printable, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
+from .suggestion import suggest
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
@@ -31,6 +32,11 @@ class Cluster:
     # Where the asked node answered, if the map has it elsewhere and no leader can change that.
     moved_to: Optional[Address] = None
     read_at: float = field(default_factory=time.monotonic)
+    asked: Optional[Address] = None     # the node that has named the others
+
+    def suggest(self, *words: object) -> str:
+        """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
+        return suggest(self.asked or next(iter(self.nodes.values())).address, self.access, "tarn-cluster", *words)
 
     @property
     def owners(self) -> Tuple[str, ...]:
@@ -106,7 +112,7 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
         lacks_leader = parse_info(link.text("INFO", "cluster")).get("tarn_cluster_leader") == ""
     finally:
         link.close()
-    cluster = Cluster({node.id: node for node in nodes}, access)
+    cluster = Cluster({node.id: node for node in nodes}, access, asked=address)
     for node in nodes:
         node.zone = zones.get(node.id, "")
     with ThreadPoolExecutor(READERS) as readers:

@@ -8,8 +8,8 @@ import os
 import sys
 from typing import Callable, Optional, TypeVar
 
-from . import tls
-from .link import Access, Address, Link, NodeError, PasswordError
+from . import VERSION, tls
+from .link import PASSWORD_VARIABLES, Access, Address, Link, NodeError, PasswordError
 
 NOT_FINISHED = 1                # interrupted, or the user did not agree
 USAGE_ERROR = 64
@@ -28,6 +28,10 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> None:  # type: ignore[override]
         self.exit(USAGE_ERROR, f"{self.prog}: {message}; see --help\n")
+
+    def add_version(self) -> None:
+        """Adds the option --version."""
+        self.add_argument("--version", action="version", version=f"{self.prog} {VERSION}", help="prints the version")
 
 
 def checked(parse: Callable[[str], Value]) -> Callable[[str], Value]:
@@ -67,20 +71,24 @@ def load_tls(args: argparse.Namespace) -> tls.Tls:
         raise NodeError(str(error)) from None
 
 
-def find_access(address: Address, user: str, encryption: Optional[tls.Tls], variable: str = "REDISCLI_AUTH") -> Access:
-    """With a password from the environment, or from a prompt if the node wants one."""
-    access = Access(user, os.environ.get(variable, ""), encryption)
+def find_access(address: Address, user: str, encryption: Optional[tls.Tls], *variables: str) -> Access:
+    """Logs in with the password in the first of `variables` that is set; by default these are PASSWORD_VARIABLES.
+    On a terminal, the user is asked if that fails and the first variable is not set."""
+    variables = variables or PASSWORD_VARIABLES
+    variable = next((name for name in variables if os.environ.get(name)), "")
+    try:
+        return _log_in(address, Access(user, os.environ.get(variable, ""), encryption, variable))
+    except PasswordError as error:
+        if variable == variables[0] or not sys.stdin.isatty():
+            advice = f"The password was read from {variable}" if variable else f"Set {variables[0]} to the password"
+            raise PasswordError(f"{str(error).rstrip('.')}. {advice}") from None
+    return _log_in(address, Access(user, getpass.getpass(f"Password for {address}: "), encryption))
+
+
+def _log_in(address: Address, access: Access) -> Access:
+    """Returns the access that has worked. A server without a password takes none."""
     link = Link(address, access)
     try:
-        link.ask("PING")
-        return link.access
-    except PasswordError as error:
-        if access.password:
-            raise
-        if not sys.stdin.isatty():
-            raise PasswordError(f"{error} Set {variable} to the password") from None
-        link.close()
-        link = Link(address, Access(user, getpass.getpass(f"Password for {address}: "), encryption))
         link.ask("PING")
         return link.access
     finally:

@@ -15,6 +15,8 @@ LOCAL_HOST = "127.0.0.1"
 USUAL_PORT = 6379
 # How a server without a password answers AUTH: since Redis 6, and before.
 NO_PASSWORD_TEXTS = ("without any password configured", "but no password is set")
+# tarn-cluster takes the password from the first of these variables that is set.
+PASSWORD_VARIABLES = ("REDISCLI_AUTH", "TARN_PASSWORD", "TARN_AUTH")
 
 Word = Union[str, bytes, int]
 Refusal = redis.ResponseError   # an error that a node answers
@@ -77,6 +79,7 @@ class Access(NamedTuple):
     user: str = ""
     password: str = ""
     tls: Optional[Tls] = None
+    variable: str = ""          # of the environment, if the password came from there
 
 
 class _Parser(redis.connection.DefaultParser):  # type: ignore[misc,valid-type]
@@ -164,8 +167,11 @@ class Link:
         self._connection.disconnect()
 
     def _new(self) -> redis.Connection:
+        """Returns a connection that speaks RESP2. It is not open yet."""
         common: Dict[str, Any] = {"username": self.access.user or None, "password": self.access.password or None,
                   "socket_timeout": self._answer_seconds_max, "parser_class": _Parser}
+        if redis.VERSION[0] >= 5:
+            common["protocol"] = 2
         if not self.address.port:
             return redis.UnixDomainSocketConnection(path=self.address.host, **common)
         common.update(host=self.address.host, port=self.address.port, socket_connect_timeout=CONNECT_SECONDS_MAX)

@@ -68,8 +68,10 @@ def new_parser() -> Parser:
                        help="moves slots with MIGRATE, though the nodes offer atomic moves")
 
     parser = Parser(prog="tarn-cluster", description="Shows, grows, shrinks and heals a cluster of Tarn, "
-                    "of redis-server 7 and later, or of Valkey.", epilog="The password is read from REDISCLI_AUTH, or asked for. "
+                    "of redis-server 7 and later, or of Valkey.", epilog="The password is read from REDISCLI_AUTH, "
+                    "TARN_PASSWORD or TARN_AUTH, or asked for. "
                     "A NODE is named by its address, its port, or the first letters of its ID.")
+    parser.add_version()
     parser.set_defaults(key_by_key=False, json=False, at=None)
     verbs = parser.add_subparsers(dest="verb", metavar="VERB", required=True)
 

@@ -31,6 +31,7 @@ def new_parser() -> Parser:
                         help="shuts the old server down; otherwise it becomes a replica of the new one")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"an ACL user of {name}")
+    parser.add_version()
     add_plan_options(parser)
     tls.add_options(parser)
     parser.add_argument("--plain", choices=("redis", "tarn"), help="with TLS: this one of the two is reached without it")

@@ -16,6 +16,7 @@ class Tls(NamedTuple):
     context: ssl.SSLContext
     server_name: str            # that certificates must have; empty: see load()
     revoked: frozenset[revocation.Identity] = frozenset()
+    words: tuple[str, ...] = ("--tls",)     # the options that ask tarn-cluster or redis-cli for the same
 
     def wrap(self, connection: socket.socket, host: str) -> socket.socket:
         """Shakes hands, and sends the server's name (SNI). Failures are OSErrors."""
@@ -64,4 +65,6 @@ def load(args: argparse.Namespace) -> Tls:
             context.load_cert_chain(args.cert, args.key)
     except OSError as error:
         raise ValueError(f"cannot load {files}: {error.strerror or error}") from None
-    return Tls(context, args.sni or "", revocation.load(args.cacert, args.cacertdir))
+    given = [word for name in ("cacert", "cacertdir", "cert", "key", "sni") if getattr(args, name)
+             for word in (f"--{name}", getattr(args, name))]
+    return Tls(context, args.sni or "", revocation.load(args.cacert, args.cacertdir), ("--tls", *given))
