@@ -101,7 +101,7 @@ START_TEST(a_rule_for_many_commands_grants_no_more_power_than_in_redis) {
 END_TEST
 
 #define ABSENT_RULES                                                                               \
-    "+get +cluster|syncslots -module|load +@array -@json +vadd +json.get -ft.config|set +arget|a"
+    "+get +cluster|syncslots -module|load +@array -@topk +vadd +topk.add -ft.config|set +arget|a"
 
 START_TEST(rules_for_absent_commands_are_kept_and_allow_nothing) {
     struct server server = start_with_file("user ann on >a ~* " ABSENT_RULES " (+@SEARCH)\n");

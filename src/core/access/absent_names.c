@@ -5,7 +5,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-static const char category_names[] = "array bloom cms cuckoo json search tdigest timeseries topk";
+static const char category_names[] = "array cms cuckoo search tdigest timeseries topk";
 
 /* A name is a prefix and one of the words. The word * stands for the internal and debugging
  * commands of a module, which change with each of its versions. */

@@ -26,6 +26,8 @@ const struct category categories[] = {
     {CATEGORY_CONNECTION, "connection"},
     {CATEGORY_TRANSACTION, "transaction"},
     {CATEGORY_SCRIPTING, "scripting"},
+    {CATEGORY_JSON, "json"},
+    {CATEGORY_BLOOM, "bloom"},
     {0, NULL},
 };
 
@@ -46,7 +48,8 @@ unsigned categories_of(const struct command *command) {
         {"hash", CATEGORY_HASH},     {"list", CATEGORY_LIST},
         {"set", CATEGORY_SET},       {"sorted-set", CATEGORY_SORTED_SET},
         {"stream", CATEGORY_STREAM}, {"hyperloglog", CATEGORY_HYPERLOGLOG},
-        {"geo", CATEGORY_GEO},
+        {"geo", CATEGORY_GEO},       {"json", CATEGORY_JSON},
+        {"bf", CATEGORY_BLOOM},
     };
     unsigned found = command->categories;
     /* Of XINFO and its like only the subcommands are in their group's category. */

@@ -92,6 +92,8 @@ enum command_category {
     CATEGORY_CONNECTION = 1 << 18,
     CATEGORY_TRANSACTION = 1 << 19,
     CATEGORY_SCRIPTING = 1 << 20,
+    CATEGORY_JSON = 1 << 21,
+    CATEGORY_BLOOM = 1 << 22,
 };
 
 enum key_flag {

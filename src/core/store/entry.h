@@ -47,6 +47,8 @@ enum value_type {
     VALUE_HASH,
     VALUE_STREAM,
     VALUE_EXPIRING_HASH, /* ours: a hash to clients */
+    VALUE_JSON,
+    VALUE_BLOOM,
     /* All numbers are below this one. A set of types is a uint32_t (effect_kind_row.types). */
     VALUE_TYPES = 32,
 };

@@ -14,6 +14,7 @@
  *   5      0.2.0  broken links: relayed messages of the bus; reserves of a shard in the map
  *   6      0.2.0  databases in a cluster; standalone and Sentinel ports in the map; forwarding;
  *                 records of transactions over shards, as effects and in images
+ *   7      0.2.0  JSON documents and Bloom filters, with their effects and events
  *
  * A row that needs a level says so: effect_kind_row.features, type.features, command.features. An
  * event has none: it comes with effects of its level or a later one. A cluster writes what is new
@@ -30,7 +31,8 @@ enum {
     FEATURES_MOVES = 4,
     FEATURES_LINKS = 5,
     FEATURES_ONE_SERVER = 6,
-    FEATURES_KNOWN = FEATURES_ONE_SERVER, /* by this version */
+    FEATURES_DOCUMENTS = 7,
+    FEATURES_KNOWN = FEATURES_DOCUMENTS, /* by this version */
 };
 
 #endif
