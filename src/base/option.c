@@ -100,6 +100,7 @@ static bool parse_integer(const struct option *row, struct span text, int64_t *n
     return in_range(row, *number, error);
 }
 
+/* Reads a size, or a percentage if the row takes one. 5% is stored as -5. */
 static bool parse_memory(const struct option *row, struct span text, int64_t *size_bytes,
                          struct buffer *error) {
     bool may_be_percent = row->type == OPTION_MEMORY_OR_PERCENT;
@@ -116,8 +117,9 @@ static bool parse_memory(const struct option *row, struct span text, int64_t *si
     } else if (number_parse_memory(text, size_bytes)) {
         return in_range(row, *size_bytes, error);
     }
-    buffer_append_string(error, may_be_percent ? "argument must be a memory or percent value"
-                                               : "argument must be a memory value");
+    const bool names_percent = may_be_percent && (row->flags & OPTION_SIZE_IN_REDIS) == 0;
+    buffer_append_string(error, names_percent ? "argument must be a memory or percent value"
+                                              : "argument must be a memory value");
     return false;
 }
 

@@ -57,8 +57,9 @@ enum option_flag {
     OPTION_ADDITIVE = 1 << 7,       /* each line of a config file adds to the earlier lines */
     OPTION_REWRITE_ALWAYS = 1 << 8, /* CONFIG REWRITE writes it even at its default */
     OPTION_PATH = 1 << 9, /* in a config file it is relative to where the server was started */
-    OPTION_FILE_ONLY = 1 << 10,  /* CONFIG GET and CONFIG SET do not know it */
-    OPTION_NAMES_FILE = 1 << 11, /* CONFIG SET to the same value reads the file again */
+    OPTION_FILE_ONLY = 1 << 10,     /* CONFIG GET and CONFIG SET do not know it */
+    OPTION_NAMES_FILE = 1 << 11,    /* CONFIG SET to the same value reads the file again */
+    OPTION_SIZE_IN_REDIS = 1 << 12, /* Redis takes no percentage here, so its error names none */
 };
 
 /* The offset of a row whose value nobody reads: server/config keeps it beside the structs. */

@@ -32,6 +32,8 @@ HEALTHY = {
     "redis_memory_used_bytes": "1000+0",
     "redis_mem_not_counted_for_eviction_bytes": "50+0",
     "redis_memory_max_bytes": "0+0",
+    "tarn_memory_limit_bytes": "2000+0",
+    "tarn_memory_limit_used_bytes": "1400+0",
     'redis_instance_info{maxmemory_policy="noeviction"}': "1+0",
     "redis_rdb_last_bgsave_status": "1+0",
     "redis_aof_last_bgrewrite_status": "1+0",
@@ -64,6 +66,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnCommandsWaiting": ('tarn_wait_seconds_count{cause="log"}', "0+2"),
     "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
     "TarnMemoryNearLimit": ("redis_memory_max_bytes", "1000+0"),
+    "TarnContainerMemory": ("tarn_memory_limit_used_bytes", "1600+0"),
     "TarnSnapshotFailed": ("redis_aof_last_bgrewrite_status", "0+0"),
     "TarnLogFailing": ("tarn_log_failures_total", "5+1"),
     "TarnWritesRefused": ("tarn_log_is_at_max", "1+0"),
@@ -120,6 +123,8 @@ class Documents(unittest.TestCase):
     def test_each_alert_fires_for_its_trouble_and_for_no_other(self) -> None:
         self.assertEqual(set(TROUBLES), set(re.findall(r"- alert: (\w+)", read(ALERTS))))
         series = series_of("healthy", HEALTHY)
+        series += series_of("guarded", {**HEALTHY, "redis_memory_max_bytes": "1500+0",
+                                        "tarn_memory_limit_used_bytes": "1700+0"})
         for alert, (name, values) in TROUBLES.items():
             series += series_of(alert, {**HEALTHY, name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",

@@ -67,6 +67,14 @@ groups:
         annotations:
           summary: "More than 90 % of maxmemory is used, and no key may be evicted."
           description: "On {{ $labels.instance }}. See TarnMemoryNearLimit in docs/operations.md."
+      - alert: TarnContainerMemory
+        expr: "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.9 or tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.75 unless (redis_memory_max_bytes > 0) <= 0.9 * tarn_memory_limit_bytes"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The container uses {{ $value | humanizePercentage }} of the memory limit at which the kernel kills the server."
+          description: "On {{ $labels.instance }}. See TarnContainerMemory in docs/operations.md."
       - alert: TarnSnapshotFailed
         expr: "redis_rdb_last_bgsave_status * redis_aof_last_bgrewrite_status == 0"
         for: 5m

@@ -21,13 +21,16 @@ static const struct option rows[] = {
     {.name = NULL, .help = "Memory and eviction"},
     {
         .name = "maxmemory",
-        .type = OPTION_MEMORY,
-        .offset = offsetof(struct store_options, maxmemory),
+        .type = OPTION_MEMORY_OR_PERCENT,
+        .flags = OPTION_SIZE_IN_REDIS,
+        .offset = offsetof(struct store_options, maxmemory_setting),
         .min = 0,
         .max = INT64_MAX,
         .default_text = "0",
         .help = "Memory that the server may use. When a write would need more, keys are evicted "
-                "as maxmemory-policy says, or the write is refused. 0 sets no limit.",
+                "as maxmemory-policy says, or the write is refused. 0 sets no limit. A "
+                "percentage, such as 75%, is a part of the container's memory limit, or of the "
+                "machine's memory.",
     },
     {
         .name = "maxmemory-policy",

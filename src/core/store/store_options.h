@@ -48,7 +48,8 @@ static inline bool maxmemory_policy_is_volatile(enum maxmemory_policy policy) {
 #define MAXMEMORY_SAMPLES_MAX 64
 
 struct store_options {
-    int64_t maxmemory; /* bytes; 0 is no limit */
+    int64_t maxmemory;         /* bytes; 0 is no limit. The server derives it from the next field */
+    int64_t maxmemory_setting; /* the option: bytes, or -75 for 75 % of the available memory */
     enum maxmemory_policy maxmemory_policy;
     int64_t maxmemory_samples;           /* 1 to MAXMEMORY_SAMPLES_MAX */
     int64_t maxmemory_eviction_tenacity; /* 0 to 100 */

@@ -159,13 +159,22 @@ static void get_name(const struct config_entry *entry, const char *name,
     }
 }
 
+/* Tools for Redis read maxmemory as a number, so CONFIG GET shows a percentage as its bytes. */
+static struct config_entry entry_as_shown(const struct config *config, struct config_entry entry) {
+    struct store_options *store = &config->options->store;
+    if (entry.place == &store->maxmemory_setting && store->maxmemory_setting < 0) {
+        entry.place = &store->maxmemory;
+    }
+    return entry;
+}
+
 void config_get(const struct config *config, const struct span *patterns, size_t count,
                 config_found found, void *context) {
     for (size_t i = 0; i < config->count; i++) {
-        const struct config_entry *entry = &config->entries[i];
-        get_name(entry, entry->row->name, patterns, count, found, context);
-        if (entry->row->alias != NULL) {
-            get_name(entry, entry->row->alias, patterns, count, found, context);
+        const struct config_entry entry = entry_as_shown(config, config->entries[i]);
+        get_name(&entry, entry.row->name, patterns, count, found, context);
+        if (entry.row->alias != NULL) {
+            get_name(&entry, entry.row->alias, patterns, count, found, context);
         }
     }
 }

@@ -568,6 +568,14 @@ static const struct option rows[] = {
                 "is made.",
     },
     {
+        .name = "control-group-root",
+        .type = OPTION_STRING,
+        .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,
+        .offset = offsetof(struct server_options, control_group_root),
+        .default_text = "",
+        .help = "For tests: the folder in which /proc and /sys tell the memory limit.",
+    },
+    {
         .name = "key-load-delay",
         .type = OPTION_INTEGER,
         .flags = OPTION_HIDDEN,

@@ -78,6 +78,7 @@ struct server_options {
     bool disable_thp;
     char *proc_title_template;
     int64_t key_load_delay;
+    char *control_group_root;
     int64_t rdb_key_save_delay;
     int64_t shutdown_timeout; /* seconds */
     int shutdown_on_sigint;   /* of enum shutdown_flag; 0 is the default behaviour */

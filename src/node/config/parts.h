@@ -21,6 +21,7 @@ struct config;
 struct failover;
 struct figures_samples;
 struct latency;
+struct memory_limit;
 struct migrate;
 struct persistence;
 struct process_title;
@@ -55,6 +56,7 @@ struct server {
     struct mutex users_mutex;
     struct figures_samples *samples;
     struct latency *latency;
+    struct memory_limit *memory_limit;
     size_t memory_at_start_bytes;
     struct persistence *persistence; /* the main thread's */
     _Atomic(struct saving *) saving; /* NULL until all is loaded */

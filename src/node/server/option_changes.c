@@ -5,6 +5,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
+#include "node/server/memory_limit.h"
 #include "node/server/server.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/log_folder.h"
@@ -223,6 +224,13 @@ static bool change_workers(void *context, struct buffer *error) {
     return true;
 }
 
+/* Turns a percentage into bytes before the workers read maxmemory. */
+static bool change_maxmemory(void *context, struct buffer *error) {
+    const struct server *server = context;
+    memory_limit_apply(server->memory_limit);
+    return change_workers(context, error);
+}
+
 void option_changes_register(struct server *server) {
     static const struct {
         const char *name;
@@ -258,7 +266,7 @@ void option_changes_register(struct server *server) {
         {"replica-announce-ip", change_identity},
         {"replica-announce-port", change_identity},
         {"notify-keyspace-events", change_workers},
-        {"maxmemory", change_workers},
+        {"maxmemory", change_maxmemory},
         {"maxmemory-policy", change_workers},
         {"slowlog-log-slower-than", change_workers},
         {"slowlog-max-len", change_workers},

@@ -21,6 +21,7 @@
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
 #include "node/server/info/latency.h"
+#include "node/server/memory_limit.h"
 #include "node/server/option_changes.h"
 #include "node/server/page/page.h"
 #include "node/server/persistence.h"
@@ -135,6 +136,7 @@ struct whole {
     struct server server;
     struct figures_samples samples;
     struct latency latency;
+    struct memory_limit memory_limit;
     struct replication replication;
     struct replica replica;
     struct failover failover;
@@ -146,6 +148,7 @@ static struct server *parts_new(void) {
     struct server *server = &whole->server;
     server->samples = &whole->samples;
     server->latency = &whole->latency;
+    server->memory_limit = &whole->memory_limit;
     server->replication = &whole->replication;
     server->replica = &whole->replica;
     server->failover = &whole->failover;
@@ -479,6 +482,7 @@ static void measure_memory(struct server *server) {
  * for server_wait(). */
 static int load(struct server *server) {
     while (!persistence_wait(server, LOADING_LOOK_MS)) {
+        memory_limit_watch(server->memory_limit);
         if (signals_wait_end(0) != 0) {
             log_warning("Asked to end while the data is loaded.");
             return SERVER_ENDED;
@@ -576,6 +580,7 @@ static int run_all(struct server *server) {
 int server_start(struct server *server) {
     struct node *node = &server->node;
     fit_maxclients(server);
+    memory_limit_init(server->memory_limit, server);
     process_title_set(server->title, server->options, config_file(server->config));
     memory_give_back();
     node->background = background_new();
@@ -664,6 +669,7 @@ void server_wait(struct server *server) {
         int signal_number = signals_wait(TLS_CHECK_MS);
         if (signal_number == 0) {
             tls_check_files(server->node.tls, clock_wall_ms());
+            memory_limit_watch(server->memory_limit);
         } else if (signal_number == SIGHUP) {
             reload(server);
         } else if ((signal_number == SIGTERM || signal_number == SIGINT) &&

@@ -13,6 +13,7 @@
 #include "node/server/info/figures.h"
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
+#include "node/server/memory_limit.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/hot/read_leases.h"
 
@@ -199,6 +200,7 @@ void info_memory(struct buffer *info, struct server *server, const struct tally 
     info_unsigned(info, "tarn_shaped_hashes", sums.shaped_hashes);
     info_unsigned(info, "tarn_hash_shapes", sums.shapes);
     info_unsigned(info, "tarn_hash_shapes_bytes", sums.shapes_bytes);
+    memory_limit_append_info(server->memory_limit, info);
 }
 
 /* How long memory has been over maxmemory by now. */

@@ -228,6 +228,21 @@ const struct metric metric_table[] = {
                "(redis_memory_used_bytes{} - redis_mem_not_counted_for_eviction_bytes{}) / "
                "(redis_memory_max_bytes{} > 0)"}},
     {GAUGE("redis_config_maxmemory", "The same, by its other name."), .field = "maxmemory"},
+    {GAUGE("tarn_memory_limit_bytes",
+           "The memory limit of the container or service (control group); 0 is no limit."),
+     .field = "tarn_memory_limit"},
+    {GAUGE("tarn_memory_limit_used_bytes",
+           "Memory of all processes under that limit, without caches of files."),
+     .field = "tarn_memory_limit_used",
+     .alert = {"TarnContainerMemory",
+               "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.9 or "
+               "tarn_memory_limit_used_bytes / (tarn_memory_limit_bytes > 0) > 0.75 unless "
+               "(redis_memory_max_bytes > 0) <= 0.9 * tarn_memory_limit_bytes",
+               "1m", CRITICAL,
+               "The container uses {{ $value | humanizePercentage }} of the memory limit at which "
+               "the kernel kills the server."},
+     .panel = {"Share of the container's memory limit", "percentunit",
+               "tarn_memory_limit_used_bytes{} / (tarn_memory_limit_bytes{} > 0)"}},
     {GAUGE("redis_memory_used_rss_bytes", "Resident memory of the process."),
      .field = "used_memory_rss", PANEL("Resident memory", "bytes")},
     {GAUGE("redis_memory_used_peak_bytes", "The most memory that was in use."),

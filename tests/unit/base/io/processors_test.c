@@ -2,45 +2,15 @@
 
 #include "base/io/processors.h"
 
-#include "tests/unit/unit.h"
+#include "base/io/control_group.h"
+#include "tests/unit/mock_groups.h"
 
-#include <ftw.h>
-#include <limits.h>
 #include <sched.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/stat.h>
-
-struct file {
-    const char *path;
-    const char *text;
-};
-
-static void make_file(const char *root, struct file file) {
-    char path[PATH_MAX];
-    snprintf(path, sizeof(path), "%s%s", root, file.path);
-    for (char *slash = path + strlen(root); (slash = strchr(slash + 1, '/')) != NULL;) {
-        *slash = '\0';
-        mkdir(path, S_IRWXU);
-        *slash = '/';
-    }
-    FILE *stream = fopen(path, "w");
-    ck_assert_ptr_nonnull(stream);
-    fputs(file.text, stream);
-    ck_assert_int_eq(fclose(stream), 0);
-}
-
-static int remove_one(const char *path, const struct stat *status, int kind, struct FTW *walk) {
-    (void)status;
-    (void)kind;
-    (void)walk;
-    return remove(path);
-}
 
 START_TEST(the_lowest_limit_of_a_control_group_and_its_parents_counts) {
     static const struct {
-        struct file files[3];
+        struct mock_file files[3];
         uint32_t limit;
     } machines[] = {
         {{{NULL, NULL}}, UINT32_MAX},
@@ -64,10 +34,10 @@ START_TEST(the_lowest_limit_of_a_control_group_and_its_parents_counts) {
         char root[] = "/tmp/tarn-processors-XXXXXX";
         ck_assert_ptr_nonnull(mkdtemp(root));
         for (size_t f = 0; f < 3 && machines[i].files[f].path != NULL; f++) {
-            make_file(root, machines[i].files[f]);
+            mock_groups_write(root, machines[i].files[f]);
         }
-        uint32_t limit = processors_limit(root);
-        ck_assert_int_eq(nftw(root, remove_one, 8, FTW_DEPTH | FTW_PHYS), 0);
+        uint32_t limit = control_group_processors(root);
+        mock_groups_remove(root);
         ck_assert_msg(limit == machines[i].limit, "machine %zu: %u", i, limit);
     }
 }

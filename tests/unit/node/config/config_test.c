@@ -166,6 +166,22 @@ START_TEST(a_rewrite_of_a_new_file_pins_no_default) {
 }
 END_TEST
 
+START_TEST(a_percentage_of_maxmemory_is_shown_as_bytes_and_rewritten_as_it_was_given) {
+    struct buffer file = BUFFER_EMPTY;
+    buffer_format(&file, "dir \"%s\"\nmaxmemory 75%%\n", directory);
+    file_write("a.conf", text(&file));
+    ck_assert_int_eq(STARTS("a.conf"), CONFIG_REQUEST_RUN);
+    ck_assert(SETS("maxmemory", "60%"));
+    options.store.maxmemory = 600; /* As a server with 1000 bytes would set it. */
+    GETS("maxmemory=600;", "maxmemory");
+    ck_assert(config_rewrite(config, &error));
+    buffer_clear(&file);
+    buffer_format(&file, "dir \"%s\"\nmaxmemory 60%%\n", directory);
+    file_is("a.conf", text(&file));
+    buffer_free(&file);
+}
+END_TEST
+
 START_TEST(values_with_quotes_comments_and_any_case_reach_their_fields) {
     ck_assert(
         loads("# comment\n\n  PORT 7000\r\nrequirepass \"a b\\x41\"\n"
@@ -1186,6 +1202,7 @@ int main(void) {
     const TTest *tests[] = {
         every_default_reads_back_as_itself,
         a_rewrite_of_a_new_file_pins_no_default,
+        a_percentage_of_maxmemory_is_shown_as_bytes_and_rewritten_as_it_was_given,
         values_with_quotes_comments_and_any_case_reach_their_fields,
         a_bad_line_is_refused_with_file_line_and_reason,
         an_error_does_not_show_a_password,

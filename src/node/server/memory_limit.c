@@ -1,0 +1,131 @@
+#include "node/server/memory_limit.h"
+
+#include "base/io/control_group.h"
+#include "base/logger.h"
+#include "base/protocol/info_fields.h"
+#include "node/worker/worker.h"
+
+#include <inttypes.h>
+#include <unistd.h>
+
+/* The log warns at each multiple of WARNING_STEP_PERCENT from NEAR_PERCENT on. It begins at
+ * EARLY_PERCENT if maxmemory will not end the growth. */
+#define EARLY_PERCENT 75
+#define NEAR_PERCENT 90
+#define WARNING_STEP_PERCENT ((uint64_t)5)
+
+static uint64_t in_mib(uint64_t bytes) {
+    return bytes >> 20;
+}
+
+/* Renews the figures. Returns true if the available memory has changed. A failed read keeps the old
+ * figures: a lack of descriptors must not raise maxmemory to a part of the machine. */
+static bool measure(struct memory_limit *limit) {
+    const uint64_t machine = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    struct group_memory group;
+    if (!control_group_memory(limit->server->options->server.control_group_root, &group) &&
+        atomic_load(&limit->available_bytes) != 0) {
+        return false;
+    }
+    if (group.limit_bytes > machine) {
+        group = (struct group_memory){0};
+    }
+    atomic_store(&limit->used_bytes, group.used_bytes);
+    if (atomic_exchange(&limit->limit_bytes, group.limit_bytes) != group.limit_bytes) {
+        if (group.limit_bytes == 0) {
+            log_notice("The control group no longer limits the memory.");
+        } else {
+            log_notice("The control group limits the memory to %" PRIu64 " MiB.",
+                       in_mib(group.limit_bytes));
+        }
+    }
+    const uint64_t available = group.limit_bytes != 0 ? group.limit_bytes : machine;
+    return atomic_exchange(&limit->available_bytes, available) != available;
+}
+
+/* Warns when maxmemory ceases to keep the server below the limit. */
+static void advise_on_maxmemory(struct memory_limit *limit, uint64_t maxmemory) {
+    const uint64_t limit_bytes = atomic_load(&limit->limit_bytes);
+    const bool is_unguarded =
+        limit_bytes != 0 && (maxmemory == 0 || maxmemory > limit_bytes * NEAR_PERCENT / 100);
+    if (!atomic_exchange(&limit->is_unguarded, is_unguarded) && is_unguarded) {
+        log_warning("The memory limit of the control group is %" PRIu64 " MiB, and maxmemory %s. "
+                    "The kernel kills a server that reaches the limit. Set 'maxmemory 75%%'.",
+                    in_mib(limit_bytes),
+                    maxmemory == 0 ? "is not set" : "leaves no room for buffers below it");
+    }
+}
+
+/* The percentage that the option maxmemory names, or 0 if it names bytes. */
+static uint64_t percent_of(const struct store_options *options) {
+    return options->maxmemory_setting < 0 ? (uint64_t)-options->maxmemory_setting : 0;
+}
+
+void memory_limit_apply(struct memory_limit *limit) {
+    ASSERT(node_is_stopped(&limit->server->node));
+    struct store_options *options = &limit->server->options->store;
+    const uint64_t percent = percent_of(options);
+    const uint64_t available = atomic_load(&limit->available_bytes);
+    options->maxmemory =
+        percent == 0 ? options->maxmemory_setting : (int64_t)(available * percent / 100);
+    if (percent != 0) {
+        log_notice("maxmemory is %" PRIu64 " MiB: %" PRIu64 "%% of %" PRIu64 " MiB.",
+                   in_mib((uint64_t)options->maxmemory), percent, in_mib(available));
+    }
+    advise_on_maxmemory(limit, (uint64_t)options->maxmemory);
+}
+
+/* Lets maxmemory follow a changed limit. Under a stop. */
+static void follow_limit(void *context) {
+    struct memory_limit *limit = context;
+    struct node *node = &limit->server->node;
+    atomic_store(&limit->is_visit_posted, false);
+    memory_limit_apply(limit);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        worker_configure(node->workers[i]);
+    }
+}
+
+void memory_limit_init(struct memory_limit *limit, struct server *server) {
+    *limit = (struct memory_limit){
+        .server = server,
+        .visit = {.run = follow_limit, .context = limit},
+    };
+    measure(limit);
+    memory_limit_apply(limit);
+}
+
+/* Warns once at each level. A level warns again only after the use was two steps below it. */
+static void warn_of_use(struct memory_limit *limit) {
+    const uint64_t limit_bytes = atomic_load(&limit->limit_bytes);
+    const uint64_t used_bytes = atomic_load(&limit->used_bytes);
+    const uint64_t percent = limit_bytes == 0 ? 0 : used_bytes * 100 / limit_bytes;
+    const uint64_t level = percent - percent % WARNING_STEP_PERCENT;
+    const bool is_unguarded = atomic_load(&limit->is_unguarded);
+    if (level + 2 * WARNING_STEP_PERCENT <= limit->warned_percent) {
+        limit->warned_percent = level;
+    }
+    if (level > limit->warned_percent && level >= (is_unguarded ? EARLY_PERCENT : NEAR_PERCENT)) {
+        limit->warned_percent = level;
+        log_warning("The control group uses %" PRIu64 "%% of its memory limit: %" PRIu64
+                    " of %" PRIu64 " MiB. The kernel kills a server that reaches the limit. Raise "
+                    "the limit, or %s.",
+                    percent, in_mib(used_bytes), in_mib(limit_bytes),
+                    is_unguarded ? "set 'maxmemory 75%'" : "lower maxmemory");
+    }
+}
+
+void memory_limit_watch(struct memory_limit *limit) {
+    if (measure(limit) && !atomic_exchange(&limit->is_visit_posted, true)) {
+        stop_post(&limit->server->node, &limit->visit);
+    }
+    warn_of_use(limit);
+}
+
+void memory_limit_append_info(const struct memory_limit *limit, struct buffer *info) {
+    const uint64_t limit_bytes = atomic_load(&limit->limit_bytes);
+    info_unsigned(info, "tarn_maxmemory_percent", percent_of(&limit->server->options->store));
+    info_unsigned(info, "tarn_memory_limit", limit_bytes);
+    info_size(info, "tarn_memory_limit_human", limit_bytes);
+    info_unsigned(info, "tarn_memory_limit_used", atomic_load(&limit->used_bytes));
+}

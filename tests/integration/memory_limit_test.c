@@ -1,0 +1,119 @@
+/* The memory limit of a mock control group, and maxmemory as a percentage. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* nftw */
+#endif
+
+#include "tests/integration/replicas.h"
+#include "tests/unit/mock_groups.h"
+
+#define MIB (1024LL * 1024)
+#define LIMIT MOCK_V2 "/pod/memory.max"
+#define USED MOCK_V2 "/pod/memory.current"
+
+struct container {
+    char root[UNIT_FOLDER_BYTES];
+    struct server server;
+    redisContext *client;
+};
+
+static void set_mib(const struct container *container, const char *path, long long mib) {
+    char text[32];
+    snprintf(text, sizeof(text), "%lld\n", mib * MIB);
+    mock_groups_write(container->root, (struct mock_file){path, text});
+}
+
+/* Starts a server in a group whose parent has a limit of 400 MiB. */
+static struct container container_start(int loop, const char *options) {
+    struct container container;
+    char root_option[2 * UNIT_FOLDER_BYTES];
+    unit_folder_make(container.root);
+    mock_groups_write(container.root, (struct mock_file){MOCK_SELF, "0::/pod/tarn\n"});
+    set_mib(&container, LIMIT, 400);
+    snprintf(root_option, sizeof(root_option), "--control-group-root %s", container.root);
+    container.server = server_start(server_worker_options[loop], root_option, options, NULL);
+    container.client = server_connect(&container.server);
+    return container;
+}
+
+static void container_stop(struct container *container) {
+    redisFree(container->client);
+    server_stop(&container->server);
+    mock_groups_remove(container->root);
+}
+
+static int count_in_log(const struct container *container, const char *part) {
+    char *log = server_log(&container->server);
+    int count = 0;
+    for (const char *at = log; (at = strstr(at, part)) != NULL; at++) {
+        count++;
+    }
+    free(log);
+    return count;
+}
+
+START_TEST(a_percentage_follows_the_limit_and_then_the_machine) {
+    struct container container = container_start(
+        _i, "--maxmemory 75% --maxmemory-policy allkeys-lru --enable-debug-command local");
+    redisContext *client = container.client;
+    EXPECT(client, "[maxmemory 314572800]", "CONFIG GET maxmemory");
+    ck_assert_int_eq(info(client, "tarn_memory_limit"), 400 * MIB);
+    ck_assert_int_eq(info(client, "tarn_maxmemory_percent"), 75);
+    EXPECT(client, "+OK", "DEBUG POPULATE 200 key 100000");
+    ck_assert_int_eq(info(client, "evicted_keys"), 0);
+
+    set_mib(&container, LIMIT, 20);
+    expect_info(client, "maxmemory", 15 * MIB);
+    EXPECT(client, "+OK", "SET one more");
+    ck_assert_int_gt(info(client, "evicted_keys"), 0);
+
+    mock_groups_write(container.root, (struct mock_file){LIMIT, "max\n"});
+    expect_info(client, "maxmemory", info(client, "total_system_memory") * 75 / 100);
+    ck_assert_int_eq(info(client, "tarn_memory_limit"), 0);
+    ck_assert_int_eq(count_in_log(&container, "The kernel kills"), 0);
+    container_stop(&container);
+}
+END_TEST
+
+START_TEST(config_set_takes_a_percentage_or_bytes_all_or_nothing) {
+    struct container container = container_start(_i, "--maxmemory 100mb");
+    redisContext *client = container.client;
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 50%");
+    EXPECT_PART(client, "less or equal to 100", "CONFIG SET maxmemory 101%");
+    EXPECT_PART(client, "must be a memory value", "CONFIG SET maxmemory -5%");
+    char refused[64];
+    snprintf(refused, sizeof(refused), "CONFIG SET maxmemory 10%% metrics-port %d",
+             container.server.port);
+    EXPECT_PART(client, "Unable to listen", refused);
+    ck_assert_int_eq(info(client, "maxmemory"), 200 * MIB);
+
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 200mb");
+    set_mib(&container, LIMIT, 210);
+    server_expect_log(&container.server, "210 MiB, and maxmemory leaves no room");
+    ck_assert_int_eq(info(client, "maxmemory"), 200 * MIB);
+    container_stop(&container);
+}
+END_TEST
+
+START_TEST(the_log_warns_at_the_start_and_once_at_each_level) {
+    static const long long used_mib[] = {304, 290, 308, 384};
+    struct container container = container_start(_i, NULL);
+    server_expect_log(&container.server, "400 MiB, and maxmemory is not set");
+    for (size_t i = 0; i < UNIT_COUNT(used_mib); i++) {
+        set_mib(&container, USED, used_mib[i]);
+        expect_info(container.client, "tarn_memory_limit_used", used_mib[i] * MIB);
+    }
+    server_expect_log(&container.server, "uses 76% of its memory limit: 304 of 400 MiB");
+    server_expect_log(&container.server, "uses 96% of its memory limit");
+    ck_assert_int_eq(count_in_log(&container, "of its memory limit"), 2);
+    container_stop(&container);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        a_percentage_follows_the_limit_and_then_the_machine,
+        config_set_takes_a_percentage_or_bytes_all_or_nothing,
+        the_log_warns_at_the_start_and_once_at_each_level,
+    };
+    return unit_run(server_suite("memory_limit", tests, UNIT_COUNT(tests)));
+}
