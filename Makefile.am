@@ -195,7 +195,7 @@ nobase_dist_doc_DATA = \
 	docs/one-server.md docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
-	redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
+	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
