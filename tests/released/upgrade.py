@@ -3,8 +3,8 @@
     upgrade.py OLD NEW    paths of two tarn-servers
 
 Half-way, when each shard has a node of either version, replicas take over by hand, a primary is
-killed, a slot moves, and a command that needs what OLD does not know is refused. In the end it is
-not, and all that was acknowledged is there.
+killed, a slot moves, and a command that needs what OLD does not know is refused. One node goes back to
+OLD. In the end the command is accepted, and all that was acknowledged is there.
 """
 
 import os
@@ -21,7 +21,7 @@ from compat.cluster import Cluster, Node
 from compat.resp import Connection, Frame
 from compat.smoke import SmokeError, expect
 
-OPTIONS = "write-quorum 2\nappendonly yes\ncluster-node-timeout 1000\nenable-debug-command yes\n"
+OPTIONS = "write-quorum 2\ncluster-node-timeout 1000\nenable-debug-command yes\n"
 WRITER_SECONDS_MAX = 300
 
 
@@ -44,14 +44,14 @@ class Upgrade:
         nodes = self.cluster.first.nodes()
         return next(node for node in self.cluster.nodes if nodes[node.id][1] == primary.id)
 
-    def replace(self, node: Node) -> None:
-        """As a package does it: the old version is ended well, the new one starts on its folder."""
+    def replace(self, node: Node, program: str = "") -> None:
+        """Stops the node, and starts another program on its folder: by default the new version."""
         node.signal(signal.SIGTERM)
         node.server.process.wait()
-        node.server.arguments[0] = self.new
+        node.server.arguments[0] = program or self.new
         node.restart()
         self.cluster.settle()
-        print(f"the node at {node.address} is new", flush=True)
+        print(f"the node at {node.address} is {self.version(node)}", flush=True)
 
     def take_over(self, slot: int) -> None:
         old, new = self.primary(slot), self.replica(slot)
@@ -103,9 +103,12 @@ def half_way(upgrade: Upgrade, slots: list[int]) -> None:
 
 
 def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
+    """Upgrades the replicas, takes one node back to the old version, and then upgrades all nodes."""
+    old = upgrade.cluster.first.server.arguments[0]
     for slot in slots:
         upgrade.replace(upgrade.replica(slot))
     half_way(upgrade, slots)
+    upgrade.replace(upgrade.primary(slots[2]), old)
     for node in upgrade.cluster.nodes:
         if upgrade.version(node) == "old":
             upgrade.replace(node)
@@ -114,7 +117,12 @@ def upgrade_all(upgrade: Upgrade, slots: list[int]) -> None:
 
 
 def run(old: str, new: str) -> None:
+    """Upgrades a cluster beside a writer, and raises SmokeError if the writer misses a key."""
     with Cluster(old, 1, options=OPTIONS) as cluster:
+        # A node of the harness has `--appendonly no` on its command line, which overrides OPTIONS.
+        for node in cluster.nodes:
+            node.server.configure("appendonly", "yes")
+            node.server.arguments += ["--appendonly", "yes"]
         slots = [int(cluster.first.ask("CLUSTER", "KEYSLOT", tag)) for tag in compat.TAGS]
         with subprocess.Popen(
                 ["/usr/bin/python3", os.path.join(COMPAT, "compat", "check_redis_py_failures.py"),
