@@ -17,6 +17,7 @@
 
 #define REQUEST(headers) "GET /metrics HTTP/1.1\r\nHost: localhost\r\n" headers "\r\n"
 #define LOGIN(base64) REQUEST("Authorization: Basic " base64 "\r\n")
+#define HEALTH(check) "GET /health/" check " HTTP/1.0\r\n\r\n"
 #define AS_DEFAULT LOGIN("ZGVmYXVsdDpzZWNyZXQ=") /* default:secret */
 #define AS_NOBODY LOGIN("OnNlY3JldA==")          /* :secret */
 #define AS_WATCHER LOGIN("d2F0Y2hlcjpleWVz")     /* watcher:eyes */
@@ -299,6 +300,9 @@ START_TEST(a_node_that_loads_is_scraped_and_ends_in_order) {
           tls_format("--metrics-port %d", port).text, NULL);
     server_expect_log(&server, "Serving HTTP");
     expect_sample(port, "redis_loading_dump_file 1");
+    ck_assert_int_eq(ask(port, HEALTH("alive")), 200);
+    ck_assert_int_eq(ask(port, HEALTH("ready")), 503);
+    ck_assert_int_eq(ask(port, HEALTH("primary")), 503);
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "CONFIG SET key-load-delay 0");
     expect_sample(port, "redis_loading_dump_file 0");
@@ -376,7 +380,7 @@ END_TEST
 
 /* The status of each route under this host name, which must be the same for all. */
 static long ask_under(int port, const char *host) {
-    static const char *const paths[] = {"/", "/data", "/metrics"};
+    static const char *const paths[] = {"/", "/data", "/health/alive", "/metrics"};
     long statuses[UNIT_COUNT(paths)];
     for (size_t i = 0; i < UNIT_COUNT(paths); i++) {
         statuses[i] =
@@ -467,6 +471,9 @@ START_TEST(tls_is_spoken_at_the_same_port_and_needed_if_clients_need_it) {
     ck_assert_int_eq(ask_by_tls(&metrics, "good", REQUEST("")), 200);
     EXPECT(watched.client, "+OK", "CONFIG SET port 0 requirepass secret metrics-allow 127.0.0.1");
     ck_assert_int_eq(ask(watched.port, AS_DEFAULT), 403);
+    server_expect_log(&watched.server, "Ready to accept connections");
+    ck_assert_int_eq(ask(watched.port, HEALTH("primary")), 200);
+    ck_assert_int_eq(ask_by_tls(&metrics, "good", HEALTH("primary")), 200);
     ck_assert_int_eq(ask_by_tls(&metrics, "good", REQUEST("")), 401);
     ck_assert_int_eq(ask_by_tls(&metrics, "good", AS_DEFAULT), 200);
     ck_assert_int_eq(ask_by_tls(&clients, "good", AS_DEFAULT), 200);

@@ -59,6 +59,13 @@ class KubernetesTest(unittest.TestCase):
         self.assertEqual(service["selector"], pod["metadata"]["labels"])
         self.assertNotIn("publishNotReadyAddresses", service)
 
+    def test_the_cluster_can_form_while_no_pod_is_ready(self) -> None:
+        found = objects(self.text)
+        pods = found["StatefulSet/tarn"]["spec"]
+        self.assertEqual(pods["podManagementPolicy"], "Parallel")
+        self.assertTrue(found[f"Service/{pods['serviceName']}"]["spec"]["publishNotReadyAddresses"])
+        self.assertEqual(pods["template"]["spec"]["containers"][0]["livenessProbe"]["httpGet"]["path"], "/health/alive")
+
     def test_mistakes_do_not_fit(self) -> None:
         for right, wrong in (("mountPath", "mountpath"), ('"yes"', "yes"), ("  serviceName: tarn\n", "")):
             with self.assertRaises(ValueError):

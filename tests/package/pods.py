@@ -133,10 +133,18 @@ def pod_start(engine: Engine, name: str, spec: Dict[str, Any], machine: str) -> 
     return Container(engine, name, args, env, spec["securityContext"]["runAsUser"])
 
 
+def passes(pod: Container, spec: Dict[str, Any], probe: str) -> bool:
+    """Whether the pod answers this probe of the example with the status 200. A probe has no password."""
+    container = spec["containers"][0]
+    get = container[probe]["httpGet"]
+    port = next(row["containerPort"] for row in container["ports"] if row["name"] == get["port"])
+    return pod.run("bash", "-c", f'exec 3<>/dev/tcp/127.0.0.1/{port}; printf %s "$0" >&3; cat <&3',
+                   f"GET {get['path']} HTTP/1.0\r\n\r\n").stdout.startswith("HTTP/1.1 200")
+
+
 def try_example(engine: Engine) -> None:
     specs = {item["kind"]: item["spec"] for item in yaml.safe_load_all(EXAMPLE.read_text(encoding="utf-8"))}
     count, spec = specs["StatefulSet"]["replicas"], specs["StatefulSet"]["template"]["spec"]
-    probe = spec["containers"][0]["readinessProbe"]["exec"]["command"]
     keys = [f"key{i}" for i in range(20)]
 
     def start(i: int) -> Container:
@@ -146,7 +154,7 @@ def try_example(engine: Engine) -> None:
         return pod_start(engine, "job", specs["Job"]["template"]["spec"], "machine-0")
 
     def wait_for(pod: Container) -> None:
-        wait("a pod is ready", lambda: pod.run(*probe).returncode == 0)
+        wait("a pod is ready", lambda: passes(pod, spec, "readinessProbe") and passes(pod, spec, "livenessProbe"))
         wait("it sees a whole cluster", lambda: "cluster_state:ok" in pod.ask("cluster", "info")
              and "fail" not in pod.ask("cluster", "nodes"))
 

@@ -9,7 +9,7 @@ metadata:
   labels: {app: tarn}
 spec:
   clusterIP: None
-  # Nodes must find each other before they are ready.
+  # A node is ready only in a cluster, so the Job and the other nodes must find it before that.
   publishNotReadyAddresses: true
   selector: {app: tarn}
   ports:
@@ -39,7 +39,7 @@ spec:
   replicas: 6
   # A cluster that starts needs most of its voters at once.
   podManagementPolicy: Parallel
-  # Time for a restarted node to count as a copy again, before an update stops the next one.
+  # Time for clients to find a restarted node, before an update stops the next one.
   minReadySeconds: 10
   selector:
     matchLabels: {app: tarn}
@@ -83,9 +83,9 @@ spec:
             - $(MACHINE)
             - --metrics-port
             - "9121"
-            # Leaves room for buffers below the limit of the container.
+            # A part of the container's memory limit. The rest is room for buffers.
             - --maxmemory
-            - 700mb
+            - 70%
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -98,19 +98,16 @@ spec:
             - {name: sentinel, containerPort: 26379}
             - {name: bus, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
-          # Ready: the data is loaded, and a replica has the link to its primary.
+          # A replica is ready once it is in the in-sync set. A drain or an update waits for that.
           readinessProbe:
-            exec:
-              command:
-                - tarn-entrypoint
-                - sh
-                - -c
-                - redis-cli ping | grep -q PONG && ! redis-cli info replication | grep -q link_status:down
-            periodSeconds: 5
-            timeoutSeconds: 5
-          # The port is open while the data loads, so a long start is not taken for a failure.
+            httpGet: {path: /health/ready, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          # A node is alive while it loads its data, so a long start is not taken for a failure.
           livenessProbe:
-            tcpSocket: {port: clients}
+            httpGet: {path: /health/alive, port: metrics}
+            timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           resources:

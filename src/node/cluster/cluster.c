@@ -168,6 +168,18 @@ static void show_to_moves(struct cluster_seat *seat) {
     moves_show(seat->server->replicator->moves, &cluster);
 }
 
+static enum cluster_standing standing_of(const struct cluster *face) {
+    const struct map_node *node = &face->map->nodes[face->myself];
+    if (face->map->slots_owned == 0) {
+        return STANDING_NO_CLUSTER;
+    }
+    if (face->is_primary) {
+        return face->map->shards[node->shard].slots > 0 ? STANDING_OWNER : STANDING_EMPTY;
+    }
+    return node->is_in_sync && !node->has_failed ? STANDING_IN_SYNC : STANDING_OUT_OF_SYNC;
+}
+
+/* Renews all state that follows from the map and the options. Under a stop. */
 static void state_settle(struct cluster_seat *seat) {
     const struct cluster_options *options = &seat->server->options->cluster;
     struct cluster *face = &seat->face;
@@ -184,6 +196,7 @@ static void state_settle(struct cluster_seat *seat) {
         .allows_reads_when_down = options->allow_reads_when_down,
         .allows_pubsub_when_down = options->allow_pubsubshard_when_down,
     };
+    atomic_store(&seat->standing, (int)standing_of(face));
     read_leases_follow_map(face, options->replica_reads == REPLICA_READS_LEASE);
     cluster_redirect_blocked(face, &seat->server->node);
     show_to_moves(seat);

@@ -99,6 +99,15 @@ struct cluster_figures {
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
 };
 
+/* What the node is in the map that the workers see. */
+enum cluster_standing {
+    STANDING_NO_CLUSTER,  /* no slot has an owner */
+    STANDING_OUT_OF_SYNC, /* a replica that could not take over */
+    STANDING_IN_SYNC,     /* a replica that could */
+    STANDING_EMPTY,       /* a primary without slots */
+    STANDING_OWNER,       /* a primary with slots */
+};
+
 struct cluster_answers;
 struct cluster_member;
 struct cluster_question;
@@ -152,6 +161,7 @@ struct cluster_seat {
     atomic_bool lacks_primary;      /* ... cluster_publish() on */
     atomic_bool lacks_owner;        /* likewise */
     atomic_bool is_held_up;         /* likewise */
+    atomic_int standing;            /* enum cluster_standing, for threads that no stop holds */
     struct cluster_member *member;
     struct cluster_role *role;
     struct cluster_publication publication;

@@ -603,6 +603,7 @@ int server_start(struct server *server) {
         goto fail_after_workers;
     }
     cluster_loaded(server);
+    web_set_phase(server->web, WEB_RUNNING);
     if (has_port) {
         log_notice("Ready to accept connections tcp");
     }
@@ -672,9 +673,12 @@ void server_wait(struct server *server) {
             memory_limit_watch(server->memory_limit);
         } else if (signal_number == SIGHUP) {
             reload(server);
-        } else if ((signal_number == SIGTERM || signal_number == SIGINT) &&
-                   shutdown_prepare(server, signal_number)) {
-            return;
+        } else if (signal_number == SIGTERM || signal_number == SIGINT) {
+            web_set_phase(server->web, WEB_STOPPING);
+            if (shutdown_prepare(server, signal_number)) {
+                return;
+            }
+            web_set_phase(server->web, WEB_RUNNING);
         }
     }
 }

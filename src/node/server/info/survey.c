@@ -254,6 +254,14 @@ bool surveyor_step(struct surveyor *surveyor) {
 
 /* ---- reading ---- */
 
+int64_t survey_stuck_ms(const struct survey *survey) {
+    int64_t stuck_ms = 0;
+    for (size_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
+        stuck_ms = survey->silent_ms[i] > stuck_ms ? survey->silent_ms[i] : stuck_ms;
+    }
+    return stuck_ms;
+}
+
 bool survey_next_line(struct span *rest, struct span *name, struct span *value) {
     if (!span_take_line(rest, value)) {
         return false;

@@ -59,6 +59,8 @@ bool surveyor_step(struct surveyor *surveyor);
 /* The address never changes. The content is valid until the next step. */
 const struct survey *surveyor_newest(const struct surveyor *surveyor);
 
+/* For how long the slowest worker has not answered. 0: all have answered. */
+int64_t survey_stuck_ms(const struct survey *survey);
 /* Takes the first line from `rest`, which is `info` or an end of it. False: there is none. */
 bool survey_next_line(struct span *rest, struct span *name, struct span *value);
 /* The value of a line of `info`. Its bytes are NULL if there is no such line. */

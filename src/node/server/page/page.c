@@ -105,11 +105,12 @@ void page_serve_data(struct web_request *request) {
     const struct page_viewer viewer = {page->server, page->survey, request->user};
     uint32_t samples = 0;
     if (page->survey == NULL) {
-        web_refuse(request, HTTP_UNAVAILABLE, "The node has no figures yet.");
+        web_answer_sentence(request, HTTP_UNAVAILABLE, "The node has no figures yet.");
         return;
     }
     if (!read_query(request->query, page->survey->map, &samples)) {
-        web_refuse(request, HTTP_BAD_REQUEST, "The only parameter is " SAMPLES_QUERY "NUMBER.");
+        web_answer_sentence(request, HTTP_BAD_REQUEST,
+                            "The only parameter is " SAMPLES_QUERY "NUMBER.");
         return;
     }
     struct gathering *gathering = memory_alloc_zeroed(sizeof(*gathering));

@@ -39,6 +39,7 @@ void page_serve_file(struct web_request *request) {
             return;
         }
     }
-    web_refuse(request, HTTP_NOT_FOUND,
-               "There is nothing at this path. The page is at /, metrics are at /metrics.");
+    web_answer_sentence(request, HTTP_NOT_FOUND,
+                        "There is nothing at this path. The page is at /, metrics are at /metrics. "
+                        "Health checks are at /health/alive, /health/ready and /health/primary.");
 }

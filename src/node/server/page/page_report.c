@@ -51,12 +51,7 @@ static void write_info(const struct page_viewer *viewer, struct buffer *out) {
         }
     }
     json_close(out, '}');
-    int64_t stuck_ms = 0;
-    for (uint32_t i = 0; i < viewer->server->node.worker_count; i++) {
-        const int64_t silent_ms = viewer->survey->silent_ms[i];
-        stuck_ms = silent_ms > stuck_ms ? silent_ms : stuck_ms;
-    }
-    json_number(out, "stuck_ms", (uint64_t)stuck_ms);
+    json_number(out, "stuck_ms", (uint64_t)survey_stuck_ms(viewer->survey));
 }
 
 static void write_replicas(struct replication *replication, struct buffer *out) {

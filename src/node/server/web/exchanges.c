@@ -113,7 +113,7 @@ void web_answer(struct web_request *request, const struct web_answer *answer) {
     wait_for_client(exchange, LOOP_WRITE);
 }
 
-void web_refuse(struct web_request *request, int status, const char *sentence) {
+void web_answer_sentence(struct web_request *request, int status, const char *sentence) {
     struct buffer body = BUFFER_EMPTY;
     buffer_format(&body, "%s\n", sentence);
     web_answer(request, &(struct web_answer){
@@ -165,10 +165,13 @@ static void parse_request(struct exchange *exchange) {
     stop_waiting(exchange);
     exchange->phase = SERVING;
     if (status == HTTP_OK) {
-        status = web_login(&exchange->login, &owner->policy, &exchange->transport, http);
+        exchange->route = web_route_find(http->path);
+        status = exchange->route->is_public
+                     ? web_admit_public(&owner->policy, &exchange->transport, http)
+                     : web_login(&exchange->login, &owner->policy, &exchange->transport, http);
     }
     if (status != HTTP_OK) {
-        web_refuse(&exchange->request, (int)status, http->error);
+        web_answer_sentence(&exchange->request, (int)status, http->error);
         return;
     }
     exchange->request = (struct web_request){
@@ -180,7 +183,6 @@ static void parse_request(struct exchange *exchange) {
         .user = exchange->login.user,
         .survey = owner->survey,
     };
-    exchange->route = web_route_find(http->path);
     if (exchange->route->needs_survey) {
         exchange->phase = WAITING;
     } else {

@@ -4,6 +4,7 @@
 #include "node/config/parts.h"
 #include "node/server/metrics/exposition.h"
 #include "node/server/page/page.h"
+#include "node/server/web/health.h"
 #include "node/server/web/web.h"
 
 static void serve_metrics(struct web_request *request) {
@@ -28,6 +29,9 @@ static void serve_metrics(struct web_request *request) {
 static const struct web_route routes[] = {
     {.path = "/metrics", .needs_survey = true, .serve = serve_metrics},
     {.path = "/data", .serve = page_serve_data},
+    {.path = "/health/alive", .is_public = true, .serve = health_serve_alive},
+    {.path = "/health/ready", .is_public = true, .serve = health_serve_ready},
+    {.path = "/health/primary", .is_public = true, .serve = health_serve_primary},
     {.path = NULL, .serve = page_serve_file},
 };
 

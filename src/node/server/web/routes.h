@@ -2,6 +2,7 @@
  *
  * The listener has checked method, address and login before it calls a route. The user may run
  * INFO. A route checks anything more by itself, such as permit_key_name() for the name of a key.
+ * A public route has no login, and no user.
  *
  * Thread: the listener's. A route must not wait, and must not touch workers, stores or options.
  */
@@ -33,6 +34,7 @@ struct web_answer {
 struct web_route {
     const char *path;  /* NULL: every path. The first row that fits counts */
     bool needs_survey; /* serve() is called after a survey that began after the request */
+    bool is_public;    /* the route shows no data, so it needs neither a login nor TLS */
     /* Calls web_answer() once, now or later. */
     void (*serve)(struct web_request *request);
 };
@@ -41,6 +43,6 @@ const struct web_route *web_route_find(struct span path);
 
 void web_answer(struct web_request *request, const struct web_answer *answer);
 /* Answers with one sentence of plain text. */
-void web_refuse(struct web_request *request, int status, const char *sentence);
+void web_answer_sentence(struct web_request *request, int status, const char *sentence);
 
 #endif

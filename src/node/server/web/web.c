@@ -30,6 +30,7 @@ struct web {
     bool has_ended;
     bool is_running;
     atomic_bool is_stopping;
+    atomic_int phase; /* enum web_phase */
     struct thread thread;
 
     /* The thread's, while it runs. */
@@ -130,6 +131,10 @@ const struct disk_trend *web_disk_trend(const struct web *web) {
     return &web->disk_trend;
 }
 
+enum web_phase web_phase(const struct web *web) {
+    return (enum web_phase)atomic_load(&web->phase);
+}
+
 bool web_has_port(const struct web *web) {
     return web->port != 0;
 }
@@ -139,6 +144,10 @@ void web_note_failed_login(const struct web *web, struct span user, const char *
 }
 
 /* ---- from other threads ---- */
+
+void web_set_phase(struct web *web, enum web_phase phase) {
+    atomic_store(&web->phase, (int)phase);
+}
 
 bool web_send(struct web *web, inbox_function function, const void *argument, size_t size_bytes) {
     mutex_lock(&web->inbox_mutex);

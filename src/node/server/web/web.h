@@ -25,6 +25,9 @@
 struct disk_trend;
 struct page;
 
+/* Where the server is between its start and its end. */
+enum web_phase { WEB_STARTING, WEB_RUNNING, WEB_STOPPING };
+
 struct web *web_new(struct server *server);
 /* Follows the options. False: the port cannot be opened, and the log says why. Under a stop, or
  * before the workers run. */
@@ -32,6 +35,10 @@ bool web_configure(struct web *web);
 /* May be called more than once. */
 void web_end(struct web *web);
 void web_free(struct web *web);
+
+/* The main thread tells the phase, and health checks read it. */
+void web_set_phase(struct web *web, enum web_phase phase);
+enum web_phase web_phase(const struct web *web);
 
 /* The descriptors that HTTP may need with these options. */
 uint64_t web_descriptors(const struct options *options);

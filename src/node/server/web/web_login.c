@@ -122,6 +122,12 @@ static const char *protection_against(const struct web_policy *policy, int fd, s
     return NULL;
 }
 
+enum http_status web_admit_public(const struct web_policy *policy,
+                                  const struct transport *transport, struct http_request *request) {
+    request->error = protection_against(policy, transport->fd, request->host);
+    return request->error == NULL ? HTTP_OK : HTTP_FORBIDDEN;
+}
+
 struct certificate_search {
     struct server *server;
     struct user *user;

@@ -40,6 +40,9 @@ struct web_login {
 enum http_status web_login(struct web_login *login, const struct web_policy *policy,
                            const struct transport *transport, struct http_request *request);
 void web_login_free(struct web_login *login);
+/* As web_login(), for a route that shows no data: only rules 2 and 3 hold. */
+enum http_status web_admit_public(const struct web_policy *policy,
+                                  const struct transport *transport, struct http_request *request);
 
 /* Whether the default user needs no password. */
 bool web_is_open(struct server *server);

@@ -1,0 +1,89 @@
+#include "node/server/web/health.h"
+
+#include "base/protocol/http.h"
+#include "node/cluster/cluster.h"
+#include "node/server/web/web.h"
+
+enum condition {
+    LOADING,
+    UNLINKED,
+    CATCHING_UP,
+    REPLICA,
+    WITHOUT_CLUSTER,
+    WITHOUT_LEASE,
+    WITHOUT_SLOTS,
+    PRIMARY,
+    STOPPING,
+    STUCK,
+};
+
+static const char *const sentences[] = {
+    [LOADING] = "The node loads its data.",
+    [UNLINKED] = "The node is a replica without a link to its primary.",
+    [CATCHING_UP] = "The node is a replica that is not in the in-sync set.",
+    [REPLICA] = "The node is a replica in sync.",
+    [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
+    [WITHOUT_LEASE] = "The node is a primary without a lease.",
+    [WITHOUT_SLOTS] = "The node is a primary without slots.",
+    [PRIMARY] = "The node is a primary that serves.",
+    [STOPPING] = "The node shuts down.",
+    [STUCK] = "A long command or script holds a worker.",
+};
+
+/* The condition of a cluster's node that has its data, and its link if it follows another node. */
+static enum condition condition_in_cluster(const struct cluster_seat *seat, bool is_led) {
+    const enum cluster_standing standing = (enum cluster_standing)atomic_load(&seat->standing);
+    if (standing == STANDING_NO_CLUSTER) {
+        return WITHOUT_CLUSTER;
+    }
+    if (standing == STANDING_OUT_OF_SYNC || standing == STANDING_IN_SYNC) {
+        return standing == STANDING_IN_SYNC && is_led ? REPLICA : CATCHING_UP;
+    }
+    if ((uint64_t)machine_clock_ms(&seat->face.clock) >= atomic_load(&seat->face.lease_until_ms)) {
+        return WITHOUT_LEASE;
+    }
+    if (is_led) {
+        return REPLICA; /* The node is being promoted, or its shard follows a Redis primary. */
+    }
+    return standing == STANDING_OWNER ? PRIMARY : WITHOUT_SLOTS;
+}
+
+/* The condition by the node's data and role. Never STOPPING or STUCK. */
+static enum condition condition_of(const struct server *server) {
+    const struct node *node = &server->node;
+    const bool is_led = node_is_led(node);
+    if (web_phase(server->web) == WEB_STARTING || node_has_flag(node, NODE_IS_LOADING) ||
+        (is_led && node_has_flag(node, NODE_IS_INCOMPLETE))) {
+        return LOADING;
+    }
+    if (is_led && node_has_flag(node, NODE_IS_CUT_OFF)) {
+        return UNLINKED;
+    }
+    if (server->seat != NULL) {
+        return condition_in_cluster(server->seat, is_led);
+    }
+    return is_led ? REPLICA : PRIMARY;
+}
+
+void health_serve_alive(struct web_request *request) {
+    web_answer_sentence(request, HTTP_OK, "The node runs.");
+}
+
+void health_serve_ready(struct web_request *request) {
+    enum condition condition = condition_of(request->server);
+    if (web_phase(request->server->web) == WEB_STOPPING) {
+        condition = STOPPING;
+    } else if (condition != LOADING && survey_stuck_ms(request->survey) >= HEALTH_STUCK_MS) {
+        condition = STUCK;
+    }
+    const bool is_ready =
+        condition == PRIMARY || condition == WITHOUT_SLOTS || condition == REPLICA;
+    web_answer_sentence(request, is_ready ? HTTP_OK : HTTP_UNAVAILABLE, sentences[condition]);
+}
+
+/* A primary that stops or is stuck still counts: a balancer has no other node for the writes. */
+void health_serve_primary(struct web_request *request) {
+    const enum condition condition = condition_of(request->server);
+    web_answer_sentence(request, condition == PRIMARY ? HTTP_OK : HTTP_UNAVAILABLE,
+                        sentences[condition]);
+}

@@ -1,0 +1,25 @@
+/* Health: the routes that Kubernetes and load balancers ask. Each answers 200 or 503, with one
+ * sentence that names the node's condition and nothing of its data or its peers.
+ *
+ *   /health/alive     the process runs
+ *   /health/ready     the data is loaded, and the node serves or is in sync
+ *   /health/primary   the node is a primary that serves keys
+ *
+ *  1. The routes read atomic fields. So the role is that of this moment, and no worker is asked.
+ *  2. Only the node's own shard counts. Else one lost shard would take all nodes out of service.
+ *
+ * Thread: the listener's.
+ */
+#ifndef TARN_SERVER_HEALTH_H
+#define TARN_SERVER_HEALTH_H
+
+#include "node/server/web/routes.h"
+
+/* A node is not ready while one of its workers has been silent for so long. */
+#define HEALTH_STUCK_MS 5000
+
+void health_serve_alive(struct web_request *request);
+void health_serve_ready(struct web_request *request);
+void health_serve_primary(struct web_request *request);
+
+#endif
