@@ -50,7 +50,7 @@ const char diverged_help[] =
     "before\n"
     "              it took its primary's, though nobody could tell which one was right. It is\n"
     "              replayed only if FILE names it\n"
-    "              The password is taken from the environment, TARN_PASSWORD\n"
+    "              The password is read from TARN_PASSWORD, REDISCLI_AUTH or TARN_AUTH\n"
     "              TLS is --tls, --cacert FILE, --cacertdir FOLDER, --cert FILE, --key FILE and\n"
     "              --sni NAME, as for redis-cli\n";
 
@@ -79,7 +79,6 @@ static bool server_of(const struct options *options, struct buffer *report,
         .host = options->words[1],
         .port = (uint16_t)port,
         .user = options->user,
-        .password = getenv("TARN_PASSWORD"),
         .tls = options->tls.is_on ? &options->tls : NULL,
         .report = report,
     };

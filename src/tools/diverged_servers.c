@@ -109,6 +109,10 @@ bool diverged_servers_measure(const struct diverged_servers *servers,
     if (!resp_client_say(&server->client, words) || !resp_client_read(&server->client, &reply)) {
         return false;
     }
+    if (reply.kind == RESP_ERROR) {
+        return fail(servers, "the server refuses INFO: %.*s", (int)reply.text.length,
+                    reply.text.bytes);
+    }
     if (!span_is(field_of(reply.text, "role"), "master")) {
         return fail(servers, "the server is no primary");
     }

@@ -1,10 +1,12 @@
 #include "tools/resp_client.h"
 
 #include "base/assertion.h"
+#include "base/glob.h"
 #include "base/io/tls/tls_transport.h"
 #include "base/numbers.h"
 #include "base/protocol/resp_command.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define WORDS_MAX 16
@@ -143,19 +145,57 @@ bool resp_client_read(struct resp_client *client, struct resp_reply *reply) {
 
 /* ---- begin and end ---- */
 
-static bool log_in(struct resp_client *client, const struct resp_client_plan *plan) {
-    if (plan->password == NULL) {
-        return true;
+/* Returns the password and the name of its variable, or NULL if no variable has one. */
+static const char *find_password(const char **variable) {
+    static const char *const names[] = {"TARN_PASSWORD", "REDISCLI_AUTH", "TARN_AUTH"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *password = getenv(names[i]);
+        if (password != NULL && password[0] != '\0') {
+            *variable = names[i];
+            return password;
+        }
     }
-    const char *const with_user[] = {"AUTH", plan->user, plan->password, NULL};
-    const char *const without[] = {"AUTH", plan->password, NULL};
+    return NULL;
+}
+
+static bool error_matches(const struct resp_reply *reply, const char *pattern) {
+    return reply->kind == RESP_ERROR && glob_match_nocase(span_of_string(pattern), reply->text);
+}
+
+/* Without a password: checks that the server wants none. A user with nopass takes an empty one. */
+static bool enter_freely(struct resp_client *client, const struct resp_client_plan *plan) {
+    const char *const as_user[] = {"AUTH", plan->user, "", NULL};
+    const char *const ping[] = {"PING", NULL};
+    struct resp_reply reply;
+    if (plan->user != NULL &&
+        !(resp_client_say(client, as_user) && resp_client_read(client, &reply))) {
+        return false;
+    }
+    if (!resp_client_say(client, ping) || !resp_client_read(client, &reply)) {
+        return false;
+    }
+    return !error_matches(&reply, "NOAUTH *") ||
+           fail(client, "%s:%u wants a password. Set TARN_PASSWORD to it", plan->host, plan->port);
+}
+
+/* Logs in. A password for a server that has none does no harm: it may be set for another tool. */
+static bool log_in(struct resp_client *client, const struct resp_client_plan *plan) {
+    const char *variable = NULL;
+    const char *password = find_password(&variable);
+    if (password == NULL) {
+        return enter_freely(client, plan);
+    }
+    const char *const with_user[] = {"AUTH", plan->user, password, NULL};
+    const char *const without[] = {"AUTH", password, NULL};
     struct resp_reply reply;
     if (!resp_client_say(client, plan->user == NULL ? without : with_user) ||
         !resp_client_read(client, &reply)) {
         return false;
     }
-    return reply.kind == RESP_STATUS || fail(client, "the server refuses the password: %.*s",
-                                             (int)reply.text.length, reply.text.bytes);
+    return reply.kind == RESP_STATUS ||
+           error_matches(&reply, "*without any password configured*") ||
+           fail(client, "the server refuses the password of %s: %.*s", variable,
+                (int)reply.text.length, reply.text.bytes);
 }
 
 bool resp_client_open(struct resp_client *client, const struct resp_client_plan *plan) {

@@ -35,12 +35,11 @@ struct resp_client_plan {
     const char *host;
     uint16_t port;
     const char *user;           /* NULL: the default one */
-    const char *password;       /* NULL: none */
     const struct tool_tls *tls; /* NULL: the connection is plain */
     struct buffer *report;
 };
 
-/* Connects and logs in. */
+/* Connects, and logs in with the password in TARN_PASSWORD, REDISCLI_AUTH or TARN_AUTH. */
 bool resp_client_open(struct resp_client *client, const struct resp_client_plan *plan);
 void resp_client_close(struct resp_client *client);
 

@@ -35,7 +35,7 @@ static const char usage[] =
 static const char help[] =
     "\n"
     "  FOLDER is \"log\" in the `dir` of a server, or that `dir`.\n"
-    "  TIME is 10:42:05, '2026-01-31 10:42:05', @1769856125 or '10m ago'. It is local time\n"
+    "  TIME is 10:42:05, '2026-01-31 10:42:05', @1769856125, '10m ago' or now: local time,\n"
     "  unless it ends in Z or an offset such as +01:00. Seconds may have a fraction.\n"
     "\n"
     "  list        the segments: first position, room in the file, history, and that it forks "

@@ -75,7 +75,8 @@ static bool take_fraction(struct span *rest, int64_t *fraction_ms) {
     }
     size_t count = take_digits(rest, 3, fraction_ms);
     *fraction_ms *= scales[count];
-    take_digits(rest, 6, &dropped);
+    while (take_digits(rest, 1, &dropped) > 0) {
+    }
     return count > 0;
 }
 
@@ -91,8 +92,13 @@ static bool read_unix(struct span rest, int64_t *time_ms) {
     return is_at_end(rest);
 }
 
+/* Reads a time such as "10m ago", or "now". */
 static bool read_ago(struct span rest, int64_t now_ms, int64_t *time_ms) {
     int64_t count;
+    if (take_word(&rest, "now")) {
+        *time_ms = now_ms;
+        return is_at_end(rest);
+    }
     if (take_digits(&rest, NUMBER_DIGITS_MAX, &count) == 0) {
         return false;
     }

@@ -4,7 +4,9 @@
  *   2026-01-31 10:42:05               also with T; seconds and their fraction as above
  *   ...Z   ...+01:00   ... +0100   ... UTC
  *   @1769856125   @1769856125.250     Unix time
- *   90s ago   10m ago   2h ago   1d ago
+ *   90s ago   10m ago   2h ago   1d ago   now
+ *
+ * utils/tarn_cluster/times.py reads the same forms.
  */
 #ifndef TARN_TOOLS_TIME_WISH_H
 #define TARN_TOOLS_TIME_WISH_H

@@ -9,7 +9,7 @@ from typing import NamedTuple, Optional
 UNIT_MS = {"s": 1000, "m": 60000, "h": 3600000, "d": 86400000}
 YEARS = range(1969, 9999)
 FORMS = "10:42:05, '2026-12-26 10:42:05+01:00', @1798281725 or '10m ago'"
-_AGO = re.compile(r"(\d{1,9}) ?([smhd]) ago", re.ASCII)
+_AGO = re.compile(r"(\d{1,11}) ?([smhd]) ago", re.ASCII)
 _UNIX = re.compile(r"@(\d{1,11})(?:\.(\d+))?", re.ASCII)
 _CLOCK = re.compile(r"(?:(\d{4}-\d\d-\d\d)[ t])?(\d\d?):(\d\d)(?::(\d\d)(?:\.(\d+))?)?"
                     r"(?: ?(z|utc|[+-](?:[01]\d|2[0-3]):?[0-5]\d))?", re.ASCII)
