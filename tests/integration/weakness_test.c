@@ -47,7 +47,7 @@ START_TEST(a_shard_without_its_replica_or_in_one_zone_is_told_of) {
     node_expect_soon(&nodes[2], ",one_zone=1,", "INFO cluster");
     ck_assert_str_eq(node_ask(&nodes[0], "CONFIG SET write-quorum 1").bytes, "+OK");
     expect_over(&nodes[2], "The loss of one zone would stop a shard", &nodes[0]);
-    node_expect_soon(&nodes[2], ",single_copy=0,one_zone=0,one_host=0\r\n", "INFO cluster");
+    node_expect_soon(&nodes[2], ",single_copy=0,one_zone=0,one_host=0,", "INFO cluster");
     nodes_stop(nodes, 3);
 }
 END_TEST

@@ -51,6 +51,8 @@ HEALTHY = {
     "tarn_digest_differences_total": "5+0",
     "redis_cluster_state": "1+0",
     'tarn_cluster_weaknesses{kind="single_copy"}': "0+0",
+    'tarn_cluster_weaknesses{kind="users_differ"}': "1+0",     # of another node
+    "tarn_cluster_config_differs": "0+0",
     'tarn_slots_moving{direction="out"}': "0+0",
     "tarn_shard_slots": "5000+0",
     "tarn_forward_timeouts_total": "5+0",
@@ -79,6 +81,7 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnCopiesDiffer": ("tarn_digest_differences_total", "5+1"),
     "TarnClusterDown": ("redis_cluster_state", "0+0"),
     "TarnClusterWeakness": ('tarn_cluster_weaknesses{kind="single_copy"}', "1+0"),
+    "TarnConfigDiffers": ("tarn_cluster_config_differs", "1+0"),
     "TarnMoveStuck": ('tarn_slots_moving{direction="out"}', "10+0"),
     "TarnForwardingFails": ("tarn_forward_timeouts_total", "5+1"),
     "TarnTransactionStuck": ("tarn_prepared_transaction_age_seconds", "0+60"),

@@ -164,13 +164,21 @@ groups:
           summary: "The cluster is down, as this node sees it."
           description: "On {{ $labels.instance }}. See TarnClusterDown in docs/operations.md."
       - alert: TarnClusterWeakness
-        expr: "tarn_cluster_weaknesses > 0"
+        expr: "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0"
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "The cluster has the weakness {{ $labels.kind }}."
           description: "On {{ $labels.instance }}. See TarnClusterWeakness in docs/operations.md."
+      - alert: TarnConfigDiffers
+        expr: "tarn_cluster_config_differs == 1"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has other users or options than the rest of its cluster."
+          description: "On {{ $labels.instance }}. See TarnConfigDiffers in docs/operations.md."
       - alert: TarnMoveStuck
         expr: "tarn_slots_moving{direction=\"out\"} > 0 and changes(tarn_slots_moving[30m]) == 0 and on (job, instance) changes(tarn_shard_slots[30m]) == 0"
         for: 30m

@@ -32,6 +32,7 @@
 #include "core/cluster/member/member.h"
 #include "node/cluster/cluster_claims.h"
 #include "node/cluster/cluster_links.h"
+#include "node/cluster/cluster_profile.h"
 #include "node/config/cluster_options.h"
 #include "node/config/data_folder.h"
 #include "node/worker/cluster.h"
@@ -42,7 +43,7 @@
 /* Names of nodes that were forgotten: the first FORGET does it for all, the others are told so. */
 #define CLUSTER_FORGOTTEN_KEPT 64
 #define CLUSTER_WEAKNESS_BYTES 8192
-#define CLUSTER_WEAKNESSES_BYTES 256
+#define CLUSTER_WEAKNESSES_BYTES 384
 /* How often the workers are told what is known of the other nodes, if nothing happens. */
 #define CLUSTER_PEERS_PERIOD_MS 500
 
@@ -94,6 +95,7 @@ struct cluster_figures {
     uint64_t links;
     uint64_t links_bytes;
     uint64_t unknown_messages; /* skipped: a later version's */
+    bool has_other_config;     /* than most nodes */
     bool has_weakness;
     char weakness[CLUSTER_WEAKNESS_BYTES];     /* sentences of core/cluster/member/weakness.h ... */
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
@@ -166,6 +168,7 @@ struct cluster_seat {
     struct cluster_role *role;
     struct cluster_publication publication;
     struct cluster_traffic traffic;
+    struct cluster_profile profile;
     struct cluster_publications *publications;
     struct slot_set counted; /* slots of this shard, in which the load is counted */
     struct slot_set owned;   /* when it was looked at last: cluster_keep_leftovers() */

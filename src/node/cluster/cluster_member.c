@@ -398,6 +398,7 @@ static void figures_show(struct cluster_member *part) {
         .links = cluster_links_count(part->links),
         .links_bytes = cluster_links_bytes(part->links),
         .unknown_messages = part->unknown_messages + status.unknown_messages,
+        .has_other_config = status.has_other_config,
         .has_weakness = problem[0] != '\0' || weakness[0] != '\0',
     };
     if (!raft_id_is_none(&status.leader)) {
@@ -464,6 +465,7 @@ void cluster_member_step(struct cluster_member *part) {
     settle(part);
     if (now >= part->peers_ms + CLUSTER_PEERS_PERIOD_MS) {
         address_check(part);
+        cluster_profile_tell(&part->seat->profile, part->seat->server, part->member);
         peers_show(part);
         figures_show(part);
         part->has_features = true;
@@ -635,6 +637,7 @@ int cluster_member_open(struct cluster_seat *seat) {
         return code;
     }
     seat->member = part;
+    seat->profile = cluster_profile_read(seat->server);
     publish(part);
     return 0;
 }

@@ -645,6 +645,7 @@ static void reload_run(void *context) {
     ASSERT(node_is_stopped(&reload->server->node));
     reload->is_done = config_reload(reload->server->config, &reload->notes, &reload->error);
     server_users_follow_reload(reload->server, &reload->error);
+    cluster_profile_changed(reload->server);
     if (!load_tls(reload->server)) {
         log_warning("The old certificates stay.");
     }

@@ -1,6 +1,7 @@
 #include "node/server/server_users.h"
 
 #include "base/memory.h"
+#include "node/cluster/cluster_profile.h"
 #include "node/config/config_users.h"
 #include "node/worker/access/login.h"
 
@@ -29,6 +30,7 @@ bool server_users_load(struct server *server, struct connection *running, struct
         mutex_unlock(&server->users_mutex);
         login_review_all(&server->node, running);
         remember_options(server);
+        cluster_profile_changed(server);
     }
     users_free(&fresh);
     return is_done;

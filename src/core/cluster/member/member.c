@@ -328,6 +328,9 @@ void member_close(struct member *member) {
     buffer_free(&member->problem);
     buffer_free(&member->weakness_text);
     buffer_free(&member->weakness_counts);
+    for (size_t i = 0; i < member->node_count; i++) {
+        memory_free(member->nodes[i].profile);
+    }
     memory_free(member->nodes);
     memory_free(member);
 }
@@ -348,6 +351,7 @@ void member_tick(struct member *member, uint64_t now_ms) {
         member->beats++;
         member->is_beating = true;
         member_routes_beat(member);
+        member_profiles_beat(member);
         member_weakness_beat(member);
         member_addresses_beat(member);
         member_balance_beat(member);
@@ -434,6 +438,9 @@ static void own_received(struct member *member, struct member_node *node,
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
         member_balance_received(member, node, message);
+        break;
+    case MEMBER_PROFILE:
+        member_profile_received(member, node, message->bytes);
         break;
     case MEMBER_WHERE:
     case MEMBER_ADDRESSES:
@@ -656,6 +663,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         raft_status_read(raft_member_raft(member->log), &log);
     }
     const struct map_shard *shard = member_shard(member);
+    const struct profile_verdict *verdict = &member_self(member)->verdict;
     *status = (struct member_status){
         .id = member->file.id,
         .group = member->file.group,
@@ -675,6 +683,7 @@ void member_status_read(const struct member *member, struct member_status *statu
         .quorum = shard == NULL ? 0 : shard->quorum,
         .weakness = member->weakness_text.length <= 1 ? NULL : member->weakness_text.bytes,
         .weakness_counts = member->weakness_counts.length == 0 ? "" : member->weakness_counts.bytes,
+        .has_other_config = verdict->has_other_users || verdict->has_other_options,
     };
 }
 

@@ -28,6 +28,7 @@
  *   member_moves       whether a new node is known everywhere; moves whose source is gone
  *   member_spares      shards that lack a replica, and who gives them one
  *   balance/           figures of slots, and moves that the leader begins by itself
+ *   member_profiles    which nodes have other users or options than the rest
  *   member_weakness    tells what the cluster could not survive
  *
  * Invariants
@@ -60,6 +61,7 @@
 #include "core/oplog/history.h"
 
 struct member;
+struct profile;
 
 /* Longest error of an answer, with its zero. */
 #define MEMBER_ERROR_BYTES 256
@@ -261,6 +263,8 @@ void member_replication_set(struct member *member, const struct member_replicati
 void member_set_facts(struct member *member, const struct map_facts *facts, uint64_t now_ms);
 void member_set_settings(struct member *member, const struct member_settings *settings,
                          uint64_t now_ms);
+/* Takes over this node's new profile (profile.h). The leader gets it with the next heartbeat. */
+void member_set_profile(struct member *member, struct profile *profile);
 
 /* The address at which the others saw this node is not its own any more. The next hello tells it
  * another one, as after a start. */
@@ -339,6 +343,7 @@ struct member_status {
     uint16_t quorum;      /* of this node's shard, as the map has it; 0: there is no map */
     const char *weakness; /* NULL, or sentences of weakness.h. Valid until the next event */
     const char *weakness_counts;
+    bool has_other_config; /* this node's users or options differ from those of most nodes */
 };
 void member_status_read(const struct member *member, struct member_status *status);
 

@@ -7,6 +7,8 @@
 #define COUNT_DISK_FULL 4
 #define COUNT_DISK_FAILS 8
 #define COUNT_DISK_LOW 16
+#define COUNT_OTHER_USERS 32
+#define COUNT_OTHER_OPTIONS 64
 #define PROBE_SPREADS 1u
 #define PROBE_IS_REACTION 2u
 
@@ -91,6 +93,7 @@ static void put_content(struct buffer *out, const struct member_message *message
     case MEMBER_RAFT:
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
+    case MEMBER_PROFILE:
         fields_put_span(out, message->bytes);
         break;
     case MEMBER_WELCOME:
@@ -147,6 +150,8 @@ void member_count_write(const struct member_count *count, struct buffer *out) {
     fields_put_u8(out, (count->is_heard ? COUNT_HEARD : 0u) |
                            (count->is_loading ? COUNT_LOADING : 0u) |
                            (count->is_disk_low ? COUNT_DISK_LOW : 0u) |
+                           (count->verdict.has_other_users ? COUNT_OTHER_USERS : 0u) |
+                           (count->verdict.has_other_options ? COUNT_OTHER_OPTIONS : 0u) |
                            (count->disk == MEMBER_DISK_FULL ? COUNT_DISK_FULL : 0u) |
                            (count->disk == MEMBER_DISK_FAILS ? COUNT_DISK_FAILS : 0u));
 }
@@ -247,6 +252,7 @@ static void take_content(struct fields *fields, unsigned version, struct member_
     case MEMBER_RAFT:
     case MEMBER_BALANCE:
     case MEMBER_FIGURES:
+    case MEMBER_PROFILE:
         message->bytes = fields_take_span(fields);
         break;
     case MEMBER_WELCOME:
@@ -313,7 +319,7 @@ bool member_message_is_unknown(struct span bytes) {
     unsigned kind = fields_take_u8(&fields);
     fields_take_id(&fields);
     return !fields.is_bad && version > 0 && version <= MEMBER_BUS_VERSION_HELLO &&
-           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_STEP_DOWN_ANSWER);
+           kind > MEMBER_CENSUS && (kind < MEMBER_BALANCE || kind > MEMBER_PROFILE);
 }
 
 struct member_count member_count_at(struct span list, size_t i) {
@@ -323,6 +329,8 @@ struct member_count member_count_at(struct span list, size_t i) {
         .is_heard = (place[8] & COUNT_HEARD) != 0,
         .is_loading = (place[8] & COUNT_LOADING) != 0,
         .is_disk_low = (place[8] & COUNT_DISK_LOW) != 0,
+        .verdict = {.has_other_users = (place[8] & COUNT_OTHER_USERS) != 0,
+                    .has_other_options = (place[8] & COUNT_OTHER_OPTIONS) != 0},
         .disk = (place[8] & COUNT_DISK_FULL) != 0    ? MEMBER_DISK_FULL
                 : (place[8] & COUNT_DISK_FAILS) != 0 ? MEMBER_DISK_FAILS
                                                      : MEMBER_DISK_WRITES,

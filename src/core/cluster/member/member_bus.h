@@ -41,9 +41,11 @@
  *   25    step down      epoch 8 of the receiver's shard: the receiver is to hand over
  *   26    step down      shard's epoch 8, error
  *         answer
+ *   27    profile        of the sender, for the leader (length 4 before it): profile.h
  *
  * Kinds from 22 on go only to nodes that know FEATURES_LINKS. Nodes before FEATURES_ONE_SERVER skip
- * those from 25 on.
+ * those from 25 on. Kind 27 goes only to nodes that know FEATURES_DOCUMENTS. Only those nodes read
+ * the flags of a census that tell whether a node's users or options differ.
  *
  * The flags of a pulse, and of a place in a census, tell whether the node's disk is full, nearly
  * full or fails, and those of a pulse which nodes are about to stop. Version 0.1.0 has no such
@@ -58,6 +60,7 @@
 
 #include "core/cluster/member/member.h"
 #include "core/cluster/member/member_state.h"
+#include "core/cluster/member/profile.h"
 
 #define MEMBER_BUS_VERSION 1
 #define MEMBER_BUS_VERSION_HELLO 2
@@ -86,6 +89,7 @@ enum member_message_kind {
     MEMBER_RELAYED = 24,
     MEMBER_STEP_DOWN = 25,
     MEMBER_STEP_DOWN_ANSWER = 26,
+    MEMBER_PROFILE = 27,
 };
 
 struct member_hello {
@@ -175,7 +179,7 @@ struct member_message {
     union {
         struct member_hello hello;
         struct member_pulse pulse;
-        struct span bytes; /* FORWARD, RAFT, BALANCE, FIGURES, and the list of CENSUS */
+        struct span bytes; /* FORWARD, RAFT, BALANCE, FIGURES, PROFILE, and the list of CENSUS */
         struct member_absorbed welcome;
         char error[MEMBER_ERROR_MAX + 1]; /* MEET_REFUSED */
         struct member_adopt adopt;
@@ -200,6 +204,7 @@ struct member_count {
     bool is_heard;
     bool is_loading;
     bool is_disk_low;
+    struct profile_verdict verdict; /* without lacks_user, which only the leader needs */
     enum member_disk disk;
 };
 #define MEMBER_COUNT_BYTES 9

@@ -66,6 +66,8 @@ struct member_node {
     struct member_pulse pulse;
     struct member_count census; /* what the leader told of it */
     uint64_t census_ms;
+    struct profile *profile;        /* owned; NULL: the node has sent none */
+    struct profile_verdict verdict; /* of the leader */
     /* As a member of the own shard, while this node is its primary. */
     uint64_t granted_until_ms;
     bool is_joining;          /* perhaps it is in the in-sync set: a proposal is on its way */
@@ -95,6 +97,12 @@ struct member_node {
     uint64_t joined_index;  /* maps from this one on have it */
     uint64_t present_ms;    /* it was last heard to serve, or to load */
     uint64_t retires_ms;    /* it was to leave the map, and votes: asked last; 0: never */
+};
+
+struct member_profiles {
+    struct raft_id receiver; /* the leader that was sent this node's profile */
+    bool is_compared;        /* this node leads, and the verdicts are of the newest profiles ... */
+    uint64_t map_index;      /* ... and of this map */
 };
 
 typedef void (*member_done)(struct member *member, uint64_t ticket, const char *error);
@@ -224,6 +232,7 @@ struct member {
     struct raft_id unmarked_group; /* the map of this group ... */
     uint64_t unmarked_index;       /* ... and index has no migrating or importing slot */
     struct member_balance balance;
+    struct member_profiles profiles;
     /* Shards that have no replica left since one of their nodes was removed, oldest first. */
     unsigned char bereft[MAP_REMOVED_MAX][MAP_ID_BYTES];
     size_t bereft_count;
@@ -547,6 +556,14 @@ struct span member_rejoin(const struct member *member, const struct member_adopt
                           struct buffer *rest);
 /* NULL, or why the old cluster's data cannot win by this meeting. */
 const char *member_rejoin_refusal(const struct member *member, const struct member_meet *meet);
+
+/* ---- member_profiles.c ---- */
+
+/* With each heartbeat, before the weaknesses and the balancer read the verdicts. */
+void member_profiles_beat(struct member *member);
+/* Sends this node's profile to the leader. */
+void member_profile_send(struct member *member);
+void member_profile_received(struct member *member, struct member_node *node, struct span bytes);
 
 /* ---- member_weakness.c ---- */
 

@@ -38,6 +38,8 @@ void member_nodes_trim(struct member *member) {
         if (node->is_linked || (member->state.map != NULL &&
                                 map_find(member->state.map, node->id.bytes) != MAP_NOBODY)) {
             member->nodes[kept++] = *node;
+        } else {
+            memory_free(node->profile);
         }
     }
     member->node_count = kept;
@@ -251,6 +253,7 @@ static void census_send(struct member *member) {
                     node->is_heard && !member_is_silent(member, node, member->timing.silent_ms),
                 .is_loading = (node->pulse.flags & MEMBER_PULSE_LOADING) != 0,
                 .is_disk_low = (node->pulse.flags & MEMBER_PULSE_DISK_LOW) != 0,
+                .verdict = node->verdict,
                 .disk = disk_told(&node->pulse),
             },
             &list);
@@ -276,6 +279,7 @@ void member_census_received(struct member *member, const struct member_message *
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         struct member_node *node = member_node_at(member, i);
         node->census = member_count_at(message->bytes, i);
+        node->verdict = node->census.verdict;
         if (node->census.is_heard) {
             node->census_ms = member->now_ms;
         }

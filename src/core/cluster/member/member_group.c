@@ -264,10 +264,12 @@ static void forget_group(struct member *member) {
         node->missing_epoch = 0;
         node->proposed_ms = 0;
         node->census_ms = 0;
+        node->verdict = (struct profile_verdict){.lacks_user = false};
         node->route = (struct member_route){.heard_ms = member->now_ms};
     }
     member_self(member)->id = member->file.id;
     member_nodes_index(member);
+    member->profiles = (struct member_profiles){.is_compared = false};
     member_sync_forget(member);
     member->epoch = 0;
     member->was_in_map = false;

@@ -15,6 +15,8 @@ static struct weakness_node look_at(struct member *member, uint16_t i, uint16_t 
         .is_voter = member_is_voter(member, &node->id),
         .is_disk_low = member_disk_is_low(node),
         .disk = member_disk_of(node),
+        .has_other_users = node->verdict.has_other_users,
+        .has_other_options = node->verdict.has_other_options,
     };
 }
 

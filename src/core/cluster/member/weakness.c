@@ -69,6 +69,12 @@ static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
     [WEAKNESS_ONE_HOST] =
         {"one_host", "The loss of one host would stop a shard",
          "too many of its copies are there. Run tarn-cluster heal, or add nodes on another host"},
+    [WEAKNESS_USERS_DIFFER] =
+        {"users_differ", "Some nodes have other users than the rest",
+         "a client may be refused there. Run tarn-cluster users to see the differences"},
+    [WEAKNESS_OPTIONS_DIFFER] = {"options_differ", "Some nodes have other options than the rest",
+                                 "these nodes keep or serve data in another way. Run tarn-cluster "
+                                 "config to see the differences"},
 };
 
 /* ---- finding ---- */
@@ -214,6 +220,20 @@ static void find_disks(const struct weakness_view *view, struct weaknesses *foun
     }
 }
 
+/* Finds the nodes whose users or options are not those of most nodes. Half of the history
+ * stays free for failures that begin later. */
+static void find_differences(const struct weakness_view *view, struct weaknesses *found) {
+    for (uint16_t i = 0; i < view->map->nodes_count && found->count < WEAKNESSES_MAX / 2; i++) {
+        const struct weakness_node *node = &view->nodes[i];
+        if (!node->is_away && node->has_other_users) {
+            add_node(found, WEAKNESS_USERS_DIFFER, &view->map->nodes[i]);
+        }
+        if (!node->is_away && node->has_other_options) {
+            add_node(found, WEAKNESS_OPTIONS_DIFFER, &view->map->nodes[i]);
+        }
+    }
+}
+
 bool weakness_disk_is_low(uint64_t free_bytes, uint64_t disk_bytes, uint64_t data_bytes) {
     return free_bytes < disk_bytes / DISK_ENOUGH_PARTS && free_bytes < DISK_LOG_BYTES + data_bytes;
 }
@@ -303,6 +323,7 @@ void weakness_find(const struct weakness_view *view, struct weaknesses *found) {
             find_in_shard(view, shard, has_zones, found);
         }
     }
+    find_differences(view, found);
 }
 
 /* ---- over time ---- */

@@ -24,7 +24,7 @@
 /* Stands between two sentences, and in none of them. */
 #define WEAKNESS_SEPARATOR " | "
 
-/* The worst first: so they are told. */
+/* In the order in which they are told. Failures come first. */
 enum weakness_kind {
     WEAKNESS_NO_MAP,
     WEAKNESS_TWO_CLUSTERS,
@@ -40,6 +40,8 @@ enum weakness_kind {
     WEAKNESS_SINGLE_COPY,
     WEAKNESS_ONE_ZONE,
     WEAKNESS_ONE_HOST,
+    WEAKNESS_USERS_DIFFER,
+    WEAKNESS_OPTIONS_DIFFER,
     WEAKNESS_KINDS,
 };
 
@@ -59,6 +61,8 @@ struct weakness_node {
     bool is_away;
     bool is_voter;
     bool is_disk_low;
+    bool has_other_users;
+    bool has_other_options;
     enum member_disk disk;
 };
 

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/random.h"
 #include "core/access/categories.h"
+#include "node/cluster/cluster_profile.h"
 #include "node/config/config_users.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/server_users.h"
@@ -80,6 +81,7 @@ static void setuser_command(struct session *session) {
     if (!is_new) {
         login_review_all(session_node(session), session->connection);
     }
+    cluster_profile_changed(session_server(session));
     reply_ok(session->reply);
 }
 
@@ -103,6 +105,7 @@ static void deluser_command(struct session *session) {
     }
     mutex_unlock(&session_server(session)->users_mutex);
     login_review_all(session_node(session), session->connection);
+    cluster_profile_changed(session_server(session));
     reply_integer(session->reply, (int64_t)removed.count);
     users_free(&removed);
 }

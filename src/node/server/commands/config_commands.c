@@ -1,6 +1,7 @@
 /* CONFIG: the configuration at run time. */
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/cluster/cluster_profile.h"
 #include "node/config/client_ports.h"
 #include "node/forwarding/forward_tally.h"
 #include "node/scripts/scripts.h"
@@ -103,6 +104,7 @@ static void set_command(struct session *session) {
     if (config_set(session_server(session)->config, session->args + 2,
                    (session->args_count - 2) / 2, is_local(session), &error)) {
         server_users_follow_set(session_server(session));
+        cluster_profile_changed(session_server(session));
         reply_ok(session->reply);
     } else {
         buffer_append_byte(&error, '\0');

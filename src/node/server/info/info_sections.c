@@ -353,6 +353,7 @@ void info_cluster(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cluster_databases", cluster.spread_databases);
     info_unsigned(info, "tarn_cluster_databases_used", cluster.used_databases);
     info_bool(info, "tarn_cluster_is_anchored", cluster.is_anchored);
+    info_bool(info, "tarn_cluster_config_differs", cluster.has_other_config);
     info_moves(info, server);
     struct read_leases *leases = read_leases_of(&server->node);
     if (leases != NULL) {

@@ -28,7 +28,8 @@ struct balancer {
     uint32_t last_pause_periods;                              /* 0: the last move has succeeded */
     unsigned char begun[MAP_MOVES_RUNNING_MAX][MAP_ID_BYTES]; /* moves not known to have ended */
     uint32_t begun_count;
-    uint8_t rests[SLOTS]; /* periods for which each slot stays */
+    uint8_t rests[SLOTS];          /* periods for which each slot stays */
+    bool is_barred[MAP_NODES_MAX]; /* of each shard */
     struct balance_gauge gauge;
     struct balance_problem problem;
     struct balance_schedule schedule;
@@ -110,9 +111,50 @@ void balancer_wait(struct balancer *balancer, const char *sentence) {
     balance_gauge_use(&balancer->gauge);
 }
 
+void balancer_bar(struct balancer *balancer, const struct map *map, const bool *is_barred) {
+    size_t size_bytes = map->shards_count * sizeof(*is_barred);
+    if (memcmp(balancer->is_barred, is_barred, size_bytes) != 0) {
+        memcpy(balancer->is_barred, is_barred, size_bytes);
+        start_anew(balancer);
+    }
+}
+
+/* Takes the barred shards and their slots out of the problem. A shard of weight 0 is still drained.
+ * Returns one of the shards that were taken out, or MAP_NOBODY. */
+static uint16_t leave_out_barred(struct balancer *balancer) {
+    struct balance_problem *problem = &balancer->problem;
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        uint16_t shard = problem->slots[slot].holder;
+        if (shard != MAP_NOBODY && balancer->is_barred[shard] &&
+            problem->holders[shard].weight > 0) {
+            problem->slots[slot].holder = MAP_NOBODY;
+        }
+    }
+    uint16_t barred = MAP_NOBODY;
+    for (uint16_t shard = 0; shard < problem->holder_count; shard++) {
+        if (balancer->is_barred[shard] && problem->holders[shard].weight > 0) {
+            problem->holders[shard].weight = 0;
+            barred = shard;
+        }
+    }
+    return barred;
+}
+
+/* Reports that nothing is left to do until this shard's primary has the missing user. */
+static void wait_for_user(struct balancer *balancer, const struct map *map, uint16_t shard) {
+    const struct map_facts *facts = &map->nodes[map->shards[shard].primary].facts;
+    balancer->uneven_periods = 0;
+    enter(balancer, BALANCE_IS_WAITING,
+          "Primary %s:%u gets no slots, because it lacks a user that the others have: see "
+          "tarn-cluster users",
+          map_facts_host(facts), map_facts_port(facts, false));
+}
+
+/* Chooses the slots that are to move, by their mean loads. */
 static void plan(struct balancer *balancer, const struct map *map) {
     struct balance_schedule *schedule = &balancer->schedule;
     balance_gauge_state(&balancer->gauge, map, true, &balancer->problem);
+    leave_out_barred(balancer);
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         balancer->problem.slots[slot].is_fixed |= balancer->rests[slot] > 0;
     }
@@ -160,9 +202,13 @@ static void judge(struct balancer *balancer, const struct map *map) {
     }
     balance_gauge_use(&balancer->gauge);
     balance_gauge_state(&balancer->gauge, map, false, &balancer->problem);
-    if (!has_weight(&balancer->problem)) {
+    uint16_t barred = leave_out_barred(balancer);
+    bool is_uneven = has_weight(&balancer->problem) && balance_is_uneven(&balancer->problem);
+    if (barred != MAP_NOBODY && !is_uneven) {
+        wait_for_user(balancer, map, barred);
+    } else if (!has_weight(&balancer->problem)) {
         balancer_wait(balancer, "All primaries have the weight 0");
-    } else if (!balance_is_uneven(&balancer->problem)) {
+    } else if (!is_uneven) {
         balancer->uneven_periods = 0;
         enter(balancer, BALANCE_IS_EVEN, "All shards are near their shares");
     } else if (++balancer->uneven_periods >= BALANCER_UNEVEN_PERIODS) {

@@ -12,6 +12,7 @@
  *     fails. Moves that have begun go on.
  *  3. No move begins while `moves_max` are running. Its moves' rates add up to at most `rate_max`.
  *  4. A slot that was moved stays for BALANCER_REST_PERIODS, unless shards or weights change.
+ *  5. A barred shard gets no slots. It keeps its own slots, unless its weight is 0.
  *
  * Nothing of this is in the group's state. A new leader waits for the running moves, and measures
  * anew.
@@ -38,6 +39,10 @@ void balancer_configure(struct balancer *balancer, const struct balance_settings
 /* Takes figures that this node of the map has sent. Those of a replica are dropped. */
 void balancer_take_figures(struct balancer *balancer, const struct map *map, uint16_t node,
                            struct balance_figures *figures);
+
+/* Tells for each shard of the map whether it is barred, because its primary lacks a user. A change
+ * ends the plan. */
+void balancer_bar(struct balancer *balancer, const struct map *map, const bool *is_barred);
 
 /* A period is over: looks at the figures, and makes a plan if one is due. */
 void balancer_look(struct balancer *balancer, const struct map *map);

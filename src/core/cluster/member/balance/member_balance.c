@@ -58,6 +58,7 @@ void member_figures_tell(struct member *member, const struct balance_figure *slo
     if (member_leads(member)) {
         take_figures(member, &member->file.id, buffer_span(&bytes));
     } else if (node != NULL && node->features.known >= FEATURES_MOVES) {
+        member_profile_send(member); /* The leader must know the users before it plans. */
         member_send(member, &leader,
                     &(struct member_message){.kind = MEMBER_FIGURES, .bytes = buffer_span(&bytes)});
     }
@@ -89,6 +90,16 @@ static void send_reports(struct member *member) {
     }
     take_report(member, buffer_span(&bytes));
     buffer_free(&bytes);
+}
+
+/* Tells the balancer which primaries lack a user. */
+static void bar_shards(struct member *member) {
+    const struct map *map = member->state.map;
+    bool is_barred[MAP_NODES_MAX];
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        is_barred[shard] = member_node_at(member, map->shards[shard].primary)->verdict.lacks_user;
+    }
+    balancer_bar(member->balance.balancer, map, is_barred);
 }
 
 static void look(struct member *member) {
@@ -165,6 +176,7 @@ void member_balance_beat(struct member *member) {
         balance->balancer = balancer_new(settings);
     }
     balancer_configure(balance->balancer, settings);
+    bar_shards(member);
     if (balance->period_ms == 0 || member->now_ms - balance->period_ms >= settings->period_ms) {
         balance->period_ms = member->now_ms;
         look(member);

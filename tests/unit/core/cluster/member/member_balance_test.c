@@ -1,5 +1,6 @@
 #include "base/memory.h"
 #include "core/cluster/member/balance/balancer.h"
+#include "core/cluster/member/profile.h"
 #include "core/store/features.h"
 #include "tests/simulation/cluster_balancing.h"
 #include "tests/unit/core/cluster/member/members.h"
@@ -261,6 +262,46 @@ START_TEST(an_older_node_is_sent_nothing_and_is_named) {
 }
 END_TEST
 
+/* ---- users ---- */
+
+/* The node has the first COUNT users of one list. */
+static void give_users(size_t number, size_t count) {
+    struct profile *profile = memory_alloc_zeroed(sizeof(*profile) + count * sizeof(uint64_t));
+    profile->digests[PROFILE_RULES] = count;
+    for (; profile->name_count < count; profile->name_count++) {
+        profile->names[profile->name_count] = profile->name_count;
+    }
+    member_set_profile(node(number)->member, profile);
+}
+
+START_TEST(a_primary_that_is_known_to_lack_a_user_gets_no_slots) {
+    make_world(4);
+    node(0)->features = node(1)->features = node(2)->features = FEATURES_DOCUMENTS;
+    form(2);
+    ck_assert_ptr_ne(world_leader(world), node(3));
+    give_users(0, 2);
+    give_users(1, 2);
+    give_users(2, 1);
+    balancing_configure(model, BALANCE_AUTO);
+    AWAIT_BALANCER(says("10.0.0.2:7002 gets no slots"));
+    ck_assert_uint_eq(slots_of(2), 0);
+    ck_assert_uint_ge(slots_of(3), 380); /* an older node, whose users are unknown */
+
+    give_users(2, 2);
+    balancing_come_to_rest(model, LIMIT_MS);
+    uint64_t slots = slots_of(2);
+    ck_assert_uint_ge(slots, 280);
+
+    give_users(2, 1);
+    AWAIT_BALANCER(says("gets no slots"));
+    ck_assert_uint_eq(slots_of(2), slots);
+    node(2)->weight = 0;
+    balancing_configure(model, BALANCE_AUTO);
+    AWAIT_BALANCER(slots_of(2) == 0);
+    finish();
+}
+END_TEST
+
 /* ---- replicas ---- */
 
 static uint32_t copies_of(size_t number) {
@@ -332,6 +373,7 @@ int main(void) {
         a_cancelled_move_does_not_come_back_soon,
         nothing_moves_while_a_primary_with_slots_is_lost,
         an_older_node_is_sent_nothing_and_is_named,
+        a_primary_that_is_known_to_lack_a_user_gets_no_slots,
         a_shard_whose_only_replica_was_removed_gets_a_spare_one,
         a_shard_that_never_had_a_replica_gets_one_only_with_auto,
         a_member_that_is_lost_for_good_is_replaced_from_another_zone,

@@ -253,7 +253,8 @@ START_TEST(a_long_list_is_cut_and_counted) {
     buffer_append_byte(&text, '\0');
     ck_assert_str_eq(text.bytes, "no_map=0,two_clusters=0,no_majority=0,shard_down=0,no_quorum=0,"
                                  "disk_full=0,disk_fails=0,disk_low=0,half_moved=0,few_voters=0,"
-                                 "voters_together=0,single_copy=20,one_zone=0,one_host=0");
+                                 "voters_together=0,single_copy=20,one_zone=0,one_host=0,"
+                                 "users_differ=0,options_differ=0");
 }
 END_TEST
 

@@ -1,0 +1,34 @@
+/* This node's profile (core/cluster/member/profile.h), made from its options and users.
+ *
+ * The options are read in the stop that has changed them. The cluster's thread reads the users
+ * later, with the users' mutex. So a burst of ACL SETUSER does not read all users each time.
+ */
+#ifndef TARN_CLUSTER_CLUSTER_PROFILE_H
+#define TARN_CLUSTER_CLUSTER_PROFILE_H
+
+#include "base/hash/sha256.h"
+#include "core/cluster/member/profile.h"
+
+struct member;
+struct server;
+
+/* The part of a profile that comes from the options. The cluster's thread owns the seat's copy. */
+struct cluster_profile {
+    uint64_t options[PROFILE_DIGESTS - PROFILE_OPTIONS];
+    unsigned char key[SHA256_BYTES];
+    bool has_key;
+    bool is_told; /* to the member, with the users as they were then */
+};
+
+/* To be called under a stop, after options or users may have changed. Does nothing without a
+ * cluster. */
+void cluster_profile_changed(struct server *server);
+
+/* Reads the options. Under a stop. */
+struct cluster_profile cluster_profile_read(const struct server *server);
+
+/* Gives the member a new profile if one is due. On the cluster's thread. */
+void cluster_profile_tell(struct cluster_profile *source, struct server *server,
+                          struct member *member);
+
+#endif
