@@ -22,4 +22,4 @@ class CompletionTest(unittest.TestCase):
             self.assertEqual(offered(*words), "paths")
 
     def test_help_is_offered_before_a_verb(self) -> None:
-        self.assertEqual(offered("--"), "--help")
+        self.assertEqual(offered("--").split(), ["--help", "--version"])

@@ -66,7 +66,7 @@ class Forwarding(undo_test.Tools):
 
         front.ask("ACL", "SETUSER", "shop", "on", ">one", ">two", "~*", "+get")
         owner.ask("ACL", "SETUSER", "shop", "on", ">two", ">one", "~*", "+get")
-        self.assertEqual(self.troubles(), [])
+        self.assertIn("The users are the same", self.tool("users"))
         owner.ask("ACL", "SETUSER", "shop", "+set")
         owner.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
         late = self.start(*undo_test.IN_CLUSTER)

@@ -9,14 +9,12 @@ from typing import Dict, Iterable, List, Mapping, Optional, Tuple
 
 from .jobs import RUNNING, Job, find_dialect
 from .link import Access, Address, Link, NodeError
-from .node import Node, database_keys, owners_of, parse_info, parse_zones, printable, read_nodes
+from .node import Node, database_keys, owners_of, parse_info, parse_zones, read_nodes
 from .plan import ANCHOR, SLOTS, Holder
 from .suggestion import suggest
 
 READERS = 32
 SAMPLES_PER_SLOT = 5
-# A client that sees one server expects each of these options to have one value.
-SHARED_OPTIONS = ("databases", "maxmemory-policy", "notify-keyspace-events", "proto-max-bulk-len", "sentinel-name")
 
 
 @dataclass
@@ -33,6 +31,7 @@ class Cluster:
     moved_to: Optional[Address] = None
     read_at: float = field(default_factory=time.monotonic)
     asked: Optional[Address] = None     # the node that has named the others
+    is_single: bool = False             # a server without a cluster, and its replicas
 
     def suggest(self, *words: object) -> str:
         """Returns a command line of tarn-cluster for this cluster, which the user can paste."""
@@ -123,8 +122,6 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
                     cluster.bytes[slot] = facts["memory-bytes"]
                 if "cpu-usec" in facts:
                     cluster.spent_usec[slot] = facts["cpu-usec"]
-        if any(node.ports for node in nodes):
-            list(readers.map(lambda node: _read_settings(node, access), (node for node in nodes if not node.problem)))
     if lacks_leader and any("myself" in node.flags and node.problem and node.address != address for node in nodes):
         cluster.moved_to = address
     return cluster
@@ -153,16 +150,21 @@ def slot_load(before: Cluster, after: Cluster) -> List[Optional[float]]:
     return load
 
 
+def read_info(node: Node, link: Link) -> None:
+    """Fills in the node's INFO, and how its clock stands to ours."""
+    asked_at = time.time()
+    text = link.text("INFO", "everything")
+    answered_at = time.time()
+    node.info = parse_info(text)
+    clock = node.number("server_time_usec") / 1e6
+    node.clock_ahead_seconds = clock - answered_at, clock - asked_at
+
+
 def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict[str, int]]:
     """Fills in what only the node itself knows; answers what it counts for each of its slots."""
     link = Link(node.address, access)
     try:
-        asked_at = time.time()
-        text = link.text("INFO", "everything")
-        answered_at = time.time()
-        node.info = parse_info(text)
-        clock = node.number("server_time_usec") / 1e6
-        node.clock_ahead_seconds = clock - answered_at, clock - asked_at
+        read_info(node, link)
         view = read_nodes(link)
         node.owners = owners_of(view)
         for row in view:
@@ -186,28 +188,6 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
         return {}
     finally:
         link.close()
-
-
-def _user_of(line: str) -> Tuple[str, str]:
-    """The name and the rules in a line of ACL LIST. Passwords and patterns are sorted, since their order has no
-    meaning."""
-    _, name, *rules = line.split()
-    return name, " ".join(sorted(rules, key=lambda rule: rule if rule[0] in "#~%&" else ""))
-
-
-def _read_settings(node: Node, access: Access) -> None:
-    """Fills in the node's users and its SHARED_OPTIONS, as far as the node tells them."""
-    link = Link(node.address, access)
-    try:
-        users, options = link.ask_each([("ACL", "LIST"), ("CONFIG", "GET", *SHARED_OPTIONS)])
-    except NodeError:
-        return
-    finally:
-        link.close()
-    if isinstance(users, list):
-        node.users = dict(_user_of(printable(line)) for line in users)
-    if isinstance(options, list):
-        node.options = {printable(name): printable(value) for name, value in zip(options[::2], options[1::2])}
 
 
 def read_bytes(cluster: Cluster, slots: Iterable[int]) -> List[float]:

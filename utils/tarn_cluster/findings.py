@@ -10,15 +10,19 @@ from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
 from .layout import closeness, moves_apart
-from .node import Node, count_text, slot_ranges
+from .members import VOTERS_LEAST
+from .node import Node, count_text, named, slot_ranges
 from .plan import ANCHOR
+from .settings import USER, Setting, differences, is_secret
+from .suggestion import suggest
 
 CLOCK_SECONDS_MAX = 0.5
 MEMORY_PART_MAX = 0.9
 # Sentences of src/core/cluster/member/weakness.c: _of_nodes() and _of_copies() find the same.
 FOUND_HERE = ("The data has a single copy", "The loss of one zone", "The loss of one host",
               "The disk is full", "The disk fails", "Slots are half moved", "Most of the voters are in")
-VOTERS_LEAST = 3                # nodes of Tarn tell of fewer themselves
+# Likewise of_settings(), if our user may read the settings of all nodes.
+FOUND_IN_SETTINGS = "Some nodes have other"
 LINK_SECONDS_MAX = 10           # a replica that is new, or moves to another primary, needs a moment
 
 
@@ -34,17 +38,20 @@ def findings(cluster: Cluster) -> List[Finding]:
     if cluster.moved_to:
         return [Finding(f"the nodes have new addresses, and do not find each other: the one at {cluster.moved_to} "
                         "is not where the cluster's map has it",
-                        f"for each other node: redis-cli -h {cluster.moved_to.host} -p {cluster.moved_to.port} "
-                        "CLUSTER MEET NEW-IP PORT")]
+                        "for each other node: "
+                        + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))]
+    if cluster.is_single:
+        return [*_of_nodes(cluster), *of_settings(cluster), *_of_differences(cluster)]
     found = [*_of_slots(cluster), *_of_databases(cluster), *_of_nodes(cluster), *_of_copies(cluster),
-             *_of_voters(cluster), *_of_differences(cluster), *map(Finding._make, troubles(cluster))]
+             *_of_voters(cluster), *_of_differences(cluster), *map(Finding._make, troubles(cluster)),
+             *of_settings(cluster)]
     return list(dict.fromkeys(found))
 
 
 def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     if free:
-        yield Finding(f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}", "tarn-cluster heal")
+        yield Finding(f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}", cluster.suggest("heal"))
     for node in cluster.nodes.values():
         if node.slots and "fail" in node.flags:
             yield Finding(f"{count_text(len(node.slots), 'slot')} down with {node.address}",
@@ -52,13 +59,14 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
         yield Finding(f"{count_text(len(opened), 'slot')} moved only in part: {slot_ranges(opened)}",
-                      "tarn-cluster heal")
+                      cluster.suggest("heal"))
     for job in cluster.running_jobs:
         if job.error:
             yield Finding(f"{job_text(cluster, job)} is being tried again: {job.error}",
                           "see the logs of both nodes")
     if len({node.owners for node in cluster.nodes.values() if node.owners}) > 1:
-        yield Finding("the nodes disagree on who owns which slot", "if it stays so for a minute: tarn-cluster heal")
+        yield Finding("the nodes disagree on who owns which slot",
+                      "if it stays so for a minute: " + cluster.suggest("heal"))
 
 
 def _of_databases(cluster: Cluster) -> Iterator[Finding]:
@@ -67,7 +75,7 @@ def _of_databases(cluster: Cluster) -> Iterator[Finding]:
         if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
             yield Finding(f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in whole "
                           f"databases, but does not own slot {ANCHOR}: nobody is served them",
-                          f"redis-cli -h {node.address.host} -p {node.address.port} --rdb FILE saves them")
+                          "to save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"))
 
 
 def job_text(cluster: Cluster, job: Job) -> str:
@@ -84,8 +92,8 @@ def _way_out(cluster: Cluster, lost: Node) -> str:
               if node.primary_id == lost.id and not node.failed]
     if copies:
         return ("if no replica takes over within a minute: "
-                f"redis-cli -h {copies[0].host} -p {copies[0].port} CLUSTER FAILOVER TAKEOVER")
-    return f"start {lost.address} again, or: tarn-cluster replace {lost.address} HOST:PORT"
+                + suggest(copies[0], cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER"))
+    return f"start {lost.address} again, or: " + cluster.suggest("replace", lost.address, "HOST:PORT")
 
 
 def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
@@ -102,7 +110,7 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
             yield Finding(f"{node.address} runs, but the other nodes do not hear from it",
                           "see its log and theirs, and check its cluster port")
         elif node.failed and not node.slots:
-            yield Finding(f"{node.address} has failed", f"start it again, or: tarn-cluster remove {node.address}")
+            yield Finding(f"{node.address} has failed", "start it again, or: " + cluster.suggest("remove", node.address))
         # -1: it has never had a connection.
         down_seconds = node.number("master_link_down_since_seconds")
         if down_seconds > LINK_SECONDS_MAX or down_seconds < 0 and not node.number("master_sync_in_progress"):
@@ -115,7 +123,8 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
         limit = node.number("maxmemory")
         if limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
             yield Finding(f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
-                          "tarn-cluster add HOST:PORT")
+                          cluster.suggest("config", "set", "maxmemory", "SIZE") if cluster.is_single else
+                          cluster.suggest("add", "HOST:PORT"))
 
 
 def _of_copies(cluster: Cluster) -> Iterator[Finding]:
@@ -129,15 +138,15 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         if not primary.slots or primary.failed:
             continue
         if not copies:
-            yield Finding(f"{primary.address} has no replica", "tarn-cluster heal" if primary.id in has_spare else
-                          f"tarn-cluster add HOST:PORT --as-replica-of {primary.address}")
+            yield Finding(f"{primary.address} has no replica", cluster.suggest("heal") if primary.id in has_spare else
+                          cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
             continue
         where = _only_place(cluster, primary, copies)
         if where:
             can_heal = any(node.place in moved for node in (primary, *copies))
             yield Finding(f"{primary.address} would stop with {where}: too many of its copies are there",
-                          "tarn-cluster heal" if can_heal else
-                          f"tarn-cluster add HOST:PORT --as-replica-of {primary.address}")
+                          cluster.suggest("heal") if can_heal else
+                          cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
 
 
 def _only_place(cluster: Cluster, primary: Node, copies: List[Node]) -> str:
@@ -171,7 +180,24 @@ def _of_voters(cluster: Cluster) -> Iterator[Finding]:
         if VOTERS_LEAST <= count < 2 * there and any(place(node) != name for node in nodes):
             yield Finding(f"{there} of {count} voters are {name}: after its loss no primary is replaced",
                           f"start nodes {'in a third zone' if has_zones else 'on a third host'}, and: "
-                          "tarn-cluster add HOST:PORT")
+                          + cluster.suggest("add", "HOST:PORT"))
+
+
+def of_settings(cluster: Cluster) -> Iterator[Finding]:
+    """Users and vital options that are not the same on all nodes."""
+    for setting in differences(list(cluster.nodes.values())):
+        if setting.is_vital:
+            others = named(node.address for variant in setting.variants[1:] for node in variant.nodes)
+            yield Finding(f"the {setting.title} is different or missing on some nodes: {others} against the rest",
+                          remedy_of(cluster, setting))
+
+
+def remedy_of(cluster: Cluster, setting: Setting) -> str:
+    """Returns the command that gives all nodes the usual value. The command never deletes a user."""
+    usual = next(variant for variant in setting.variants if variant.value is not None)
+    if setting.kind == USER:
+        return cluster.suggest("users", "copy", usual.nodes[0].address, setting.name)
+    return cluster.suggest("config", "set", setting.name, "-" if is_secret(setting.name) else usual.value)
 
 
 def _of_differences(cluster: Cluster) -> Iterator[Finding]:
@@ -195,7 +221,9 @@ def weaknesses(cluster: Cluster) -> List[str]:
     """What nodes of Tarn say that the cluster could not survive, without what is found here anyway."""
     told = {text for node in cluster.nodes.values()
             for text in node.info.get("tarn_cluster_weakness", "").split(" | ")}
-    return sorted(text for text in told if text and not text.startswith(FOUND_HERE))
+    knows_settings = all(node.users and node.options for node in cluster.nodes.values())
+    found = (*FOUND_HERE, FOUND_IN_SETTINGS) if knows_settings else FOUND_HERE
+    return sorted(text for text in told if text and not text.startswith(found))
 
 
 def version_of(node: Node) -> str:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Callable, Dict, Iterator, List, Mapping, NamedTuple, Tuple
+from typing import Dict, Iterator, List, NamedTuple, Tuple
 
 from .cluster import Cluster
 from .effort import size_text
-from .node import SENTINEL, STANDALONE, Node, count_text
+from .node import SENTINEL, STANDALONE, Node, count_text, named
 
 CLIENTS = {STANDALONE: "Clients for one server", SENTINEL: "Clients for Sentinel"}
-NAMED_MAX = 6                   # addresses in one line
 LINKS_MAX = 12                  # lines of `status`
 NO_PORTS = ("Only cluster clients can use this cluster. For all others, start the nodes with cluster-standalone-port, "
             "and perhaps sentinel-port: see docs/one-server.md")
@@ -40,11 +39,6 @@ def peers(cluster: Cluster) -> List[Peer]:
     return sorted(found, key=lambda peer: (peer.state != "refused", -peer.requests, peer.front, peer.to))
 
 
-def _named(names: List[str]) -> str:
-    """The first names, and the number of the others."""
-    return ", ".join(names[:NAMED_MAX]) + (f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else "")
-
-
 def _living(cluster: Cluster) -> List[Node]:
     """The nodes that have answered, by their addresses."""
     return sorted((node for node in cluster.nodes.values() if node.info and not node.problem),
@@ -59,7 +53,7 @@ def port_lines(cluster: Cluster) -> List[str]:
             addresses = [str(node.address._replace(port=node.ports[option]))
                          for node in _living(cluster) if option in node.ports]
             if addresses:
-                lines.append(f"{clients}{manner}: {_named(addresses)}")
+                lines.append(f"{clients}{manner}: {named(addresses)}")
     return lines
 
 
@@ -89,34 +83,17 @@ def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
     for options in CLIENTS:
         lacking = [str(node.address) for node in nodes if not node.ports.keys() & options]
         if 0 < len(lacking) < len(nodes):
-            yield (f"other nodes have a {options[0]}, but not {_named(lacking)}",
+            yield (f"other nodes have a {options[0]}, but not {named(lacking)}",
                    f"restart each of these nodes with {options[0]}")
     refused: Dict[str, List[str]] = {}
     for peer in peers(cluster):
         if peer.state == "refused" and peer.is_needed:
             refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
     for reason, fronts in refused.items():
-        yield (f"{_named(fronts)} cannot forward requests to {reason}",
+        yield (f"{named(fronts)} cannot forward requests to {reason}",
                "see docs/one-server.md, \"Security\"; the next request for that node tries again")
     for node in nodes:
         age_ms = node.number("tarn_forward_prepared_age_ms")
         if age_ms > STUCK_TRANSACTION_MS:
             yield (f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s",
                    "bring back the shard that CLUSTER TRANSACTIONS names on that node")
-    yield from _differences([node for node in nodes if node.users is not None], lambda node: node.users or {},
-                            "the user", "send the same ACL SETUSER or ACL DELUSER to a standalone port")
-    yield from _differences([node for node in nodes if node.options is not None], lambda node: node.options or {},
-                            "the option", "give the option one value on all nodes")
-
-
-def _differences(nodes: List[Node], read: Callable[[Node], Mapping[str, str]], noun: str,
-                 remedy: str) -> Iterator[Tuple[str, str]]:
-    """Each name whose value is not the same on all nodes, with the nodes that differ from most. Values are not
-    shown, since those of users have the hashes of passwords."""
-    for name in sorted({name for node in nodes for name in read(node)}):
-        values = [read(node).get(name) for node in nodes]
-        usual = max(values, key=values.count)
-        others = [str(node.address) for node, value in zip(nodes, values) if value != usual]
-        if others:
-            yield (f"{noun} {name} is different or missing on some nodes, so a client's result depends on the shard: "
-                   f"{_named(others)} against the rest", remedy)

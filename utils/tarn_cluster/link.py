@@ -166,6 +166,12 @@ class Link:
         """Ends the connection."""
         self._connection.disconnect()
 
+    def log_in(self, access: Access) -> None:
+        """Uses another login from now on."""
+        self.close()
+        self.access = access
+        self._connection = self._new()
+
     def _new(self) -> redis.Connection:
         """Returns a connection that speaks RESP2. It is not open yet."""
         common: Dict[str, Any] = {"username": self.access.user or None, "password": self.access.password or None,

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
+import sys
 from typing import Optional, Sequence, Tuple
 
-from . import sizing, tls, undo_options
+from . import settings_options, sizing, tls, undo_options
 from .command_line import Parser, add_plan_options, checked, find_access, load_tls, run
 from .link import Address
 from .node import parse_slots
 from .screen import new_console
+from .settings_verbs import SettingsRun
 from .undo_verbs import UndoRun
 from .verbs import Run
 
@@ -82,6 +84,8 @@ def new_parser() -> Parser:
     status.add_argument("--watch", action="store_true", help="again every two seconds")
     status.add_argument("--json", action="store_true", help="for programs")
     verb("check", "lists what needs a person; exit code 0 if there is nothing", common)
+    for name, noun in (("config", "options"), ("users", "users")):
+        settings_options.describe(verb(name, f"shows which {noun} differ between the nodes, or changes them on all"), name)
 
     create = verb("create", "makes a cluster of new nodes")
     create.add_argument("address", nargs="+", type=checked(Address.parse), metavar="HOST:PORT")
@@ -100,6 +104,9 @@ def new_parser() -> Parser:
     replace = verb("replace", "puts a new node in the place of one that is gone for good")
     replace.add_argument("name", metavar="NODE")
     replace.add_argument("address", type=checked(Address.parse), metavar="HOST:PORT")
+    for joining in (add, replace):
+        joining.add_argument("--copy-config", action="store_true",
+                             help="first gives the new node the users and options of the cluster")
 
     reshard = verb("reshard", "moves a part of one primary's slots to another", moves)
     reshard.add_argument("--from", dest="source", metavar="NODE", required=True)
@@ -141,7 +148,9 @@ def new_parser() -> Parser:
 def main(words: Optional[Sequence[str]] = None) -> int:
     """Runs one verb. Answers the exit code."""
     parser = new_parser()
-    args = parser.parse_args(words)
+    words = sys.argv[1:] if words is None else words
+    is_about_settings = bool(words) and words[0] in settings_options.ACTIONS
+    args = settings_options.parse(parser, words) if is_about_settings else parser.parse_args(words)
 
     def plan() -> int:
         try:
@@ -155,6 +164,8 @@ def main(words: Optional[Sequence[str]] = None) -> int:
 
     def work() -> int:
         access = find_access(seed, args.user, load_tls(args) if tls.is_wanted(args) else None)
+        if is_about_settings:
+            return int(getattr(SettingsRun(args, new_console(), access), args.verb)())
         kind = UndoRun if args.verb in ("history", "diff", "undo") or args.at else Run
         return int(getattr(kind(args, new_console(), access), args.verb)())
     return run("tarn-cluster", work)

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import Callable, Container, Dict, Iterable, List, Sequence, Tuple
 
 from .cluster import Cluster, read_cluster
 from .jobs import find_dialect
 from .layout import Place, neediest_shard
-from .link import Access, Address, Link, NodeError, Refusal, ip_address
-from .node import Node, count_text, database_keys, own_row, owners_of, parse_info, read_nodes
+from .link import Access, Address, Link, LoadingError, NodeError, Refusal, ip_address
+from .node import Node, are_all_online, count_text, database_keys, own_row, owners_of, parse_info, read_nodes
 from .plan import SLOTS
+from .suggestion import suggest
 
 PATIENCE_SECONDS = 60
 MEET_SECONDS = 5
+VOTERS_LEAST = 3                # with fewer, nodes of Tarn report a weakness
 NO_FUNCTIONS_BYTES = 10         # of a dump: version and checksum
 
 
@@ -25,11 +28,11 @@ class Newcomer:
         rows = read_nodes(self.link)
         if access.password and not self.link.access.password:
             raise NodeError(f"{address} lets everybody in, unlike the cluster: set its requirepass and "
-                            "masterauth first")
+                            "masterauth first" + ("" if company else ", or give --copy-config"))
         self.row = next(row for row in rows if "myself" in row.flags)
         self.known = {row.id for row in rows}
         if any(name != self.row.id and name not in company for name in self.known):
-            raise _member_error(address, len(rows) - 1)
+            raise _member_error(address, access, len(rows) - 1)
         if self.row.slots and len(rows) == 1:
             raise NodeError(f"{address} has {count_text(len(self.row.slots), 'slot')} already: "
                             "`CLUSTER RESET` frees them")
@@ -42,9 +45,9 @@ class Newcomer:
         self.place = self.row.place
 
 
-def _member_error(address: Address, others: int) -> NodeError:
+def _member_error(address: Address, access: Access, others: int) -> NodeError:
     return NodeError(f"{address} is in a cluster already, with {count_text(others, 'other node')}: see "
-                     f"tarn-cluster status --node {address}")
+                     + suggest(address, access, "tarn-cluster", "status"))
 
 
 def new_nodes(addresses: Sequence[Address], access: Access) -> List[Newcomer]:
@@ -67,10 +70,10 @@ def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
             has = node.row.slots, node.row.primary_id
             if has[0] not in ((), slots) or has[1] not in ("", source):
                 raise NodeError(f"{node.place.address} has another place in a cluster already: see "
-                                f"tarn-cluster status --node {node.place.address}")
+                                + suggest(node.place.address, node.link.access, "tarn-cluster", "status"))
             missing -= has == (slots, source)
     if not missing:
-        raise _member_error(nodes[0].place.address, len(nodes) - 1)
+        raise _member_error(nodes[0].place.address, nodes[0].link.access, len(nodes) - 1)
     return any(len(node.known) > 1 for node in nodes)
 
 
@@ -80,7 +83,7 @@ def _slots_of(shard: int, count: int) -> Tuple[int, ...]:
 
 def create(shards: Sequence[Sequence[Newcomer]]) -> None:
     """Joins new nodes, the primary of each shard first, and gives the shards equal numbers of slots. What an
-    interrupted run has done stays."""
+    interrupted run has done stays. Returns when the cluster could replace a lost primary."""
     nodes = [node for shard in shards for node in shard]
     for epoch, node in enumerate(nodes, 1):
         # Two nodes of redis-server with one epoch would first have to find that out.
@@ -97,6 +100,27 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
         for node in shard[1:]:
             _replicate(node.link, node.row.id, shard[0].row.id, links)
     _wait("the cluster is well", lambda: all(_state(node.link) == "ok" for node in nodes))
+    _wait("each replica has copied its primary; see the replicas' logs", lambda: all(
+        parse_info(link.text("INFO", "replication")).get("master_link_status", "up") == "up" for link in links))
+    if all(node.row.is_tarn for node in nodes):
+        _wait_for_group(links, has_replicas=all(len(shard) > 1 for shard in shards))
+
+
+def _wait_for_group(links: Sequence[Link], has_replicas: bool) -> None:
+    """Waits until nodes of Tarn have their in-sync sets and voters, and no longer report the weaknesses of their
+    beginning."""
+    _wait("all replicas are in sync", lambda: all(are_all_online(link.ask("CLUSTER", "SHARDS")) for link in links))
+    options = [link.ask_each([("CONFIG", "GET", "cluster-voters")])[0] for link in links]
+    wants_voters = len(links) >= VOTERS_LEAST and all(
+        isinstance(option, list) and not 0 < int(option[1]) < VOTERS_LEAST for option in options)
+    passing = ["no_map", "no_majority", *["few_voters"] * wants_voters, *["single_copy"] * has_replicas]
+
+    def is_whole(link: Link) -> bool:
+        info = parse_info(link.text("INFO", "cluster"))
+        counts = dict(pair.partition("=")[::2] for pair in info.get("tarn_cluster_weaknesses", "").split(","))
+        return (all(counts.get(kind, "0") == "0" for kind in passing)
+                and (not wants_voters or int(info["tarn_cluster_voters"]) >= VOTERS_LEAST))
+    _wait("the nodes have chosen their voters", lambda: all(map(is_whole, links)))
 
 
 def join(cluster: Cluster, node: Newcomer) -> Cluster:
@@ -201,8 +225,12 @@ def _meet(link: Link, nodes: Sequence[Newcomer]) -> None:
 
 
 def _wait(what: str, happened: Callable[[], bool]) -> None:
+    """Asks until something has happened. A new replica refuses questions while it loads its copy."""
     deadline = time.monotonic() + PATIENCE_SECONDS
-    while not happened():
+    while True:
+        with suppress(LoadingError):
+            if happened():
+                return
         if time.monotonic() > deadline:
             raise NodeError(f"this did not happen in {PATIENCE_SECONDS} s: {what}")
         time.sleep(0.1)

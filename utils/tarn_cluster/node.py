@@ -13,6 +13,7 @@ from .plan import SLOTS
 # The options of the ports for clients that do not know clusters: plain, and with TLS.
 STANDALONE = ("cluster-standalone-port", "cluster-standalone-tls-port")
 SENTINEL = ("sentinel-port", "sentinel-tls-port")
+NAMED_MAX = 6                   # addresses in one line
 
 
 @dataclass
@@ -35,9 +36,9 @@ class Node:  # pylint: disable=too-many-instance-attributes
     owners: Tuple[str, ...] = ()    # the owner of each slot, as this node sees it
     # How far its clock is ahead of ours, at least and at most: an answer takes a while.
     clock_ahead_seconds: Tuple[float, float] = (0, 0)
-    # Only in a cluster with standalone ports, and if our user may read them: each user's rules, and some options.
-    users: Optional[Dict[str, str]] = None
-    options: Optional[Dict[str, str]] = None
+    # Each user's rules, and all options, if read_settings() could read them. They contain secrets.
+    users: Optional[Dict[str, str]] = field(default=None, repr=False)
+    options: Optional[Dict[str, str]] = field(default=None, repr=False)
 
     def number(self, name: str) -> int:
         """A field of INFO; 0 if it is missing."""
@@ -176,6 +177,11 @@ def parse_zones(shards: Any) -> Dict[str, str]:
     return zones
 
 
+def are_all_online(shards: Any) -> bool:
+    """Whether CLUSTER SHARDS calls each node online. In Tarn these are the members of the in-sync sets."""
+    return all(_named(member)["health"] == b"online" for shard in shards for member in _named(shard)["nodes"])
+
+
 def _named(pairs: Sequence[Any]) -> Dict[str, Any]:
     return {name.decode(): value for name, value in zip(pairs[::2], pairs[1::2])}
 
@@ -192,6 +198,12 @@ def owners_of(nodes: Iterable[Node]) -> Tuple[str, ...]:
 def count_text(count: int, noun: str) -> str:
     """How many there are: 1 node, 1,204 keys."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def named(things: Iterable[object]) -> str:
+    """The first names, and the number of the others."""
+    names = list(map(str, things))
+    return ", ".join(names[:NAMED_MAX]) + (f" and {len(names) - NAMED_MAX} more" if len(names) > NAMED_MAX else "")
 
 
 def printable(text: bytes) -> str:

@@ -18,7 +18,7 @@ from rich.text import Text
 
 from .cluster import Cluster
 from .effort import Amount, progress_text, size_text
-from .findings import Finding, job_text, not_survived, totals, version_of, weaknesses
+from .findings import Finding, findings, job_text, not_survived, totals, version_of, weaknesses
 from .forwarding import peers, port_lines, traffic_lines
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
@@ -45,8 +45,25 @@ def new_console() -> Console:
                    width=None if sys.stdout.isatty() else PLAIN_WIDTH)
 
 
+def _show_single(console: Console, cluster: Cluster) -> None:
+    """`status` of a server that is in no cluster."""
+    sums = totals(cluster)
+    console.print(f"A server with {count_text(sums['nodes'] - 1, 'replica')}, {count_text(sums['keys'], 'key')}, "
+                  f"{size_text(sums['bytes'])}, {count_text(sums['operations_per_second'], 'operation')} a second\n",
+                  soft_wrap=True)
+    console.print(nodes_table(cluster, console))
+    for text in (*database_lines(cluster), *(finding.text for finding in findings(cluster))):
+        console.print(text, soft_wrap=True)
+    losses = not_survived(cluster)
+    if losses:
+        console.print("\nThe data would be lost with:\n  " + "\n  ".join(losses))
+
+
 def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[float]]) -> None:
     """All of `status`; the load is of each slot, None where it is unknown."""
+    if cluster.is_single:
+        _show_single(console, cluster)
+        return
     sums = totals(cluster)
     console.print(f"{count_text(sums['nodes'], 'node')} in {count_text(sums['shards'], 'shard')}, {sums['slots']} of {SLOTS} slots served, "
                   f"{count_text(sums['keys'], 'key')}, {size_text(sums['bytes'])}, "
@@ -113,6 +130,8 @@ def nodes_table(cluster: Cluster, console: Console) -> Table:
 
 
 def _nodes_table(cluster: Cluster, names: Sequence[str]) -> Table:
+    """A row for each node, with these columns."""
+    names = [name for name in names if not cluster.is_single or name not in ("shard", "zone", "slots")]
     table = Table(box=None, pad_edge=False)
     for name in names:
         table.add_column(name, justify="right" if name in NUMBERS else "left", no_wrap=True)

@@ -6,7 +6,7 @@ import argparse
 import json
 import sys
 import time
-from typing import List, Optional, Sequence, Tuple, Union
+from typing import Callable, List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
@@ -16,16 +16,19 @@ from .backup import Backup, Stopped, read_backup
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, Declined, agreed
 from .effort import Amount, amount_of, measure_echo, plan_text, size_text
-from .findings import findings
+from .findings import findings, of_settings
 from .forwarding import NO_PORTS, port_lines
 from .layout import Place, shards_of
-from .link import Access, Link, NodeError
+from .link import Access, Link, NodeError, PasswordError
 from .members import Newcomer, create, forget, is_begun, join, new_nodes, replicate, settle, shard_for
 from .local_server import find_program
 from .move import Mover
 from .node import Node, count_text, own_row, printable, slot_ranges
 from .restore import Restore, check_target
 from .screen import as_json, show_moves, show_status, watch
+from .settings import read_settings
+from .settings_change import Alignment, find_newcomer_access
+from .single_server import read_servers
 
 NOT_WELL = 1                    # the exit code of `check` with findings
 REFRESH_SECONDS = 2
@@ -67,9 +70,9 @@ class Run:
 
     def status(self) -> int:
         """Shows the cluster, again and again with --watch."""
-        cluster = self.read()
+        cluster = read_servers(self.args.node, self.access)
         if self.args.json:
-            print(json.dumps(as_json(cluster, findings(cluster)), indent=2))
+            print(json.dumps(as_json(cluster, findings(read_settings(cluster))), indent=2))
             return 0
         while self.args.watch:
             cluster, load = self._read_load(cluster, REFRESH_SECONDS)
@@ -84,17 +87,18 @@ class Run:
         """Reads the cluster again so much later, and the load of its slots meanwhile."""
         time.sleep(max(before.read_at + seconds - time.monotonic(), 0))
         try:
-            after = self.read() if seconds else before
+            after = read_servers(self.args.node, self.access) if seconds else before
         except NodeError:
+            if before.is_single:
+                raise
             after = read_again(before)
         return after, slot_load(before, after)
 
     def check(self) -> int:
         """Lists what needs a person."""
-        found = findings(self.read_nodes())
+        found = findings(read_settings(read_servers(self.args.node, self.access, counts_slots=False)))
         for finding in found:
-            node = f" --node {self.args.node}" if "tarn-cluster" in finding.command else ""
-            self.say(f"{finding.text}\n    {finding.command}{node}")
+            self.say(f"{finding.text}\n    {finding.command}")
         if not found:
             self.say("All is well.")
         return NOT_WELL if found else 0
@@ -184,8 +188,10 @@ class Run:
         if not agreed(self.args):
             return 0
         create(new)
-        cluster = read_cluster(self.args.address[0], self.access)
+        cluster = read_settings(read_cluster(self.args.address[0], self.access))
         show_status(self.console, cluster, slot_load(cluster, cluster))
+        for finding in of_settings(cluster):
+            self.say(f"{finding.text}\n    {finding.command}")
         if not port_lines(cluster) and all(node.is_tarn for node in cluster.nodes.values()):
             self.say(NO_PORTS)
         return 0
@@ -193,7 +199,7 @@ class Run:
     def add(self) -> int:
         """Joins a node, or goes on with one that joined, and gives it slots or a primary."""
         cluster = self._read_to_move()
-        member, newcomer = self._joining(cluster)
+        member, is_new, admit = self._joining(cluster)
         cluster.nodes[member.id] = member
         if self.args.as_replica_of:
             primary = self._primary(cluster, self.args.as_replica_of)
@@ -201,22 +207,20 @@ class Run:
                 raise NodeError(f"{member.address} has slots: drain it first")
             self.say(f"{member.address} becomes a replica of {primary.address}.")
             if agreed(self.args):
-                if newcomer:
-                    cluster = join(cluster, newcomer)
-                replicate(cluster, member, primary.id)
+                replicate(admit(), member, primary.id)
             return 0
         if member.primary_id:
             raise NodeError(f"{member.address} is a replica already")
         moves = plan.fill(cluster.holders({}), member.id, cluster.keys)
-        if newcomer:
+        if is_new:
             self.say(f"{member.address} joins the cluster.")
-        if not moves and not newcomer:
+        if not moves and not is_new:
             self.say(f"{member.address} has its share already.")
-            return 0
+            if not self.args.copy_config:
+                return 0
         if not self._agreed_on(cluster, moves):
             return 0
-        if newcomer:
-            join(cluster, newcomer)
+        admit()
         return self._carry_out(cluster, moves)
 
     def remove(self) -> int:
@@ -227,7 +231,7 @@ class Run:
             raise NodeError(f"{node.address} is loading its data: wait for it, or stop it")
         if node.failed and node.slots:
             raise NodeError(f"{node.address} has failed and owns slots. If it is gone for good: "
-                            f"tarn-cluster replace {node.address} HOST:PORT")
+                            + cluster.suggest("replace", node.address, "HOST:PORT"))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
         if node.slots or any(move.source == node.id for move in self._begun):
@@ -258,7 +262,7 @@ class Run:
         if old.slots and copies:
             raise NodeError(f"{old.address} has replicas: {', '.join(copies)}. One of them takes over; if not, "
                             "send it CLUSTER FAILOVER TAKEOVER")
-        member, newcomer = self._joining(cluster)
+        member, _, admit = self._joining(cluster)
         if member.slots or member.primary_id:
             raise NodeError(f"{member.address} has a place in this cluster already")
         primary_id = "" if old.slots else old.primary_id or shard_for(cluster, member.place)
@@ -273,8 +277,7 @@ class Run:
             self.say(f"{member.address} becomes a replica of {cluster.nodes[primary_id].address}.")
         if not agreed(self.args):
             return 0
-        if newcomer:
-            cluster = join(cluster, newcomer)
+        cluster = admit()
         forget(cluster, old)
         if old.slots:
             for node, slots in [*owners, (member, rest)]:
@@ -292,7 +295,7 @@ class Run:
         for step in steps:
             self.say(f"{step.text}.")
         if not steps and not self._begun:
-            self.say("There is nothing to heal. `tarn-cluster check` lists what needs a person.")
+            self.say("There is nothing to heal. To list what needs a person: " + cluster.suggest("check"))
             return 0
         if not self._agreed_on(cluster, []):
             return 0
@@ -362,15 +365,30 @@ class Run:
             target.slots = tuple(sorted({*target.slots, *move.slots}))
         return cluster
 
-    def _joining(self, cluster: Cluster) -> Tuple[Node, Optional[Newcomer]]:
-        """The node of the command, which may have joined in a run that was interrupted."""
-        link = Link(self.args.address, self.access)
-        member = cluster.nodes.get(own_row(link).id)
-        link.close()
-        if member:
-            return member, None
-        newcomer = Newcomer(self.args.address, self.access)
-        return newcomer.row, newcomer
+    def _joining(self, cluster: Cluster) -> Tuple[Node, bool, Callable[[], Cluster]]:
+        """Shows how the node of the command differs from the cluster. Returns that node, whether it is new, and a
+        function that lets it join. The node may have joined in a run that was interrupted."""
+        address, copies = self.args.address, self.args.copy_config
+        link = Link(address, find_newcomer_access(address, self.access) if copies else self.access)
+        try:
+            member = cluster.nodes.get(own_row(link).id)
+        except PasswordError as error:
+            raise NodeError(f"{error} --copy-config gives the cluster's users to a node that has no password, or "
+                            "ours as its requirepass") from None
+        newcomer = None
+        if not member:
+            link.close()
+            newcomer = Newcomer(address, link.access if copies else self.access)
+            member, link = newcomer.row, newcomer.link
+        alignment = Alignment(cluster, member, link)
+        for line in alignment.plan_lines(copies):
+            self.say(line)
+
+        def admit() -> Cluster:
+            if copies:
+                alignment.copy(self.say)
+            return join(cluster, newcomer) if newcomer else cluster
+        return member, newcomer is not None, admit
 
     def _primary(self, cluster: Cluster, name: str) -> Node:
         node = cluster.find(name)
