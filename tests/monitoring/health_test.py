@@ -146,6 +146,10 @@ class Health(unittest.TestCase):
             voter.process.send_signal(signal.SIGCONT)
         replica.expect(200, 503, "replica in sync")
 
+        for voter in voters:
+            voter.process.send_signal(signal.SIGSTOP)
+        replica.expect(503, 503, "hears no leader")
+
     def test_haproxy_closes_the_connections_to_a_former_primary(self) -> None:
         first, second, third = nodes = self.start_nodes(3)
         for node in (second, third):

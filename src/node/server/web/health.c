@@ -8,6 +8,7 @@ enum condition {
     LOADING,
     UNLINKED,
     CATCHING_UP,
+    WITHOUT_LEADER,
     REPLICA,
     WITHOUT_CLUSTER,
     WITHOUT_LEASE,
@@ -21,6 +22,7 @@ static const char *const sentences[] = {
     [LOADING] = "The node loads its data.",
     [UNLINKED] = "The node is a replica without a link to its primary.",
     [CATCHING_UP] = "The node is a replica that is not in the in-sync set.",
+    [WITHOUT_LEADER] = "The node is a replica that hears no leader of the cluster.",
     [REPLICA] = "The node is a replica in sync.",
     [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
     [WITHOUT_LEASE] = "The node is a primary without a lease.",
@@ -30,14 +32,22 @@ static const char *const sentences[] = {
     [STUCK] = "A long command or script holds a worker.",
 };
 
+/* The condition of a replica whose map shows it in sync. Without a leader that map may be out of
+ * date, as after a restart, and nobody could promote the replica. */
+static enum condition condition_in_sync(struct cluster_seat *seat) {
+    struct cluster_figures figures;
+    cluster_figures_read(seat, &figures);
+    return figures.leader[0] != '\0' ? REPLICA : WITHOUT_LEADER;
+}
+
 /* The condition of a cluster's node that has its data, and its link if it follows another node. */
-static enum condition condition_in_cluster(const struct cluster_seat *seat, bool is_led) {
+static enum condition condition_in_cluster(struct cluster_seat *seat, bool is_led) {
     const enum cluster_standing standing = (enum cluster_standing)atomic_load(&seat->standing);
     if (standing == STANDING_NO_CLUSTER) {
         return WITHOUT_CLUSTER;
     }
     if (standing == STANDING_OUT_OF_SYNC || standing == STANDING_IN_SYNC) {
-        return standing == STANDING_IN_SYNC && is_led ? REPLICA : CATCHING_UP;
+        return standing == STANDING_IN_SYNC && is_led ? condition_in_sync(seat) : CATCHING_UP;
     }
     if ((uint64_t)machine_clock_ms(&seat->face.clock) >= atomic_load(&seat->face.lease_until_ms)) {
         return WITHOUT_LEASE;

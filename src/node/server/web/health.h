@@ -5,7 +5,7 @@
  *   /health/ready     the data is loaded, and the node serves or is in sync
  *   /health/primary   the node is a primary that serves keys
  *
- *  1. The routes read atomic fields. So the role is that of this moment, and no worker is asked.
+ *  1. The routes wait for no survey and no worker. The role is that of this moment.
  *  2. Only the node's own shard counts. Else one lost shard would take all nodes out of service.
  *
  * Thread: the listener's.
