@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/cluster/cluster_answers.h"
+#include "node/config/data_folder.h"
 #include "node/server/info/info.h"
 #include "node/worker/slots/store_task.h"
 
@@ -104,6 +105,7 @@ static void describe_node(struct survey *survey, struct server *server) {
     config_get(server->config, options, sizeof(options) / sizeof(options[0]), append_option,
                &survey->info);
     survey->percentiles = node->options->latency_tracking_info_percentiles;
+    saving_file_name(server->options->server.dbfilename, survey->snapshot_name);
     if (server->seat != NULL) {
         describe_cluster(survey, server->seat);
     }

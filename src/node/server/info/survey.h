@@ -16,6 +16,7 @@
 #ifndef TARN_SERVER_SURVEY_H
 #define TARN_SERVER_SURVEY_H
 
+#include "base/io/disk.h"
 #include "base/io/loop.h"
 #include "core/cluster/map/map_view.h"
 #include "node/server/info/tally.h"
@@ -33,7 +34,8 @@ struct survey {
     struct tally tally;
     /* By worker: for how long it has not answered. 0: it has. Renewed even if the rest is not. */
     int64_t silent_ms[KEYSPACE_STORES_MAX];
-    struct latency_percentiles percentiles; /* latency-tracking-info-percentiles */
+    struct latency_percentiles percentiles;  /* latency-tracking-info-percentiles */
+    char snapshot_name[DISK_NAME_BYTES_MAX]; /* of the file in `dir` */
 
     struct hot_key hot_keys[HOT_KEYS_LISTED_MAX]; /* the hottest first */
     size_t hot_keys_count;

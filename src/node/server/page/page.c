@@ -29,6 +29,10 @@ struct page {
     struct loop *loop;
     const struct survey *survey; /* NULL: none has ended yet */
     struct page_history *history;
+    struct page_events events;
+    struct page_letters letters;
+    uint32_t offers_left;   /* of the letters */
+    uint32_t offers_tried;  /* chooses the next node for an offer */
     struct list gatherings; /* no more than the listener has connections */
     uint64_t tickets;
     /* By the nodes of the map. If a node leaves the map, marks are wrong for one request. */
@@ -43,6 +47,51 @@ static void send_message(const struct page *page, const struct raft_id *target,
         cluster_send_page(page->server->seat, target, buffer_span(&body));
     }
     buffer_free(&body);
+}
+
+/* ---- the letters of shards ---- */
+
+/* Gives letters to the shards of the survey's map. A survey that comes late replaces that map
+ * before the page is told, so each use of the letters begins with this call. */
+static const struct page_letters *renew_letters(struct page *page) {
+    if (page_letters_follow(&page->letters, page->survey->map, (uint64_t)clock_wall_ms())) {
+        page->offers_left = PAGE_LETTER_OFFERS;
+    }
+    return &page->letters;
+}
+
+static void send_letters(const struct page *page, const struct raft_id *target) {
+    send_message(page, target,
+                 &(struct page_message){.kind = PAGE_LETTERS,
+                                        .letters = page_letters_table(&page->letters)});
+}
+
+/* Offers a new table to the next node that has a link. */
+static void offer_letters(struct page *page) {
+    const struct survey *survey = page->survey;
+    for (uint16_t i = 0; page->offers_left > 0 && i < survey->map->nodes_count; i++) {
+        const uint32_t node = page->offers_tried++ % survey->map->nodes_count;
+        if (node != survey->myself && survey->peers[node].is_connected) {
+            struct raft_id target;
+            memcpy(target.bytes, survey->map->nodes[node].id, MAP_ID_BYTES);
+            send_letters(page, &target);
+            page->offers_left--;
+            return;
+        }
+    }
+}
+
+/* Takes and passes on a table that wins. Answers a table that loses with this node's table. */
+static void take_letters(struct page *page, const struct raft_id *source,
+                         const struct page_message *message) {
+    renew_letters(page);
+    const enum page_offer offer =
+        page_letters_consider(&page->letters, page->survey->map, message->letters);
+    if (offer == PAGE_OFFER_TAKEN) {
+        page->offers_left = PAGE_LETTER_OFFERS;
+    } else if (offer == PAGE_OFFER_BEATEN) {
+        send_letters(page, source);
+    }
 }
 
 /* ---- requests ---- */
@@ -102,7 +151,7 @@ static bool read_query(struct span query, const struct map *map, uint32_t *sampl
 
 void page_serve_data(struct web_request *request) {
     struct page *page = web_page(request->server->web);
-    const struct page_viewer viewer = {page->server, page->survey, request->user};
+    const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events};
     uint32_t samples = 0;
     if (page->survey == NULL) {
         web_answer_sentence(request, HTTP_UNAVAILABLE, "The node has no figures yet.");
@@ -121,7 +170,7 @@ void page_serve_data(struct web_request *request) {
     list_push_back(&page->gatherings, &gathering->link);
     page_report_node(&viewer, page->history, samples, &gathering->reports);
     if (page->survey->map != NULL) {
-        page_report_cluster(&viewer, &gathering->reports);
+        page_report_cluster(&viewer, renew_letters(page), &gathering->reports);
         if (page_viewer_may(&viewer, "cluster|nodes")) {
             gathering_ask(gathering, request->user, samples);
         }
@@ -136,6 +185,7 @@ void page_serve_data(struct web_request *request) {
 
 /* ---- messages of other nodes ---- */
 
+/* Sends this node's report, with the parts that the user of the question may see. */
 static void answer_question(const struct page *page, const struct raft_id *source,
                             const struct page_message *message) {
     const struct page_question *question = &message->question;
@@ -145,7 +195,9 @@ static void answer_question(const struct page *page, const struct raft_id *sourc
         char id[MAP_ID_TEXT_BYTES];
         web_note_failed_login(page->server->web, question->user, map_id_format(id, source->bytes));
     }
-    const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL};
+    const struct page_viewer viewer = {page->server, page->survey, fits ? user : NULL,
+                                       page->survey->myself < PAGE_WITNESSES ? &page->events
+                                                                             : NULL};
     struct buffer report = BUFFER_EMPTY;
     page_report_node(&viewer, page->history, question->samples, &report);
     send_message(page, source,
@@ -186,6 +238,7 @@ struct arrival {
     char body[];
 };
 
+/* Acts on a message of another node, on the listener's thread. */
 static void arrival_run(void *owner, void *argument) {
     const struct server *server = owner;
     const struct arrival *arrival = argument;
@@ -198,6 +251,8 @@ static void arrival_run(void *owner, void *argument) {
     }
     if (message.kind == PAGE_QUESTION) {
         answer_question(page, &arrival->source, &message);
+    } else if (message.kind == PAGE_LETTERS) {
+        take_letters(page, &arrival->source, &message);
     } else {
         take_answer(page, &arrival->source, &message);
     }
@@ -221,10 +276,30 @@ void page_receive(struct server *server, const struct raft_id *source, struct sp
 
 /* ---- lifecycle ---- */
 
+/* Renews letters and events. A node that starts has the map of its last run until it hears a
+ * leader, and the changes since then are no events of this moment. */
+static void follow_cluster(struct page *page, uint64_t now_ms) {
+    const struct page_letters *letters = renew_letters(page);
+    if (web_has_port(page->server->web)) {
+        offer_letters(page);
+    }
+    if (page->survey->map->nodes_count == 1 ||
+        survey_field(page->survey, "tarn_cluster_leader").length != 0) {
+        page_events_follow_map(&page->events, page->survey->map, letters, now_ms);
+    }
+}
+
 void page_take_survey(struct page *page, const struct survey *survey) {
-    if (survey->taken_us != 0) {
-        page->survey = survey;
-        page_history_add(page->history, survey, clock_wall_ms());
+    if (survey->taken_us == 0) {
+        return;
+    }
+    const int64_t now_ms = clock_wall_ms();
+    page->survey = survey;
+    page_history_add(page->history, survey, now_ms);
+    if (survey->map != NULL) {
+        follow_cluster(page, (uint64_t)now_ms);
+    } else if (span_is(survey_field(survey, "loading"), "0")) {
+        page_events_follow_role(&page->events, survey, (uint64_t)now_ms);
     }
 }
 
@@ -241,6 +316,7 @@ void page_free(struct page *page) {
     for (struct list *link; (link = list_pop_front(&page->gatherings)) != NULL;) {
         gathering_end(LIST_ENTRY(link, struct gathering, link));
     }
+    page_events_free(&page->events);
     page_history_free(page->history);
     memory_free(page);
 }

@@ -19,6 +19,11 @@
 #include "node/server/web/routes.h"
 
 #define PAGE_PATIENCE_MS 1000
+/* So many of the map's first nodes add their events to their reports. A restarted node thus shows
+ * the events before its start, and a large cluster does not send a list for each node. */
+#define PAGE_WITNESSES 3
+/* A new table of letters is offered so often: to one node after each survey. */
+#define PAGE_LETTER_OFFERS 8
 /* Of all nodes together in one response. In a large cluster the history is shorter at first. */
 #define PAGE_RESPONSE_SAMPLES_MAX 30000
 /* Messages of other nodes that wait for the listener's thread. More are dropped. */

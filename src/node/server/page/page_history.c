@@ -22,6 +22,7 @@ enum column {
     COLUMN_ERRORS,
     COLUMN_HITS,
     COLUMN_MISSES,
+    COLUMN_EVICTED,
     COLUMN_BUSY_US,
     COLUMN_FORWARDED,
     COLUMN_WAITS,   /* per minute: the mean wait needs rates below one per second, too */
@@ -46,6 +47,7 @@ static const char *const column_names[COLUMNS] = {
     [COLUMN_ERRORS] = "errors",
     [COLUMN_HITS] = "hits",
     [COLUMN_MISSES] = "misses",
+    [COLUMN_EVICTED] = "evicted",
     [COLUMN_BUSY_US] = "busy_us",
     [COLUMN_FORWARDED] = "forwarded",
     [COLUMN_WAITS] = "waits_per_minute",
@@ -95,6 +97,7 @@ static void read_totals(const struct survey *survey, struct totals *totals) {
                      [COLUMN_ERRORS] = tally->sums.error_replies,
                      [COLUMN_HITS] = tally->sums.hits,
                      [COLUMN_MISSES] = tally->sums.misses,
+                     [COLUMN_EVICTED] = tally->sums.evicted_keys,
                      [COLUMN_BUSY_US] = tally->sums.busy_us,
                      [COLUMN_FORWARDED] = tally->forwarding.traffic.requests},
     };

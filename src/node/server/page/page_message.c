@@ -9,6 +9,10 @@ void page_message_write(const struct page_message *message, struct buffer *out) 
         fields_put_u16(out, message->question.samples);
         buffer_append(out, message->question.password_hash, SHA256_BYTES);
         fields_put_span(out, message->question.user);
+    } else if (message->kind == PAGE_LETTERS) {
+        fields_put_u64(out, message->letters.dealt_ms);
+        fields_put_u64(out, message->letters.grown_ms);
+        fields_put_span(out, message->letters.shards);
     } else {
         fields_put_span(out, message->report);
     }
@@ -41,6 +45,13 @@ bool page_message_read(struct span bytes, struct page_message *message) {
     };
     if (kind == PAGE_QUESTION) {
         return read_question(&fields, &message->question);
+    }
+    if (kind == PAGE_LETTERS) {
+        message->kind = PAGE_LETTERS;
+        message->letters.dealt_ms = fields_take_u64(&fields);
+        message->letters.grown_ms = fields_take_u64(&fields);
+        message->letters.shards = fields_take_span(&fields);
+        return !fields.is_bad;
     }
     return kind == PAGE_ANSWER && read_report(&fields, &message->report);
 }

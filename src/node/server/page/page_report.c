@@ -1,7 +1,9 @@
 #include "node/server/page/page_report.h"
 
 #include "base/io/clock.h"
+#include "base/io/files.h"
 #include "base/memory.h"
+#include "base/units.h"
 #include "core/cluster/map/map.h"
 #include "node/server/page/json.h"
 #include "node/server/web/web_login.h"
@@ -9,6 +11,7 @@
 #include "node/worker/session/slow_commands.h"
 
 #include <math.h>
+#include <sys/stat.h>
 
 #define PER_MILLE 1000
 
@@ -28,6 +31,12 @@ static const char *const info_names[] = {
     "role",
     "tarn_disk_log_bytes",
     "tarn_log_is_at_max",
+    "tarn_maxmemory_percent",
+    "tarn_memory_limit",
+    "tarn_memory_limit_used",
+    "tarn_undo_earliest_ms",
+    "tarn_undo_reach_seconds",
+    "tarn_undo_window_seconds",
     "tarn_version",
     "tcp_port",
     "uptime_in_seconds",
@@ -52,6 +61,21 @@ static void write_info(const struct page_viewer *viewer, struct buffer *out) {
     }
     json_close(out, '}');
     json_number(out, "stuck_ms", (uint64_t)survey_stuck_ms(viewer->survey));
+}
+
+/* Writes the room in `dir`, and the time of the snapshot. The file tells that time: LASTSAVE begins
+ * anew at each start, and leaves out the snapshots that the log's growth causes. */
+static void write_disk(const struct survey *survey, struct buffer *out) {
+    const uint64_t size_bytes = file_system_size(".");
+    if (size_bytes != 0) {
+        json_open(out, "disk", '{');
+        json_number(out, "size_bytes", size_bytes);
+        json_number(out, "free_bytes", file_system_free("."));
+        json_close(out, '}');
+    }
+    struct stat file;
+    const bool exists = stat(survey->snapshot_name, &file) == 0;
+    json_number(out, "snapshot_ms", exists ? (uint64_t)file.st_mtime * MS_PER_SECOND : 0);
 }
 
 static void write_replicas(struct replication *replication, struct buffer *out) {
@@ -145,6 +169,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
     json_number(out, "now_ms", (uint64_t)clock_wall_ms());
     if (web_may_run(viewer->server, viewer->user, "info")) { /* As for /metrics. */
         write_info(viewer, out);
+        write_disk(survey, out);
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);
@@ -152,6 +177,10 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
     }
     if (survey->map != NULL && page_viewer_may(viewer, "cluster|slot-stats")) {
         page_history_write_slots(history, out);
+    }
+    if (viewer->events != NULL &&
+        (survey->map == NULL || page_viewer_may(viewer, "cluster|nodes"))) {
+        page_events_write(viewer->events, out);
     }
     if (page_viewer_may(viewer, "slowlog|get")) {
         json_open(out, "slow", '[');

@@ -6,7 +6,7 @@
  *   figures, replicas, weaknesses   INFO
  *   names of hot keys               INFO, and the right to read the key
  *   slow commands                   SLOWLOG GET
- *   nodes and owners of slots       CLUSTER NODES
+ *   nodes, owners of slots, events  CLUSTER NODES
  *   load of slots                   CLUSTER SLOT-STATS
  *   moves                           CLUSTER GETSLOTMIGRATIONS
  *
@@ -15,6 +15,7 @@
 #ifndef TARN_SERVER_PAGE_REPORT_H
 #define TARN_SERVER_PAGE_REPORT_H
 
+#include "node/server/page/page_events.h"
 #include "node/server/page/page_history.h"
 
 #define PAGE_SLOW_COMMANDS_MAX 10
@@ -24,7 +25,8 @@
 struct page_viewer {
     struct server *server;
     const struct survey *survey;
-    const struct user *user; /* NULL: this node does not know the user, or the password */
+    const struct user *user;          /* NULL: this node does not know the user, or the password */
+    const struct page_events *events; /* NULL: the report is to have none */
 };
 
 /* Tells whether the viewer may run the command with this full name, such as "slowlog|get". A
@@ -36,6 +38,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
                       uint32_t samples, struct buffer *out);
 /* Appends the node's report of its cluster: the map, its moves and its weaknesses. The viewer
  * must have the right to run INFO. */
-void page_report_cluster(const struct page_viewer *viewer, struct buffer *out);
+void page_report_cluster(const struct page_viewer *viewer, const struct page_letters *letters,
+                         struct buffer *out);
 
 #endif

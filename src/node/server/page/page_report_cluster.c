@@ -36,6 +36,20 @@ static void write_nodes(const struct survey *survey, struct buffer *out) {
     json_close(out, ']');
 }
 
+/* Writes the letter of each shard, as a number and as text. */
+static void write_letters(const struct map *map, const struct page_letters *letters,
+                          struct buffer *out) {
+    json_open(out, "letters", '[');
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        char text[PAGE_LETTER_TEXT_BYTES];
+        json_open(out, NULL, '[');
+        json_number(out, NULL, letters->of_shard[shard]);
+        json_text(out, NULL, page_letter_format(text, letters->of_shard[shard]));
+        json_close(out, ']');
+    }
+    json_close(out, ']');
+}
+
 /* Writes [first, last, shard] for each run of slots with one owner. */
 static void write_owners(const struct map *map, struct buffer *out) {
     json_open(out, "owners", '[');
@@ -110,13 +124,15 @@ static void write_health(const struct survey *survey, struct buffer *out) {
     json_bytes(out, "weaknesses", survey_field(survey, "tarn_cluster_weaknesses"));
 }
 
-void page_report_cluster(const struct page_viewer *viewer, struct buffer *out) {
+void page_report_cluster(const struct page_viewer *viewer, const struct page_letters *letters,
+                         struct buffer *out) {
     const struct map *map = viewer->survey->map;
     json_open(out, NULL, '{');
     json_text(out, "kind", "cluster");
     write_health(viewer->survey, out);
     if (page_viewer_may(viewer, "cluster|nodes")) {
         write_nodes(viewer->survey, out);
+        write_letters(map, letters, out);
         write_owners(map, out);
         write_marked(map, out);
         json_number(out, "spread_databases", map->spread_databases);

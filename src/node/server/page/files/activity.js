@@ -3,10 +3,9 @@
 import { element } from "./dom.js";
 import * as format from "./format.js";
 import { slotCount } from "./model.js";
-import { chip, forbidden, gauge, icon, link, remark, section, table } from "./parts.js";
+import { chip, fold, forbidden, gauge, icon, link, remark, section, table } from "./parts.js";
 
 const ROWS_MAX = 10;
-const ENDED_MOVES_MAX = 4;
 
 /** @type {Record<Move["state"], Level>} */
 const MOVE_LEVELS = { running: "note", completed: "good", failed: "danger", cancelled: "warning" };
@@ -25,7 +24,7 @@ export function hotKeysSection(members) {
     const rows = members.flatMap((member) => (member.report?.hot_keys ?? []).map((key) => ({ member, key })))
         .sort((one, other) => other.key.per_second - one.key.per_second).slice(0, ROWS_MAX);
     return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No key stands out.") : table(
-        [["Key", ""], ["Commands/s", ".number"], ["Of its node", ".number"]],
+        [["Key", ""], ["Commands/s", ".number"], ["Share of the node's commands", ".number.wrapped"]],
         rows.map(({ member, key }) => [[
             [
                 key.name === undefined
@@ -48,7 +47,7 @@ export function slowSection(model, members) {
     ))).sort((one, other) => other.slow.time_s - one.slow.time_s).slice(0, ROWS_MAX);
     const empty = model.self.report?.slow ? remark("The slow log is empty.") : forbidden("SLOWLOG GET");
     return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : table(
-        [["Command", ""], ["Took", ".number"], ["Ago", ".number"]],
+        [["Command", ""], ["Took", ".number"], ["When", ".number"]],
         rows.map(({ member, slow, age_s }) => [[
             [
                 code(slow.arguments.map(format.readable).join(" "), slow.is_cut),
@@ -58,7 +57,7 @@ export function slowSection(model, members) {
                 ]),
             ],
             format.duration(slow.duration_us),
-            format.age(age_s),
+            `${format.age(age_s)} ago`,
         ]])));
 }
 
@@ -98,6 +97,13 @@ function moveRow(model, move) {
 
 /**
  * @param {Model} model
+ * @param {Move[]} moves
+ */
+const movesTable = (model, moves) => table([["From and to", ""], ["Slots", ".number"]], moves.map((move) => [moveRow(model, move)]));
+
+/**
+ * Running moves are in sight, and finished moves are folded.
+ * @param {Model} model
  * @param {View} view
  * @param {ClusterReport} cluster
  */
@@ -108,10 +114,12 @@ export function movesSection(model, view, cluster) {
     const ids = view.member?.shard?.members.map((member) => member.id);
     const moves = cluster.moves.filter((move) => !ids || ids.includes(move.source) || ids.includes(move.target));
     const running = moves.filter((move) => move.state === "running");
-    const shown = [...running, ...moves.filter((move) => move.state !== "running").slice(0, ENDED_MOVES_MAX)];
+    const ended = moves.filter((move) => move.state !== "running");
+    const failures = ended.filter((move) => move.state === "failed").length;
+    const title = format.several(ended.length, "finished move") + (failures > 0 ? `, ${failures} failed` : "");
     const marked = slotCount(cluster.marked ?? []);
     return section("moves", "Moves", running.length > 0 ? `${running.length} running` : marked === 0 && "no slot is moving",
-        shown.length > 0 && table([["From and to", ""], ["Slots", ".number"]],
-            shown.map((move) => [moveRow(model, move)])),
-        marked > 0 && remark(`A tool moves ${format.several(marked, "slot")} key by key.`));
+        element("div", {}, running.length > 0 && movesTable(model, running),
+            marked > 0 && remark(`A tool moves ${format.several(marked, "slot")} key by key.`)),
+        ended.length > 0 && fold(view, "moves", title, movesTable(model, ended)));
 }

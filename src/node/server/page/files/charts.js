@@ -21,6 +21,7 @@ const CAUSES = {
     store: "a busy store",
     loading: "loading",
     cluster: "the cluster",
+    transaction: "a transaction",
 };
 
 /** @param {Sample} sample */
@@ -32,7 +33,7 @@ function describeWaits(sample) {
         return "nothing waited";
     }
     const [cause] = Object.keys(CAUSES).sort((one, other) => sample[`wait_${other}_us`] - sample[`wait_${one}_us`]);
-    return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, most for ${CAUSES[cause]}`;
+    return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, mostly for ${CAUSES[cause]}`;
 }
 
 /** @param {Sample} sample */
@@ -59,15 +60,15 @@ const CHARTS = [{
     describe: describeCommands,
 }, {
     id: "latency",
-    title: "Time in the server",
+    title: "Command run time",
     unit: "p99",
     least: 100,
     value: (sample) => sample.p99_us,
     write: shortTime,
-    describe: (sample) => `median ${shortTime(sample.p50_us)}`,
+    describe: (sample) => `median ${shortTime(sample.p50_us)}, without waits`,
 }, {
     id: "waiting",
-    title: "Time of waiting",
+    title: "Command wait time",
     unit: "mean",
     least: 1000,
     value: (sample) => (60 * waitedUs(sample)) / Math.max(sample.waits_per_minute, 1),
@@ -75,12 +76,12 @@ const CHARTS = [{
     describe: describeWaits,
 }, {
     id: "memory",
-    title: "Memory",
+    title: "Memory in use",
     least: 1 << 20,
     base: 1024,
     value: (sample) => sample.memory_bytes,
     write: format.bytes,
-    describe: (sample) => format.keys(sample.keys),
+    describe: (sample) => format.keys(sample.keys) + (sample.evicted ? `, ${format.count(sample.evicted)} evicted/s` : ""),
 }, {
     id: "clients",
     title: "Clients",
@@ -94,7 +95,7 @@ const CHARTS = [{
     least: 100,
     value: (sample) => sample.lag_ms,
     write: format.lag,
-    describe: (sample) => (sample.replicas === 0 ? "no replica" : `slowest of ${sample.replicas}`),
+    describe: (sample) => (sample.replicas === 0 ? "no replica" : `slowest of ${format.several(sample.replicas, "replica")}`),
 }];
 
 /**

@@ -8,7 +8,10 @@ import { icon } from "./parts.js";
 /** @typedef {{level: Level, title: string, text: string}} Finding */
 
 export const LAG_WARNING_MS = 1000;
+// The shares are those of the alerts.
 const MEMORY_WARNING_SHARE = 0.9;
+const UNGUARDED_WARNING_SHARE = 0.75;
+const DISK_FREE_SHARE = 0.1;
 const NAMES_MAX = 8;
 const LEVELS = ["danger", "warning", "note", "good"];
 
@@ -16,8 +19,35 @@ const LEVELS = ["danger", "warning", "note", "good"];
 const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quorum", "disk_full", "disk_fails"];
 
 /**
+ * The bytes that maxmemory limits.
+ * @param {Info} info
+ */
+export const countedMemory = (info) => Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0);
+
+/**
+ * A cache that may evict is meant to be full.
+ * @param {Info} info
+ */
+export const isNearMaxmemory = (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
+    countedMemory(info) >= MEMORY_WARNING_SHARE * Number(info.maxmemory);
+
+/**
+ * Whether the container has a memory limit, and maxmemory does not keep the server below it.
+ * @param {Info} info
+ */
+const isUnguarded = (info) => Number(info.tarn_memory_limit) > 0 &&
+    (info.maxmemory === "0" || Number(info.maxmemory) > MEMORY_WARNING_SHARE * Number(info.tarn_memory_limit));
+
+/** @param {Info} info */
+export const isNearContainerLimit = (info) => Number(info.tarn_memory_limit_used) >
+    (isUnguarded(info) ? UNGUARDED_WARNING_SHARE : MEMORY_WARNING_SHARE) * Number(info.tarn_memory_limit);
+
+/** @param {Disk} disk */
+export const isDiskLow = (disk) => disk.free_bytes < DISK_FREE_SHARE * disk.size_bytes;
+
+/**
  * What can be wrong with a single node.
- * @type {(Finding & {applies: (info: Record<string, string | undefined>, report: NodeReport) => unknown})[]}
+ * @type {(Finding & {applies: (info: Info, report: NodeReport) => unknown})[]}
  */
 const CHECKS = [{
     applies: (_, report) => report.stuck_ms,
@@ -45,9 +75,22 @@ const CHECKS = [{
     title: "Requests cannot be forwarded",
     text: "Another node refuses the link. The section Forwarding has the reason.",
 }, {
-    applies: (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
-        Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0) >=
-            MEMORY_WARNING_SHARE * Number(info.maxmemory),
+    applies: isNearContainerLimit,
+    level: "danger",
+    title: "The container is near its memory limit",
+    text: "The kernel kills a server that reaches the limit. Raise the limit, or set a lower maxmemory.",
+}, {
+    applies: (info) => isUnguarded(info) && !isNearContainerLimit(info),
+    level: "note",
+    title: "The data can outgrow the container's memory limit",
+    text: "Set maxmemory 75%, so that the kernel does not kill the server.",
+}, {
+    applies: (info, { disk }) => info.aof_enabled === "1" && disk && isDiskLow(disk),
+    level: "warning",
+    title: "The disk is nearly full",
+    text: "Writes are refused once the log has no room.",
+}, {
+    applies: isNearMaxmemory,
     level: "warning",
     title: "Memory is nearly full",
     text: "Writes are refused at maxmemory, because the policy is noeviction.",

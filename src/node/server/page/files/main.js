@@ -3,12 +3,14 @@
 import { hotKeysSection, movesSection, slowSection } from "./activity.js";
 import { chartsSection, firstPeriod } from "./charts.js";
 import { element, update } from "./dom.js";
+import { eventsSection } from "./events.js";
 import * as format from "./format.js";
 import { forwardingSection } from "./forwarding.js";
 import { healthSection, judge } from "./health.js";
 import { GROUP_SLOTS, Memory, PERIOD_MS, SLOTS } from "./model.js";
 import { detailsSection, nodesSection, replicasSection } from "./nodes.js";
 import { slotsSection } from "./slots.js";
+import { storageSection } from "./storage.js";
 
 const PATIENCE_MS = 8000;
 const BAR_PIXELS_MIN = 4;
@@ -27,7 +29,7 @@ const memory = new Memory();
 /** @type {Model | undefined} */
 let model;
 /** @type {View} */
-const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands" };
+const view = { bars: SLOTS / GROUP_SLOTS, measure: "commands", unfolded: new Set() };
 let isPaused = false;
 let isAsking = false;
 let timer = 0;
@@ -45,6 +47,8 @@ function sections(shown) {
         chartsSection(shown, view),
         element("div", {}, cluster && slotsSection(shown, view, cluster)),
         shown.shards.length > 0 ? nodesSection(shown, view) : replicasSection(self.report?.replicas ?? []),
+        element("div", {}, storageSection(shown, members)),
+        eventsSection(shown, view),
         element("div", {}, cluster && movesSection(shown, view, cluster)),
         element("div", {}, forwardingSection(shown, members)),
         element("div.pair", {}, hotKeysSection(members), slowSection(shown, members)),
@@ -183,6 +187,11 @@ content.addEventListener("keydown", followKey);
 content.addEventListener("click", ({ target }) => {
     if (target instanceof HTMLElement && target.dataset.measure !== undefined) {
         view.measure = target.dataset.measure;
+        draw();
+    } else if (target instanceof HTMLElement && target.dataset.fold !== undefined) {
+        if (!view.unfolded.delete(target.dataset.fold)) {
+            view.unfolded.add(target.dataset.fold);
+        }
         draw();
     }
 });

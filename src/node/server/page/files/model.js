@@ -31,37 +31,23 @@ export function sampleAt(member, period) {
 }
 
 /**
- * A to Z, then AA.
- * @param {number} index
- * @returns {string}
- */
-function letterOf(index) {
-    return (index < 26 ? "" : letterOf(Math.floor(index / 26) - 1)) + String.fromCharCode(65 + (index % 26));
-}
-
-/**
- * Shards are lettered in the order of their lowest addresses, which no failover or move changes.
+ * Puts the members into their shards, and returns the shards in the order of their letters.
  * @param {Member[]} members
  * @param {ClusterReport} cluster
  */
 function shardsOf(members, cluster) {
-    /** @type {Map<number | undefined, Shard>} */
-    const shards = new Map();
+    /** @type {Shard[]} */
+    const shards = (cluster.letters ?? []).map(([rank, letter]) => (
+        { letter, rank, colour: `shard-${rank % COLOURS}`, members: [], ranges: [] }));
     const order = new Intl.Collator("en", { numeric: true });
     for (const member of [...members].sort((one, other) => order.compare(one.address, other.address))) {
-        member.shard = shards.get(member.facts?.shard) ?? {
-            letter: letterOf(shards.size),
-            colour: `shard-${shards.size % COLOURS}`,
-            members: [],
-            ranges: [],
-        };
+        member.shard = shards[member.facts?.shard ?? 0];
         member.shard.members[member.facts?.is_primary ? "unshift" : "push"](member);
-        shards.set(member.facts?.shard, member.shard);
     }
     for (const [first, last, shard] of cluster.owners ?? []) {
-        shards.get(shard)?.ranges.push([first, last]);
+        shards[shard].ranges.push([first, last]);
     }
-    return [...shards.values()];
+    return shards.sort((one, other) => one.rank - other.rank);
 }
 
 export class Memory {

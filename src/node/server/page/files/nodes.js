@@ -51,12 +51,11 @@ function lagCell(replica) {
 function nodeRow(model, shard, member) {
     const { facts, report } = member;
     const sample = report?.info && sampleAt(member, model.period);
-    const limit = Number(report?.info?.maxmemory);
     const words = [
         facts?.is_primary ? `primary of ${format.several(slotCount(shard.ranges), "slot")}` : "replica",
         format.readable(facts?.name ?? ""),
         format.readable(facts?.zone ?? ""),
-        member.id === model.cluster?.leader && "leader",
+        member.id === model.cluster?.leader && "leads the voters",
     ];
     const busy = sample ? sample.busy_us / 1e6 / sample.workers : 0;
     return [
@@ -66,7 +65,6 @@ function nodeRow(model, shard, member) {
         sample ? format.count(sample.commands) : format.UNKNOWN,
         sample ? [format.percent(Math.min(busy, 1)), gauge(busy)] : format.UNKNOWN,
         sample ? format.count(sample.keys) : format.UNKNOWN,
-        sample ? [format.bytes(sample.memory_bytes), limit > 0 && gauge(sample.memory_bytes / limit)] : format.UNKNOWN,
         !facts?.is_primary && lagCell(shard.members[0].report?.replicas?.find((replica) => replica.id === member.id)),
     ];
 }
@@ -77,9 +75,9 @@ function nodeRow(model, shard, member) {
  */
 export function nodesSection(model, view) {
     const shards = view.member?.shard ? [view.member.shard] : model.shards;
-    return section("nodes", view.member ? "Its shard" : "Nodes", undefined, table([
-        ["Shard", ".narrow"], ["Node", ""], ["State", ""], ["Commands/s", ".number.wide"], ["Busy", ".number.wide"],
-        ["Keys", ".number.wide"], ["Memory", ".number.wide"], ["Lag", ".number"],
+    return section("nodes", view.member ? `Shard ${view.member.shard?.letter}` : "Nodes", undefined, table([
+        ["Shard", ".narrow"], ["Node", ""], ["State", ""], ["Commands/s", ".number.wide"], ["Workers busy", ".number.wide"],
+        ["Keys", ".number.wide"], ["Lag", ".number"],
     ], shards.map((shard) => shard.members.map((member) => nodeRow(model, shard, member)))));
 }
 
@@ -95,17 +93,17 @@ export function replicasSection(replicas) {
         ]])));
 }
 
-/** @param {Record<string, string | undefined>} info */
+/** @param {Info} info */
 function describeNode(info) {
     const limit = Number(info.maxmemory);
+    const whole = Number(info.tarn_memory_limit) > 0 ? "container" : "machine";
+    const part = Number(info.tarn_maxmemory_percent) > 0 ? `, ${info.tarn_maxmemory_percent} % of the ${whole}` : "";
     const primary = format.address(info.master_host ?? "", info.master_port ?? "");
     return {
         "Role": info.role === "master" ? "primary" : `replica of ${primary}, link ${info.master_link_status}`,
         "Version": format.readable(info.tarn_version ?? ""),
         "Running for": format.age(Number(info.uptime_in_seconds)),
-        "Memory limit": limit > 0 ? `${format.bytes(limit)}, ${info.maxmemory_policy}` : "none",
-        "Evicted keys": format.count(Number(info.evicted_keys)),
-        "Log": info.aof_enabled === "1" ? `on, ${format.bytes(Number(info.tarn_disk_log_bytes ?? 0))}` : "off",
+        "maxmemory": limit > 0 ? format.bytes(limit) + part : "not set",
     };
 }
 

@@ -51,6 +51,20 @@ export function section(id, title, aside, ...content) {
 }
 
 /**
+ * A button that shows or hides the content. The view keeps the choice across updates.
+ * @param {View} view
+ * @param {string} name
+ * @param {string} title
+ * @param {Child} content
+ */
+export function fold(view, name, title, content) {
+    const isOpen = view.unfolded.has(name);
+    return element("div.fold", {},
+        element("button", { type: "button", "data-fold": name, "aria-expanded": String(isOpen) }, title),
+        isOpen && content);
+}
+
+/**
  * @param {[title: string, classes: string][]} columns The classes are for all cells: ".number".
  * @param {(Child | Child[])[][][]} groups Of rows, of cells. A line stands between two groups.
  */
@@ -59,5 +73,5 @@ export function table(columns, groups) {
         element("thead", {}, element("tr", {},
             columns.map(([title, classes]) => element(`th${classes}`, { scope: "col" }, title)))),
         groups.map((rows) => element("tbody", {}, rows.map((cells) => element("tr", {},
-            cells.map((cell, i) => element(`td${columns[i][1]}`, {}, cell)))))));
+            cells.map((cell, i) => element(`td${columns[i][1]}`, { "data-title": columns[i][0] }, cell)))))));
 }

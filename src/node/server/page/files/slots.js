@@ -15,7 +15,7 @@ const LETTER_SHARE_MIN = 1 / 28;
 /** @type {Record<string, {title: string, write: (value: number) => string}>} */
 const MEASURES = {
     commands: { title: "Commands", write: (value) => `${format.count(value)} commands/s` },
-    time: { title: "Time", write: (value) => `${format.duration(value)} of work per second` },
+    time: { title: "CPU time", write: (value) => `${format.duration(value)} of work per second` },
     memory: { title: "Memory", write: format.bytes },
     keys: { title: "Keys", write: format.keys },
 };

@@ -2,6 +2,7 @@
 // node that serves the page. Texts have one character for each byte: see readable() in format.js.
 // A part that the user may not see is missing. This file is only for the type check.
 
+type Info = Record<string, string | undefined>;
 type SlotRange = [first: number, last: number];
 type SlotGroup = [group: number, keys: number, bytes: number, commands: number, cpu_us: number];
 
@@ -11,7 +12,7 @@ interface NodeReport {
     id: string;
     now_ms: number;
     /** Some fields of INFO. Missing, as all that follows, if the node refuses the user. */
-    info?: Record<string, string | undefined>;
+    info?: Info;
     /** For how long the slowest worker has not answered. */
     stuck_ms?: number;
     columns?: string[];
@@ -19,9 +20,28 @@ interface NodeReport {
     slots?: SlotGroup[];
     replicas?: Replica[];
     hot_keys?: HotKey[];
-    /** Missing in the report of an earlier version. */
-    forwarding?: ForwardPeer[];
     slow?: SlowCommand[];
+    /** Missing, as all that follows, in the report of an earlier version. */
+    forwarding?: ForwardPeer[];
+    disk?: Disk;
+    /** When the snapshot was written. 0: there is none. */
+    snapshot_ms?: number;
+    /** Only a few nodes of a cluster send their events. The newest comes first. */
+    events?: { since_ms: number; list: NodeEvent[] };
+}
+
+/** The file system of `dir`. */
+interface Disk {
+    size_bytes: number;
+    free_bytes: number;
+}
+
+interface NodeEvent {
+    time_ms: number;
+    kind: "join" | "removal" | "failure" | "return" | "failover" | "role" | "move";
+    /** Of a move, whose text lacks the subject. */
+    slots: number;
+    text: string;
 }
 
 /** A node to which requests were forwarded. The figures count from the start. */
@@ -69,6 +89,8 @@ interface ClusterReport {
     weakness: string;
     weaknesses: string;
     nodes?: MapNode[];
+    /** By the number of the shard. A has the rank 0. */
+    letters?: [rank: number, text: string][];
     owners?: [first: number, last: number, shard: number][];
     /** Slots that a tool moves key by key. */
     marked?: SlotRange[];
@@ -125,6 +147,7 @@ interface Member {
 
 interface Shard {
     letter: string;
+    rank: number;
     /** The class of its colour. */
     colour: string;
     /** The primary first. */
@@ -151,6 +174,8 @@ interface View {
     bar?: number;
     bars: number;
     measure: string;
+    /** The names of the folds that are open. */
+    unfolded: Set<string>;
 }
 
 type Level = "good" | "note" | "warning" | "danger";

@@ -1,0 +1,100 @@
+// The table of each node's memory, disk, snapshot and undo window.
+
+import { element } from "./dom.js";
+import * as format from "./format.js";
+import { countedMemory, isDiskLow, isNearContainerLimit, isNearMaxmemory } from "./health.js";
+import { sampleAt } from "./model.js";
+import { chip, gauge, icon, link, section, table } from "./parts.js";
+
+/** @typedef {import("./dom.js").Child} Child */
+/** @typedef {{info: Info, report: NodeReport, sample?: Sample}} Figures */
+
+/**
+ * @param {string} value
+ * @param {string} detail Stands below the value.
+ */
+const cell = (value, detail) => [value, element("span.quiet.under", {}, detail)];
+
+/**
+ * A cell with a gauge for the part of a limit that is in use.
+ * @param {number} used
+ * @param {number} limit
+ * @param {boolean} isNear
+ * @param {string} value
+ */
+const shareCell = (used, limit, isNear, value = format.bytes(used)) => [
+    element("span.state", {}, isNear && icon("warning"), value),
+    element("span.quiet.under", {}, `of ${format.bytes(limit)}`),
+    gauge(used / limit),
+];
+
+/** @param {Figures} figures */
+function memoryCell({ info }) {
+    const limit = Number(info.maxmemory);
+    return limit > 0 ? shareCell(countedMemory(info), limit, isNearMaxmemory(info)) : cell(format.bytes(countedMemory(info)), "no maxmemory");
+}
+
+/** @param {Figures} figures */
+function containerCell({ info }) {
+    const limit = Number(info.tarn_memory_limit);
+    return limit > 0 ? shareCell(Number(info.tarn_memory_limit_used), limit, isNearContainerLimit(info)) : limit === 0 && "no limit";
+}
+
+/** @param {Figures} figures */
+function evictionsCell({ info, sample }) {
+    const rate = sample?.evicted ? `, ${format.count(sample.evicted)}/s` : "";
+    return cell(format.count(Number(info.evicted_keys)) + rate, info.maxmemory_policy ?? "");
+}
+
+/** @param {Figures} figures */
+function diskCell({ report: { disk } }) {
+    return disk && shareCell(disk.size_bytes - disk.free_bytes, disk.size_bytes, isDiskLow(disk), `${format.bytes(disk.free_bytes)} free`);
+}
+
+/** @param {Figures} figures */
+function snapshotCell({ info, report: { snapshot_ms, now_ms } }) {
+    const log = info.aof_enabled === "1" ? `log of ${format.bytes(Number(info.tarn_disk_log_bytes ?? 0))}` : "the log is off";
+    return snapshot_ms !== undefined && cell(snapshot_ms === 0 ? "none" : `${format.age((now_ms - snapshot_ms) / 1000)} ago`, log);
+}
+
+/** @param {Figures} figures */
+function undoCell({ info }) {
+    if (info.tarn_undo_earliest_ms === undefined) {
+        return undefined;
+    }
+    const reach = info.tarn_undo_earliest_ms === "-1" ? "no undo" : format.age(Number(info.tarn_undo_reach_seconds));
+    return cell(reach, info.aof_enabled === "1" ? `window: ${format.age(Number(info.tarn_undo_window_seconds))}` : "needs the log");
+}
+
+/**
+ * A function returns nothing if the node's version does not send the figure.
+ * @type {Record<string, (figures: Figures) => Child | Child[]>}
+ */
+const CELLS = {
+    "Data and clients": memoryCell,
+    "Container RAM": containerCell,
+    "Evicted keys": evictionsCell,
+    "Disk": diskCell,
+    "Last snapshot": snapshotCell,
+    "Undo goes back": undoCell,
+};
+
+/**
+ * Nodes without figures are left out. A single node needs no name.
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export function storageSection(model, members) {
+    const skipped = members.length > 1 ? 0 : 1;
+    /** @type {[string, string][]} */
+    const columns = Object.keys(CELLS).map((title) => [title, ""]);
+    columns.unshift(["Node", ".name"]);
+    const rows = members.flatMap((member) => {
+        const { report, shard } = member;
+        const figures = report?.info && { info: report.info, report, sample: sampleAt(member, model.period) };
+        const name = element("span.state", {}, shard && chip(shard), link(member));
+        return figures ? [[name, ...Object.values(CELLS).map((draw) => draw(figures) || format.UNKNOWN)]] : [];
+    });
+    return rows.length > 0 && section("storage", "Memory and disk", undefined,
+        table(columns.slice(skipped), rows.map((row) => [row.slice(skipped)])));
+}
