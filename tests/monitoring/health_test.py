@@ -79,9 +79,10 @@ class Health(unittest.TestCase):
             for usual, port in ((6379, node.port), (6380, node.front_port)):
                 text = text.replace(f"10.0.0.{i}:{usual} port 9121", f"127.0.0.1:{port} port {node.http_port}")
         self.assertEqual(set(re.findall(r"(\S*):\d+", text)), {"127.0.0.1"})
+        # pylint: disable=consider-using-with,subprocess-popen-preexec-fn
         file = self.enterContext(tempfile.NamedTemporaryFile("w", prefix="tarn-test-", buffering=1))
         file.write(text)
-        haproxy = self.enterContext(subprocess.Popen(  # pylint: disable=subprocess-popen-preexec-fn
+        haproxy = self.enterContext(subprocess.Popen(
             [HAPROXY, "-q", "-n", "100", "-f", file.name], preexec_fn=die_with_parent))
         self.addCleanup(haproxy.kill)
         return ports
