@@ -271,6 +271,34 @@ START_TEST(the_other_workers_report_while_a_script_holds_one) {
 }
 END_TEST
 
+/* The survey waits for the worker of the first script. Meanwhile a second script takes a worker
+ * that has answered, and that the survey may ask for the node's state. */
+START_TEST(a_script_that_begins_during_a_survey_holds_up_no_later_survey) {
+    struct watched watched = watched_start(1, "--busy-reply-threshold 1000000");
+    server_expect_log(&watched.server, "Ready to accept connections");
+    redisContext *runners[2];
+    for (size_t i = 0; i < UNIT_COUNT(runners); i++) {
+        runners[i] = server_connect(&watched.server);
+        EXPECT(runners[i], "+PONG", "PING");
+    }
+    redisContext *scraper = connect_to(watched.port);
+    client_send(runners[0], "EVAL while(true)do--\nend 0");
+    server_sleep_ms(100);
+    send_text(scraper, REQUEST(""));
+    server_sleep_ms(200);
+    client_send(runners[1], "EVAL while(true)do--\nend 0");
+    ck_assert_int_eq(exchange(scraper, ""), 200);
+    EXPECT(watched.client, "x", "ECHO x");
+    expect_sample(watched.port, "redis_commands_total{cmd=\"echo\"} 1");
+    server_kill(&watched.server);
+    server_remove_folder(watched.server.folder);
+    redisFree(runners[0]);
+    redisFree(runners[1]);
+    redisFree(scraper);
+    redisFree(watched.client);
+}
+END_TEST
+
 static void spawn(struct server *server, const char *option, ...) {
     va_list more;
     va_start(more, option);
@@ -622,6 +650,7 @@ int main(void) {
     tcase_set_timeout(once, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(once, scrapes_cause_no_stop_where_info_does);
     tcase_add_test(once, the_other_workers_report_while_a_script_holds_one);
+    tcase_add_test(once, a_script_that_begins_during_a_survey_holds_up_no_later_survey);
     tcase_add_test(once, idle_connections_make_way_and_are_closed_in_the_end);
     suite_add_tcase(suite, once);
     return unit_run(suite);

@@ -26,19 +26,21 @@ struct question {
     atomic_bool is_answered;
     int64_t asked_us; /* 0: it is not open */
     struct report last;
+    struct post description; /* asks the worker to describe the node */
+    atomic_bool is_posted;   /* that post is in the worker's mailbox */
 };
 
 enum stage { STAGE_IDLE, STAGE_TALLY, STAGE_DESCRIBE };
 
 struct surveyor {
-    struct post description; /* stays first: describe() */
     struct server *server;
     struct loop *loop;
     struct loop_timer timer;
     atomic_bool has_ended;
     enum stage stage;
-    struct worker *describer; /* the worker that has answered last in this survey, or NULL */
-    /* While a description is asked for, `draft` belongs to the worker. */
+    struct question *describer; /* the question that was answered last in this survey, or NULL */
+    /* While a description is asked for, `draft` belongs to the thread that clears is_offered. */
+    atomic_bool is_offered;
     int64_t description_asked_us; /* 0: none is */
     atomic_bool is_described;
     struct survey draft;
@@ -111,9 +113,12 @@ static void describe_node(struct survey *survey, struct server *server) {
     }
 }
 
+/* Completes the draft, unless the surveyor has taken it back or another worker has it. */
 static void describe(struct worker *worker, struct post *post) {
-    struct surveyor *surveyor = (struct surveyor *)post;
-    if (!atomic_load(&surveyor->has_ended)) {
+    struct question *question = LIST_ENTRY(post, struct question, description);
+    struct surveyor *surveyor = question->surveyor;
+    atomic_store(&question->is_posted, false);
+    if (!atomic_load(&surveyor->has_ended) && atomic_exchange(&surveyor->is_offered, false)) {
         describe_node(&surveyor->draft, worker->node->server);
         atomic_store(&surveyor->is_described, true);
         loop_wake(surveyor->loop);
@@ -126,12 +131,12 @@ struct surveyor *surveyor_new(struct server *server, struct loop *loop) {
     const uint32_t count = server->node.worker_count;
     struct surveyor *surveyor =
         memory_alloc_zeroed(sizeof(*surveyor) + count * sizeof(surveyor->questions[0]));
-    surveyor->description.run = describe;
     surveyor->server = server;
     surveyor->loop = loop;
     surveyor->worker_count = count;
     for (uint32_t i = 0; i < count; i++) {
         surveyor->questions[i].surveyor = surveyor;
+        surveyor->questions[i].description.run = describe;
         store_task_init(&surveyor->questions[i].task, server->node.workers[i], answer_step);
     }
     return surveyor;
@@ -185,7 +190,7 @@ static bool collect_reports(struct surveyor *surveyor, int64_t now_us) {
             question->last = question->fresh;
             question->fresh = (struct report){.line = BUFFER_EMPTY};
             question->asked_us = 0;
-            surveyor->describer = question->task.worker;
+            surveyor->describer = question;
         }
         waits |= question->asked_us != 0 && now_us - question->asked_us < PATIENCE_US;
     }
@@ -220,6 +225,16 @@ void surveyor_begin(struct surveyor *surveyor) {
     enter(surveyor, STAGE_TALLY);
 }
 
+/* Takes back a draft that no worker has begun. The worker that was asked may have started a long
+ * script after its tally, and the other workers' figures must not wait for that script. */
+static void withdraw_description(struct surveyor *surveyor) {
+    if (atomic_exchange(&surveyor->is_offered, false)) {
+        survey_free(&surveyor->draft);
+        surveyor->description_asked_us = 0;
+    }
+}
+
+/* Adds up the tallies in the draft, and asks the describer to complete the draft. */
 static void ask_description(struct surveyor *surveyor, int64_t now_us) {
     struct survey *draft = &surveyor->draft;
     draft->taken_us = now_us;
@@ -231,13 +246,19 @@ static void ask_description(struct surveyor *surveyor, int64_t now_us) {
     tally_settle(&draft->tally);
     draft->hot_keys_count = hot_keys_list(surveyor->server->node.hot_keys, draft->hot_keys);
     surveyor->description_asked_us = now_us;
-    worker_post(surveyor->describer, &surveyor->description);
+    atomic_store(&surveyor->is_offered, true);
+    if (!atomic_exchange(&surveyor->describer->is_posted, true)) {
+        worker_post(surveyor->describer->task.worker, &surveyor->describer->description);
+    }
 }
 
 bool surveyor_step(struct surveyor *surveyor) {
     const int64_t now_us = clock_monotonic_us();
     if (surveyor->stage == STAGE_TALLY && !collect_reports(surveyor, now_us)) {
         collect_description(surveyor, now_us); /* A late one. */
+        if (surveyor->describer != NULL) {
+            withdraw_description(surveyor);
+        }
         if (surveyor->describer != NULL && surveyor->description_asked_us == 0) {
             ask_description(surveyor, now_us);
         }
