@@ -99,6 +99,8 @@ void cluster_claims_look(struct cluster_seat *seat) {
     ASSERT(node_is_stopped(&seat->server->node));
     const struct map *map = seat->face.map;
     bool has_slots = map->shards[map->nodes[seat->face.myself].shard].slots > 0;
+    atomic_store(&seat->face.is_drained,
+                 !has_slots && !has_visible_keys(seat->server->node.keyspace));
     if (!seat->claims.has_looked) {
         claim_loaded_slots(seat);
     } else if (seat->claims.had_slots && !has_slots) {

@@ -93,14 +93,16 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
     info_signed(info, "master_lag_ms", link->behind_ms == 0 ? 0 : now_ms() - link->behind_ms);
 }
 
-/* How often this node, as a replica, has copied data from a primary since its start. */
+/* How often this node, as a replica, has copied data from a primary since its start, and what
+ * the node has kept in divergence/. */
 static void append_copies(struct buffer *info, const struct replica *replica) {
     const struct replica_divergence *divergence = &replica->divergence;
+    const struct node_counters *counters = &replica->server->node.counters;
     info_unsigned(info, "tarn_syncs_of_all_slots", replica->full_syncs);
     info_unsigned(info, "tarn_syncs_by_log", replica->partial_syncs);
-    info_unsigned(info, "tarn_divergences", divergence->count);
+    info_unsigned(info, "tarn_divergences", divergence->count + atomic_load(&counters->leftover_files));
     info_unsigned(info, "tarn_divergence_effects", divergence->effects);
-    info_unsigned(info, "tarn_divergence_keys", divergence->keys);
+    info_unsigned(info, "tarn_divergence_keys", divergence->keys + atomic_load(&counters->leftover_keys));
     info_unsigned(info, "tarn_divergence_bytes", divergence->bytes);
     info_unsigned(info, "tarn_divergence_slots", divergence->slots);
     info_unsigned(info, "tarn_divergences_unlisted", divergence->unlisted);

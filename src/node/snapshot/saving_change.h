@@ -13,12 +13,14 @@
 struct saving_former {
     unsigned char id[MAP_ID_BYTES];
     uint64_t epoch; /* of its shard then; 0: there is no such primary */
+    bool has_stepped_down; /* the primary was alive then, but had become a replica itself */
     struct lineage_part end;
 };
 
 struct saving_change {
     struct message_plan *plan;
     struct saving_former former;
+    bool is_empty; /* the node has no keys of its own, as after a drain */
 
     bool is_done;
     struct buffer report;    /* why it is not */

@@ -7,7 +7,8 @@
  * A log that cannot be synced stays open, since its last frames may be in memory only: the change
  * fails, and is tried again. It is let go only if all of it is to be removed, and others have it.
  *
- * A replica that came from another shard does not save its log while the primary there has it.
+ * A replica that came from another shard does not save its log while the primary there has it. Nor
+ * does a node whose shard has given all slots away, or a single server without data.
  *
  * A crash in between is one of two things at the next start: a base with its log, shorter or not,
  * or a log without its base, which is put away, and all is copied again.
@@ -229,7 +230,21 @@ struct detaching {
     struct saving_change *change;
 };
 
-/* A primary that was started again has another epoch: it may have lost the end of its log. */
+/* Whether the node has no data that only its log could bring back. Under a stop. */
+static bool is_empty(const struct node *node) {
+    if (node->cluster != NULL) {
+        return atomic_load(&node->cluster->is_drained);
+    }
+    for (uint32_t i = 0; i < node->keyspace->database_count; i++) {
+        if (keyspace_keys(node->keyspace, i) > 0) {
+            return false;
+        }
+    }
+    return keyspace_store(node->keyspace, 0)->libraries.count == 0;
+}
+
+/* Checks what the node leaves behind. A former primary that was started again has another epoch,
+ * and does not count: that primary may have lost the end of its log. Under a stop. */
 static void check_former(void *context) {
     const struct detaching *detaching = context;
     const struct cluster *cluster = detaching->saving->server->node.cluster;
@@ -237,6 +252,7 @@ static void check_former(void *context) {
     if (cluster == NULL || map_primary_epoch(cluster->map, former->id) != former->epoch) {
         former->epoch = 0;
     }
+    detaching->change->is_empty = is_empty(&detaching->saving->server->node);
 }
 
 static void detach_old_log(void *context) {
@@ -325,13 +341,22 @@ static uint64_t part_from(const struct saving *saving, const struct lineage *own
     return lineage_common(&one, &other, &common) ? common.position : 0;
 }
 
-/* The former primary lives, and the log has not changed since the replica left it. */
+/* Whether the new primary's log has no history in common with this node's log. */
+static bool is_unrelated(const struct saving *saving, const struct lineage *own,
+                         const struct message_plan *plan) {
+    return plan->mode == PLAN_RESET && part_from(saving, own, plan) == 0;
+}
+
+/* The former primary lives, and the log has not changed since the replica left it. A drained
+ * primary becomes a replica of another shard together with its own replicas. */
 static bool former_has_all(const struct saving *saving, const struct lineage *own,
                            const struct saving_change *change) {
     const struct saving_former *former = &change->former;
     struct history history = lineage_current(own);
-    return change->plan->mode == PLAN_RESET && former->epoch != 0 &&
-           former->end.position == saving->end && history_equal(&former->end.history, &history);
+    const bool lives = former->epoch != 0 ||
+                       (former->has_stepped_down && is_unrelated(saving, own, change->plan));
+    return change->plan->mode == PLAN_RESET && lives && former->end.position == saving->end &&
+           history_equal(&former->end.history, &history);
 }
 
 static bool primary_has_all(const struct saving *saving, const struct lineage *own,
@@ -357,13 +382,15 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
     return false;
 }
 
+/* Keeps the writes that no other node has in divergence files. False: the log must not be cut. */
 static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
                               struct saving_change *change) {
     if (former_has_all(saving, own, change)) {
         log_notice("The former primary has all of this log, so no copy of it is kept.");
         return true;
     }
-    if (primary_has_all(saving, own, change)) {
+    if (primary_has_all(saving, own, change) ||
+        (change->is_empty && is_unrelated(saving, own, change->plan))) {
         return true;
     }
     return save_loss(saving, change, part_from(saving, own, change->plan));

@@ -55,6 +55,9 @@ struct cluster {
     atomic_bool is_noted;                 /* the log has been found or made to agree with it */
     struct slot_set importing;            /* by hand, at the last look */
     atomic_uint_least64_t noted_position; /* behind the last note that this node wrote */
+    /* At the end of this node's log, the shard has no slots and no keys. So the log has no write
+     * that would be lost if the node joined another shard. */
+    atomic_bool is_drained;
 };
 
 /* Whether all keys of the database are on the shard that owns SLOT_ANCHOR. */

@@ -172,6 +172,8 @@ struct node_counters {
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
     atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
     atomic_uint_least64_t former_log_bytes;      /* of a replaced log, until it is closed */
+    atomic_uint_least64_t leftover_files; /* in divergence/, with keys of slots that were lost */
+    atomic_uint_least64_t leftover_keys;
     atomic_int disk_error; /* node_disk_error() for other threads, which must not look at the log */
 };
 

@@ -178,6 +178,12 @@ static void set_source(struct replica *replica, const char *host, struct replica
  * within this time, so a primary that was heard since then still has all. */
 #define FORMER_SILENCE_MS 3000
 
+/* Whether the map shows the node with this id as a replica that has not failed. */
+static bool is_living_replica(const struct map *map, const struct raft_id *id) {
+    const uint16_t found = map_find(map, id->bytes);
+    return found != MAP_NOBODY && !map_is_primary(map, found) && !map->nodes[found].has_failed;
+}
+
 /* While the link is up, the primary has all of this log: nothing is lost if the replica leaves. */
 static void note_former(struct replica *replica) {
     struct server *server = replica->server;
@@ -189,6 +195,7 @@ static void note_former(struct replica *replica) {
         return;
     }
     replica->former.epoch = map_primary_epoch(node->cluster->map, replica->primary.bytes);
+    replica->former.has_stepped_down = is_living_replica(node->cluster->map, &replica->primary);
     replica->former.end.history = replication_history(server->replication);
     replica->former.end.position = oplog_end_position(node_state(node)->log);
     memcpy(replica->former.id, replica->primary.bytes, sizeof(replica->former.id));
