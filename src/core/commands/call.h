@@ -41,6 +41,8 @@ struct call_observer {
     /* After SWAPDB, FLUSHDB or FLUSHALL, also if there was no effect. */
     void (*databases)(void *context, const struct call *call, enum databases_change change,
                       uint64_t keys);
+    /* After DEL or UNLINK has deleted so many keys, with a large collection among them. */
+    void (*large_deletion)(void *context, uint64_t keys);
     /* An event of one of the classes in event_classes: pub/sub. */
     void (*event)(void *context, const struct call *call, enum event event, struct span key);
     /* An effect on a field of a hash, before its event, if call_tells_fields(). */

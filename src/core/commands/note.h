@@ -2,7 +2,8 @@
  * data.
  *
  *   KIND     TELLS
- *   change   which command, client and user made a large change. It ends the change's group
+ *   change   which command, client and user made a large change, or changed functions. The note
+ *            follows the change's effects, in their group
  *   slots    which slots the shard had whole, from the slots note before it up to this one
  *   padding  nothing: it lengthens its frame (core/replication/redis_padding.h)
  *
@@ -30,6 +31,9 @@
 #define NOTE_CHANNEL "__tarn__:note"
 /* A command, script or transaction that changes more keys than this leaves a note. */
 #define NOTE_KEYS_MIN 1000
+/* So does the DEL of a collection with more elements or more bytes than this. */
+#define NOTE_ELEMENTS_MIN 1000
+#define NOTE_COLLECTION_BYTES_MIN ((size_t)1024 * 1024)
 /* A note shows so many arguments, and so many bytes of an argument or a name. */
 #define NOTE_ARGUMENTS_MAX 6
 #define NOTE_WORD_BYTES_MAX 80

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
+#include "node/worker/notes.h"
 #include "node/scripts/long_runs.h"
 #include "node/scripts/scripts.h"
 #include "node/worker/cluster.h"
@@ -25,6 +26,16 @@ static void reply_text(struct session *session, struct buffer *error) {
 
 /* ---- changes ---- */
 
+/* Whether the effect changes a library. Many programs load the same source at each start. */
+static bool changes_libraries(const struct libraries *libraries, const struct effect *effect) {
+    if (effect->kind == EFFECT_LIBRARY_DELETE) {
+        return libraries->count > 0;
+    }
+    const struct library *library = libraries_find(libraries, effect->field);
+    return library == NULL || !span_equal(library->source, effect->value);
+}
+
+/* Applies and logs an effect on the libraries. A real change leaves a note for a later undo. */
 static void emit(struct session *session, const struct effect *effect) {
     ASSERT(node_is_stopped(session_node(session)));
     struct worker *worker = session->worker;
@@ -34,6 +45,9 @@ static void emit(struct session *session, const struct effect *effect) {
         .reply = session->reply,
         .now_ms = worker->now_ms,
     };
+    if (changes_libraries(scripts_libraries(worker->node), effect)) {
+        notes_mark_command(worker, 0);
+    }
     call_emit_to_database(&call, effect);
     worker->executor.changes += call.changes;
 }

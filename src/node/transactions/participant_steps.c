@@ -8,6 +8,7 @@
 #include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
 #include "node/worker/databases.h"
+#include "node/worker/notes.h"
 #include "node/worker/session/transactions.h"
 
 #include <limits.h>
@@ -27,11 +28,24 @@ static uint16_t slot_at(struct span slots, size_t index) {
 
 /* ---- queues and records ---- */
 
+/* Returns the queue's only command beside SELECT, or NULL if the queue has several. */
+static const struct queued_command *only_command(const struct transaction *transaction) {
+    const uint32_t count = transaction->commands_count;
+    const bool is_alone =
+        count == 1 ||
+        (count == 2 && strcmp(transaction->commands[0].command->full_name, "select") == 0);
+    return is_alone ? &transaction->commands[count - 1] : NULL;
+}
+
 /* Runs the queue, and writes its replies. The connection keeps its database. */
 static void run_queue(const struct stepping *stepping) {
     const uint32_t database = stepping->connection->database;
     transaction_run(stepping->session);
     stepping->connection->database = database;
+    const struct queued_command *command = only_command(stepping->connection->transaction);
+    if (command != NULL) {
+        notes_end_part(stepping->session->worker, stepping->connection, command);
+    }
 }
 
 /* Runs the queue at the time of the pin, at which its keys have been seen. */

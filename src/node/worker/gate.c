@@ -68,6 +68,7 @@ void gate_configure(struct worker *worker) {
     observer->context = worker;
     observer->effect = node_state(worker->node)->log == NULL ? NULL : record;
     observer->databases = node_state(worker->node)->log == NULL ? NULL : notes_count_databases;
+    observer->large_deletion = node_state(worker->node)->log == NULL ? NULL : notes_mark_command;
     if (node_is_led(worker->node)) {
         observer->effect = record_of_replica;
     } else {

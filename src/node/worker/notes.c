@@ -75,6 +75,13 @@ void notes_count_databases(void *context, const struct call *call, enum database
     }
 }
 
+void notes_mark_command(void *context, uint64_t keys) {
+    struct worker *worker = context;
+    notes_watch_group(worker);
+    worker->command_is_marked = true;
+    worker->marked_keys = keys;
+}
+
 /* A flush inside EXEC or a script is noted under its own name. Its arguments name the command
  * around it. Those of FLUSHDB end with the database, unless that is 0. */
 static void add_databases_change(struct worker *worker, const struct note_change *origin) {
@@ -111,6 +118,9 @@ void notes_end_group(struct worker *worker, const struct note_change *origin) {
         writes_change_notes(worker->node) ? key_tally_count(&worker->group_keys).written : 0;
     if (change.keys > NOTE_KEYS_MIN) {
         add_change(worker, &change);
+    } else if (worker->command_is_marked) {
+        change.keys = worker->marked_keys;
+        add_change(worker, &change);
     }
     gate_begin_group(worker);
     key_tally_free(&worker->group_keys);
@@ -129,26 +139,72 @@ void notes_describe_command(const struct span *args, uint32_t args_count,
     change->arguments = span_of(room->bytes + name_length, room->length - name_length);
 }
 
-/* A command that is answered while a script is busy must leave the script's group alone. */
-void notes_end_command(struct worker *worker, const struct connection *connection,
-                       const struct queued_command *command, uint64_t redacted) {
-    if ((connection->flags & CONNECTION_IN_GROUP) != 0 ||
-        node_state(worker->node)->busy_error != NULL) {
-        return;
-    }
-    struct span args[1 + NOTE_ARGUMENTS_MAX] = {span_of_string(command->command->full_name)};
+/* The note of a client's command, with the room for its texts. */
+struct description {
+    struct note_change change;
+    struct buffer command_room;
+    struct buffer client_room;
+};
+
+/* Describes a command and its client. A subcommand counts as the first argument. */
+static struct description describe(const struct connection *connection,
+                                   const struct queued_command *command, uint64_t redacted) {
+    const struct command_entry *entry = command->command;
+    struct span args[1 + NOTE_ARGUMENTS_MAX] = {
+        span_of_string((entry->parent != NULL ? entry->parent : entry)->full_name)};
     for (uint32_t i = 1; i < command->args_count && i <= NOTE_ARGUMENTS_MAX; i++) {
         args[i] =
             argument_is_redacted(redacted, i) ? span_of_string(REDACTED_TEXT) : command->args[i];
     }
-    struct buffer command_room = BUFFER_EMPTY;
-    struct buffer client_room = BUFFER_EMPTY;
-    struct note_change origin = {.keys = 0};
-    notes_describe_command(args, command->args_count, &origin, &command_room);
-    notes_describe_client(connection, &origin, &client_room);
-    notes_end_group(worker, &origin);
-    buffer_free(&command_room);
-    buffer_free(&client_room);
+    struct description text = {.command_room = BUFFER_EMPTY, .client_room = BUFFER_EMPTY};
+    notes_describe_command(args, command->args_count, &text.change, &text.command_room);
+    notes_describe_client(connection, &text.change, &text.client_room);
+    return text;
+}
+
+static void description_free(struct description *text) {
+    buffer_free(&text->command_room);
+    buffer_free(&text->client_room);
+}
+
+/* Adds the note of one command inside EXEC or a script. The group stays open. */
+static void add_inner_change(struct worker *worker, const struct connection *connection,
+                             const struct queued_command *command, uint64_t keys) {
+    struct description text = describe(connection, command, 0);
+    struct buffer arguments = BUFFER_EMPTY;
+    buffer_append_span(&arguments, text.change.arguments);
+    buffer_format(&arguments, " (in %s)",
+                  (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? "a script" : "EXEC");
+    text.change.arguments = buffer_span(&arguments);
+    text.change.keys = keys;
+    add_change(worker, &text.change);
+    buffer_free(&arguments);
+    description_free(&text);
+}
+
+/* A command that is answered while a script is busy must leave the script's group alone. */
+void notes_end_command(struct worker *worker, const struct connection *connection,
+                       const struct queued_command *command, uint64_t redacted) {
+    if ((connection->flags & CONNECTION_IN_GROUP) != 0) {
+        if (worker->command_is_marked) {
+            add_inner_change(worker, connection, command, worker->marked_keys);
+            worker->command_is_marked = false;
+        }
+    } else if (node_state(worker->node)->busy_error == NULL) {
+        struct description text = describe(connection, command, redacted);
+        notes_end_group(worker, &text.change);
+        description_free(&text);
+    }
+}
+
+void notes_end_part(struct worker *worker, const struct connection *connection,
+                    const struct queued_command *command) {
+    const uint64_t keys =
+        notes_may_be_due(worker) ? key_tally_count(&worker->group_keys).written : 0;
+    if (keys > NOTE_KEYS_MIN) {
+        add_inner_change(worker, connection, command, keys);
+        key_tally_free(&worker->group_keys);
+    }
 }
 
 void notes_flush_all(struct worker *worker, const struct note_change *origin) {
@@ -202,7 +258,11 @@ static void set_noted(struct cluster *cluster, const struct slot_set *slots, uin
 
 void notes_trust_map(const struct node *node, bool is_log_empty) {
     ASSERT(node_is_stopped(node));
-    if (node->cluster != NULL && (is_log_empty || atomic_load(&node->cluster->is_noted))) {
+    if (node->cluster == NULL) {
+        return;
+    }
+    atomic_store(&node->cluster->is_drained, false);
+    if (is_log_empty || atomic_load(&node->cluster->is_noted)) {
         set_noted(node->cluster, &node->cluster->whole, node->cluster->spread_databases);
     }
 }
@@ -243,6 +303,7 @@ void notes_learn(const struct node *node, const struct effect *effect) {
     struct note note;
     if (node->cluster != NULL && note_read(effect, &note) && note.kind == NOTE_SLOTS) {
         set_noted(node->cluster, &note.slots_after, note.spread_after);
+        atomic_store(&node->cluster->is_drained, slot_set_is_empty(&note.slots_after));
     }
 }
 

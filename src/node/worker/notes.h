@@ -1,7 +1,9 @@
 /* Notes: when a node writes the notes of core/commands/note.h into its log.
  *
  * Change notes go only into a kept log that is the node's own. A worker tallies the keys of a
- * group that may be large, and adds the note as the group's last effect.
+ * group that may be large, and adds the note as the group's last effect. The DEL of a large
+ * collection and a change of functions mark their command instead. A marked command gets a note
+ * under its own name, also inside EXEC or a script.
  *
  * Slots notes go into any log of a cluster's primary, since a replica may keep it. An undo deletes
  * all keys of a slot that a note wrongly says the shard had. So in doubt a note leaves a slot out.
@@ -35,6 +37,7 @@ static inline void notes_watch_group(struct worker *worker) {
         key_tally_clear(&worker->group_keys);
         worker->databases_change = DATABASES_KEPT;
         worker->databases_keys = 0;
+        worker->command_is_marked = false;
     }
 }
 
@@ -53,10 +56,14 @@ static inline void notes_count_key(struct worker *worker, const struct call *cal
 void notes_count_databases(void *context, const struct call *call, enum databases_change change,
                            uint64_t keys);
 
+/* Gives the running command a note, though the command has changed only so many keys. The context
+ * is the worker. */
+void notes_mark_command(void *context, uint64_t keys);
+
 /* Whether the watched group may need a note. Then one of the next two functions ends it. */
 static inline bool notes_may_be_due(const struct worker *worker) {
     return UNLIKELY(worker->group_is_watched) &&
-           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT);
+           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT || worker->command_is_marked);
 }
 
 /* A command has run. Unless EXEC or a script has called it, its group ends. `redacted` has a bit
@@ -65,6 +72,10 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
                        const struct queued_command *command, uint64_t redacted);
 /* A group ends that no client has asked for. `origin` has the texts, and gets the keys. */
 void notes_end_group(struct worker *worker, const struct note_change *origin);
+/* A shard has run its part of a request over shards, and the part is this one command. If the
+ * change is large, the note names the command instead of the EXEC around it. */
+void notes_end_part(struct worker *worker, const struct connection *connection,
+                    const struct queued_command *command);
 
 /* Empties all databases as one group, for `origin`. Under a stop; the caller appends. */
 void notes_flush_all(struct worker *worker, const struct note_change *origin);

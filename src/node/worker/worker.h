@@ -185,6 +185,8 @@ struct worker {
     enum databases_change databases_change;
     uint64_t databases_keys;
     uint32_t flushed_database; /* by FLUSHDB; of several, the last one that had keys */
+    bool command_is_marked;    /* the running command gets a note of its own ... */
+    uint64_t marked_keys;      /* ... with so many keys */
 
     /* Commands that take so long are told to the slow log, the latency monitor, monitors. */
     int64_t note_from_us;

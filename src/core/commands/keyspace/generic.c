@@ -2,19 +2,35 @@
 
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/keys.h"
+#include "core/commands/note.h"
 #include "core/store/payload/value_codec.h"
 
 /* ---- deleting and asking ---- */
 
+/* Whether the key is a collection whose deletion leaves a note in the log. */
+static bool is_large_collection(const struct place *place) {
+    const struct entry *entry = place_entry(place);
+    return !entry_is_string(entry) &&
+           (type_of(entry)->count(entry) > NOTE_ELEMENTS_MIN ||
+            value_memory_bytes(place->store, entry, 1) > NOTE_COLLECTION_BYTES_MIN);
+}
+
+/* DEL and UNLINK. */
 static void del(struct call *call) {
+    const struct call_observer *observer = &call->environment->observer;
     int64_t deleted = 0;
+    bool has_large = false;
     for (uint32_t i = 1; i < call->args_count; i++) {
         struct place place;
         call_place(call, call->args[i], &place);
         if (place.cell != NULL) {
+            has_large |= observer->large_deletion != NULL && is_large_collection(&place);
             deleted += call_emit(
                 call, &place, &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_DEL_ID});
         }
+    }
+    if (UNLIKELY(has_large)) {
+        observer->large_deletion(observer->context, (uint64_t)deleted);
     }
     reply_integer(call->reply, deleted);
 }
