@@ -61,7 +61,8 @@ int log_past_history(const struct log_home *home, int64_t since_ms) {
     struct buffer report = BUFFER_EMPTY;
     struct changes changes;
     if (!print_reach(home, &report) ||
-        !changes_read(&home->files, since_ms, &(struct past_pace){0}, &changes, &report)) {
+        !changes_read(&home->files, &(struct changes_wish){.since_ms = since_ms},
+                      &(struct past_pace){0}, &changes, &report)) {
         return log_home_complain(&report, EX_DATAERR);
     }
     for (size_t i = 0; i < changes.minutes_count; i++) {

@@ -12,6 +12,7 @@ struct reading {
     struct buffer notes;   /* of struct changes_note */
     struct buffer minutes; /* of struct changes_minute, in the order of time */
     uint64_t notes_dropped;
+    struct key_changes key_changes;
     struct changes_minute sums; /* of the frame that is being read */
 
     /* Of the group that is being read. */
@@ -49,14 +50,35 @@ static void free_texts(const struct changes_note *notes, size_t count) {
     }
 }
 
+/* Whether the note is that of a large collection's deletion, or of a change of functions. */
+static bool is_small(const struct note_change *change) {
+    return change->keys <= NOTE_KEYS_MIN &&
+           (span_is(change->command, "del") || span_is(change->command, "unlink") ||
+            span_is(change->command, "function"));
+}
+
+/* Drops the oldest notes, or only those of small changes, until CHANGES_NOTES_MAX are left. */
+static void drop_notes(struct reading *reading, bool only_small) {
+    size_t count = 0;
+    size_t dropped = 0;
+    struct changes_note *notes = notes_of(reading, &count);
+    for (size_t i = 0; i < count; i++) {
+        if (count - dropped > CHANGES_NOTES_MAX && (!only_small || is_small(&notes[i].change))) {
+            free_texts(&notes[i], 1);
+            dropped++;
+        } else {
+            notes[i - dropped] = notes[i];
+        }
+    }
+    reading->notes.length -= dropped * sizeof(*notes);
+    reading->notes_dropped += dropped;
+}
+
 /* Drops the oldest notes and minutes of a list that has grown beyond so many times its maximum. */
 static void drop_oldest(struct reading *reading, size_t factor) {
-    size_t count = 0;
-    const struct changes_note *notes = notes_of(reading, &count);
-    if (count > factor * CHANGES_NOTES_MAX) {
-        free_texts(notes, count - CHANGES_NOTES_MAX);
-        buffer_consume(&reading->notes, (count - CHANGES_NOTES_MAX) * sizeof(*notes));
-        reading->notes_dropped += count - CHANGES_NOTES_MAX;
+    if (reading->notes.length > factor * CHANGES_NOTES_MAX * sizeof(struct changes_note)) {
+        drop_notes(reading, true);
+        drop_notes(reading, false);
     }
     const size_t kept_bytes = CHANGES_MINUTES_MAX * sizeof(struct changes_minute);
     if (reading->minutes.length > factor * kept_bytes) {
@@ -64,13 +86,16 @@ static void drop_oldest(struct reading *reading, size_t factor) {
     }
 }
 
+/* Keeps a change note. The note of a flush also tells how many keys the flush has removed. */
 static void take_note(struct reading *reading, const struct effect *effect, int64_t time_ms) {
     struct note note;
     if (!note_read(effect, &note) || note.kind != NOTE_CHANGE) {
         return;
     }
-    reading->sums.removed += reading->has_flush ? note.change.keys : 0;
-    reading->has_flush = false;
+    if (reading->has_flush && !is_small(&note.change)) {
+        reading->sums.removed += note.change.keys;
+        reading->has_flush = false;
+    }
     struct changes_note kept = {
         .time_ms = time_ms, .position = reading->position, .change = note.change};
     own_texts(&kept.change);
@@ -130,7 +155,9 @@ static void count_key(struct reading *reading, const struct effect_record *recor
     }
 }
 
+/* Adds the keys of the group that was read to the sums, and to the changes of keys. */
 static void end_group(struct reading *reading) {
+    key_changes_end_group(&reading->key_changes);
     const struct key_counts counts = key_tally_count(&reading->keys);
     reading->sums.written += counts.written;
     reading->sums.removed += counts.removed;
@@ -140,6 +167,7 @@ static void end_group(struct reading *reading) {
 
 /* ---- the pass ---- */
 
+/* Reads the effects of a frame, group by group. False: the frame is damaged. */
 static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
                        struct buffer *report) {
     struct span rest = frame->content;
@@ -151,6 +179,9 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
         if (!record.is_joined && offset != 0) {
             end_group(reading);
             reading->position = frame->position + OPLOG_FRAME_HEADER_BYTES + offset;
+        }
+        if (reading->key_changes.wish.choice != NULL) {
+            key_changes_add(&reading->key_changes, frame->time_ms, &record, reading->position);
         }
         if (record.slot == EFFECT_NODE_SLOT) {
             reading->has_flush |= record.effect.kind == EFFECT_DATABASE_FLUSH;
@@ -199,12 +230,12 @@ static bool read_frames(struct reading *reading, const struct log_cursor_plan *p
     }
 }
 
-bool changes_read(const struct past_files *files, int64_t since_ms, const struct past_pace *pace,
-                  struct changes *changes, struct buffer *report) {
-    struct reading reading = {.notes = BUFFER_EMPTY, .minutes = BUFFER_EMPTY};
+bool changes_read(const struct past_files *files, const struct changes_wish *wish,
+                  const struct past_pace *pace, struct changes *changes, struct buffer *report) {
+    struct reading reading = {.key_changes = {.wish = wish->keys}};
     const bool is_read = read_frames(&reading, &(struct log_cursor_plan){.log = files->log,
                                                                          .to = files->log_end,
-                                                                         .since_ms = since_ms,
+                                                                         .since_ms = wish->since_ms,
                                                                          .pace = pace,
                                                                          .report = report});
     key_tally_free(&reading.keys);
@@ -213,6 +244,7 @@ bool changes_read(const struct past_files *files, int64_t since_ms, const struct
         .notes_dropped = reading.notes_dropped,
         .minutes = (void *)reading.minutes.bytes,
         .minutes_count = reading.minutes.length / sizeof(struct changes_minute),
+        .keys = reading.key_changes,
     };
     changes->notes = notes_of(&reading, &changes->notes_count);
     if (!is_read) {
@@ -225,5 +257,6 @@ void changes_free(struct changes *changes) {
     free_texts(changes->notes, changes->notes_count);
     memory_free(changes->notes);
     memory_free(changes->minutes);
+    key_changes_free(&changes->keys);
     *changes = (struct changes){.notes = NULL};
 }

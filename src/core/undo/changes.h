@@ -1,4 +1,5 @@
-/* Changes: the notes of large changes in a stretch of the log, and sums for each minute.
+/* Changes: the notes of large changes in a stretch of the log, and sums for each minute. The
+ * same pass can list the changes of some keys (key_changes.h).
  *
  * Lifecycle: changes_read(), changes_free(). Thread: any; blocks.
  */
@@ -6,9 +7,11 @@
 #define TARN_PAST_CHANGES_H
 
 #include "core/commands/note.h"
+#include "core/undo/key_changes.h"
 #include "core/undo/past_files.h"
 
-/* Of more notes or minutes, the newest ones are kept. */
+/* Of more notes or minutes, the newest ones are kept. The notes of small changes go first, so that
+ * a program that often deletes a large collection does not hide a FLUSHALL. */
 #define CHANGES_NOTES_MAX 10000
 #define CHANGES_MINUTES_MAX 10080
 
@@ -34,12 +37,18 @@ struct changes {
     uint64_t notes_dropped;
     struct changes_minute *minutes; /* oldest first, without those in which nothing changed */
     size_t minutes_count;
+    struct key_changes keys;
+};
+
+struct changes_wish {
+    int64_t since_ms;
+    struct key_changes_wish keys; /* without a choice, no changes of keys are listed */
 };
 
 /* Reads the frames of since_ms and later. False: a sentence is appended to the report, and nothing
  * is to be freed. */
-bool changes_read(const struct past_files *files, int64_t since_ms, const struct past_pace *pace,
-                  struct changes *changes, struct buffer *report);
+bool changes_read(const struct past_files *files, const struct changes_wish *wish,
+                  const struct past_pace *pace, struct changes *changes, struct buffer *report);
 void changes_free(struct changes *changes);
 
 #endif

@@ -100,9 +100,11 @@ static void append_copies(struct buffer *info, const struct replica *replica) {
     const struct node_counters *counters = &replica->server->node.counters;
     info_unsigned(info, "tarn_syncs_of_all_slots", replica->full_syncs);
     info_unsigned(info, "tarn_syncs_by_log", replica->partial_syncs);
-    info_unsigned(info, "tarn_divergences", divergence->count + atomic_load(&counters->leftover_files));
+    info_unsigned(info, "tarn_divergences",
+                  divergence->count + atomic_load(&counters->leftover_files));
     info_unsigned(info, "tarn_divergence_effects", divergence->effects);
-    info_unsigned(info, "tarn_divergence_keys", divergence->keys + atomic_load(&counters->leftover_keys));
+    info_unsigned(info, "tarn_divergence_keys",
+                  divergence->keys + atomic_load(&counters->leftover_keys));
     info_unsigned(info, "tarn_divergence_bytes", divergence->bytes);
     info_unsigned(info, "tarn_divergence_slots", divergence->slots);
     info_unsigned(info, "tarn_divergences_unlisted", divergence->unlisted);

@@ -3,11 +3,11 @@
 #include "base/io/clock.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
-#include "node/worker/notes.h"
 #include "node/scripts/long_runs.h"
 #include "node/scripts/scripts.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
+#include "node/worker/notes.h"
 
 /* Libraries are data, so a reply that shows or changes them waits for the quorum. A node of a
  * cluster is exempt until it has slots: tools give it the libraries before it has replicas. */

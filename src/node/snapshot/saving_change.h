@@ -12,7 +12,7 @@
  * primary's, up to `end`. */
 struct saving_former {
     unsigned char id[MAP_ID_BYTES];
-    uint64_t epoch; /* of its shard then; 0: there is no such primary */
+    uint64_t epoch;        /* of its shard then; 0: there is no such primary */
     bool has_stepped_down; /* the primary was alive then, but had become a replica itself */
     struct lineage_part end;
 };

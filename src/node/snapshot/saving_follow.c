@@ -353,8 +353,8 @@ static bool former_has_all(const struct saving *saving, const struct lineage *ow
                            const struct saving_change *change) {
     const struct saving_former *former = &change->former;
     struct history history = lineage_current(own);
-    const bool lives = former->epoch != 0 ||
-                       (former->has_stepped_down && is_unrelated(saving, own, change->plan));
+    const bool lives =
+        former->epoch != 0 || (former->has_stepped_down && is_unrelated(saving, own, change->plan));
     return change->plan->mode == PLAN_RESET && lives && former->end.position == saving->end &&
            history_equal(&former->end.history, &history);
 }

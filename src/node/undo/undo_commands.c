@@ -214,7 +214,7 @@ static const struct command subcommands[] = {
         .arity = -4,
         .session = find_command,
         .summary = "Begins a job that finds a moment, and the slots that the shard had then.",
-        .syntax = MOMENT_SYNTAX,
+        .syntax = MOMENT_SYNTAX " [FUNCTIONS]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
     {
@@ -224,8 +224,9 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS | COMMAND_STALE,
         .session = history_command,
         .complexity = "O(1). The job takes O(N), with N the log that it reads.",
-        .summary = "Begins a job that lists large changes, and sums of changes per minute.",
-        .syntax = "[SINCE unix-time-milliseconds]",
+        .summary = "Begins a job that lists large changes, sums per minute, and changes of keys.",
+        .syntax = "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
+                  "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds]",
     },
     {
         JOB_ROW,

@@ -63,6 +63,7 @@ struct undo_job *undo_job_new(const struct session *session, const struct undo_r
     job->request = *request;
     job->state = request->is_supplied ? UNDO_RECEIVING : UNDO_RUNNING;
     job->position = -1;
+    libraries_init(&job->libraries);
     mutex_init(&job->mutex, MUTEX_UNDO_JOB);
     clock_condition_init(&job->changed);
     if (!copy_arguments(job)) {
@@ -86,6 +87,7 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->note_arguments);
     buffer_free(&job->error);
     buffer_free(&job->open_parts);
+    libraries_clear(&job->libraries);
     changes_free(&job->changes);
     pthread_cond_destroy(&job->changed);
     mutex_destroy(&job->mutex);

@@ -63,8 +63,9 @@ struct undo_job {
     struct buffer open_parts; /* the lines of core/undo/open_parts.h, once all slots are done */
     uint64_t file_keys;       /* of an export */
     uint64_t file_bytes;
-    struct changes changes; /* of a history that is done */
-    struct buffer piece;    /* undo_transfer.h */
+    struct changes changes;     /* of a history that is done */
+    struct libraries libraries; /* of the moment, for FIND with FUNCTIONS */
+    struct buffer piece;        /* undo_transfer.h */
     bool has_piece;
 };
 

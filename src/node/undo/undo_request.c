@@ -6,6 +6,7 @@
 #define WRONG_TIME "ERR The time must be a number of milliseconds since 1970"
 
 #define COMPARISONS (1U << UNDO_DIFF | 1U << UNDO_APPLY)
+#define CHOICES (COMPARISONS | 1U << UNDO_HISTORY)
 #define MOMENTS (COMPARISONS | 1U << UNDO_EXPORT | 1U << UNDO_FIND)
 
 enum word {
@@ -18,6 +19,9 @@ enum word {
     WORD_KEYS,
     WORD_SUPPLIED,
     WORD_RDB,
+    WORD_TO,
+    WORD_EVENT,
+    WORD_FUNCTIONS,
     WORDS,
 };
 
@@ -30,11 +34,14 @@ static const struct word_row {
     [WORD_AT] = {"at", MOMENTS, true},
     [WORD_POSITION] = {"position", MOMENTS, true},
     [WORD_SLOTS] = {"slots", COMPARISONS | 1U << UNDO_EXPORT, true},
-    [WORD_DB] = {"db", COMPARISONS, true},
-    [WORD_MATCH] = {"match", COMPARISONS, true},
-    [WORD_KEYS] = {"keys", COMPARISONS, true},
+    [WORD_DB] = {"db", CHOICES, true},
+    [WORD_MATCH] = {"match", CHOICES, true},
+    [WORD_KEYS] = {"keys", CHOICES, true},
     [WORD_SUPPLIED] = {"supplied", COMPARISONS, false},
     [WORD_RDB] = {"rdb", 1U << UNDO_EXPORT, false},
+    [WORD_TO] = {"to", 1U << UNDO_HISTORY, true},
+    [WORD_EVENT] = {"event", 1U << UNDO_HISTORY, true},
+    [WORD_FUNCTIONS] = {"functions", 1U << UNDO_FIND, false},
 };
 
 static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
@@ -66,6 +73,17 @@ static bool parse_slots(struct span text, struct slot_set *slots) {
         }
     }
     return add_range(text, slots);
+}
+
+/* Finds the keyspace event of this name. Returns an error, or NULL. */
+static const char *parse_event(struct span name, enum event *event) {
+    for (unsigned number = EVENT_NONE + 1; number <= UINT8_MAX; number++) {
+        if (event_is_known(number) && span_is(name, event_name((enum event)number))) {
+            *event = (enum event)number;
+            return NULL;
+        }
+    }
+    return "ERR EVENT needs the name of a keyspace event, such as del, expired or hset";
 }
 
 /* `values` are the arguments behind the word. Answers an error, or NULL. */
@@ -102,6 +120,13 @@ static const char *take_word(struct undo_request *request, enum word word,
         request->keys = values + 1;
         request->keys_count = (uint32_t)number;
         return NULL;
+    case WORD_TO:
+        return parse_up_to(values[0], INT64_MAX, &request->key_changes.last_ms) ? NULL : WRONG_TIME;
+    case WORD_EVENT:
+        return parse_event(values[0], &request->key_changes.event);
+    case WORD_FUNCTIONS:
+        request->wants_libraries = true;
+        return NULL;
     case WORD_SUPPLIED:
         request->is_supplied = true;
         return NULL;
@@ -125,6 +150,7 @@ const char *undo_request_parse(struct undo_request *request, enum undo_kind kind
                                const struct span *args, uint32_t args_count) {
     *request = (struct undo_request){.kind = kind,
                                      .wish = {.position = MOMENT_BY_TIME},
+                                     .key_changes = {.last_ms = INT64_MAX},
                                      .choice = {.database = KEY_CHOICE_ANY_DATABASE}};
     bool is_given[WORDS] = {false};
     for (uint32_t i = 0; i < args_count;) {
@@ -139,5 +165,7 @@ const char *undo_request_parse(struct undo_request *request, enum undo_kind kind
         }
         i += (word_rows[word].has_value ? 1 : 0) + (word == WORD_KEYS ? request->keys_count : 0);
     }
+    request->wants_key_changes = is_given[WORD_MATCH] || is_given[WORD_KEYS] || is_given[WORD_DB] ||
+                                 is_given[WORD_EVENT] || is_given[WORD_TO];
     return kind == UNDO_HISTORY || is_given[WORD_AT] ? NULL : "ERR The moment is missing: AT time";
 }

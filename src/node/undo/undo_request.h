@@ -2,7 +2,7 @@
 #ifndef TARN_UNDO_UNDO_REQUEST_H
 #define TARN_UNDO_UNDO_REQUEST_H
 
-#include "core/undo/key_choice.h"
+#include "core/undo/key_changes.h"
 #include "core/undo/moment.h"
 
 #define UNDO_WRONG_DATABASE "ERR DB index is out of range"
@@ -16,8 +16,11 @@ struct undo_request {
     bool has_slots;
     bool is_supplied;
     bool is_rdb;
-    const struct span *keys; /* among the arguments */
-    uint32_t keys_count;     /* 0: keys are not chosen by their names */
+    bool wants_libraries;                /* of FIND */
+    bool wants_key_changes;              /* of HISTORY */
+    struct key_changes_wish key_changes; /* without its choice */
+    const struct span *keys;             /* among the arguments */
+    uint32_t keys_count;                 /* 0: keys are not chosen by their names */
 };
 
 /* args: those behind the subcommand. NULL, or the error for the client. */

@@ -343,11 +343,39 @@ static void rebuild(struct run *run) {
 
 /* ---- the job ---- */
 
+/* Gives the job the libraries of functions that the node had at the moment. No key is rebuilt. */
+static void read_libraries(struct run *run) {
+    struct undo_job *job = run->job;
+    struct past *past = past_new(&(struct past_plan){.moment = &run->moment,
+                                                     .log = run->files.files.log,
+                                                     .choice = &job->request.choice,
+                                                     .options = &job->options,
+                                                     .pace = run->pace,
+                                                     .report = &run->report});
+    if (past == NULL) {
+        fail(run);
+        return;
+    }
+    mutex_lock(&job->mutex);
+    LIST_FOR_EACH(link, &past_libraries(past)->list) {
+        const struct library *library = LIST_ENTRY(link, const struct library, link);
+        libraries_put(&job->libraries, library->name, library->source);
+    }
+    mutex_unlock(&job->mutex);
+    past_free(past);
+}
+
+/* Gives the job the notes and the sums of the log, and the changes of the chosen keys. */
 static void read_history(struct run *run) {
     struct undo_job *job = run->job;
     struct changes changes;
-    if (!changes_read(&run->files.files, job->request.wish.time_ms, &run->pace, &changes,
-                      &run->report)) {
+    struct changes_wish wish = {.since_ms = job->request.wish.time_ms,
+                                .keys = job->request.key_changes};
+    wish.keys.choice = job->request.wants_key_changes ? &job->request.choice : NULL;
+    if (job->request.keys_count > 0) {
+        choose_names(run, &job->request.choice.slots);
+    }
+    if (!changes_read(&run->files.files, &wish, &run->pace, &changes, &run->report)) {
         fail(run);
         return;
     }
@@ -368,12 +396,11 @@ static void use_moment(struct run *run) {
     const bool is_found = job->request.is_supplied ? receive_moment(run) : find_moment(run);
     if (is_found && job->request.kind != UNDO_FIND) {
         rebuild(run);
+    } else if (is_found && job->request.wants_libraries) {
+        read_libraries(run);
     }
     if (is_found) {
         moment_close(&run->moment);
-    }
-    if (run->names != NULL) {
-        store_free(run->names);
     }
     run->folder.remove(run->folder.context, run->file_name);
     disk_close(&run->folder);
@@ -390,6 +417,9 @@ void undo_run(void *context) {
         use_moment(&run);
     } else if (open_files(&run)) {
         read_history(&run);
+    }
+    if (run.names != NULL) {
+        store_free(run.names);
     }
     if (run.has_files) {
         saving_past_close(run.saving, &run.files);

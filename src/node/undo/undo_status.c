@@ -6,6 +6,7 @@
 
 #define NOTE_FIELDS 8
 #define MINUTE_FIELDS 5
+#define KEY_CHANGE_FIELDS 7
 #define SAMPLE_FIELDS 3
 
 static const char *const kind_names[] = {[UNDO_HISTORY] = "history",
@@ -81,6 +82,37 @@ static void reply_minutes(struct reply *reply, const struct changes *changes) {
     }
 }
 
+/* Writes the changes of the chosen keys, oldest first. A flush or a swap has a null as its key. */
+static void reply_key_changes(struct reply *reply, const struct key_changes *changes) {
+    reply_array(reply, key_changes_count(changes));
+    for (size_t i = 0; i < key_changes_count(changes); i++) {
+        const struct key_change *change = key_changes_at(changes, i);
+        reply_array(reply, KEY_CHANGE_FIELDS);
+        reply_integer(reply, change->time_ms);
+        reply_integer(reply, (int64_t)change->position);
+        reply_integer(reply, change->database);
+        if (change->has_key) {
+            reply_bulk(reply, buffer_span(&change->key));
+        } else {
+            reply_null(reply);
+        }
+        reply_bulk_string(reply, change->event == EVENT_NONE ? "" : event_name(change->event));
+        reply_bulk(reply, buffer_span(&change->text));
+        reply_integer(reply, (int64_t)change->effects);
+    }
+}
+
+/* Writes name and source of each library. */
+static void reply_libraries(struct reply *reply, const struct libraries *libraries) {
+    reply_array(reply, libraries->count);
+    LIST_FOR_EACH(link, &libraries->list) {
+        const struct library *library = LIST_ENTRY(link, const struct library, link);
+        reply_array(reply, 2);
+        reply_bulk(reply, library->name);
+        reply_bulk(reply, library->source);
+    }
+}
+
 /* Writes id and slots of each transaction over shards that was open at the moment. */
 static void reply_open_parts(struct reply *reply, struct span lines) {
     const struct reply_mark mark = reply_mark_here(reply);
@@ -118,6 +150,9 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_integer(field(&fields, "notes_dropped"), (int64_t)job->changes.notes_dropped);
     reply_minutes(field(&fields, "minutes"), &job->changes);
     reply_open_parts(field(&fields, "transactions"), buffer_span(&job->open_parts));
+    reply_key_changes(field(&fields, "key_changes"), &job->changes.keys);
+    reply_integer(field(&fields, "key_changes_found"), (int64_t)job->changes.keys.found);
+    reply_libraries(field(&fields, "libraries"), &job->libraries);
     reply_map_at(reply, mark, fields.count);
 }
 

@@ -63,7 +63,8 @@ void notes_mark_command(void *context, uint64_t keys);
 /* Whether the watched group may need a note. Then one of the next two functions ends it. */
 static inline bool notes_may_be_due(const struct worker *worker) {
     return UNLIKELY(worker->group_is_watched) &&
-           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT || worker->command_is_marked);
+           (worker->group_keys.runs > NOTE_KEYS_MIN || worker->databases_change != DATABASES_KEPT ||
+            worker->command_is_marked);
 }
 
 /* A command has run. Unless EXEC or a script has called it, its group ends. `redacted` has a bit

@@ -8,7 +8,7 @@
 /* ---- deleting and asking ---- */
 
 /* Whether the key is a collection whose deletion leaves a note in the log. */
-static bool is_large_collection(const struct place *place) {
+static bool is_large_collection(struct place *place) {
     const struct entry *entry = place_entry(place);
     return !entry_is_string(entry) &&
            (type_of(entry)->count(entry) > NOTE_ELEMENTS_MIN ||

@@ -80,7 +80,8 @@ static bool read_since(struct fixture *fixture, int64_t since_ms, struct past_pa
     const struct past_files files = {.log = &fixture->disk,
                                      .log_end = oplog_end_position(fixture->oplog)};
     changes_free(&fixture->changes);
-    return changes_read(&files, since_ms, &pace, &fixture->changes, &fixture->report);
+    return changes_read(&files, &(struct changes_wish){.since_ms = since_ms}, &pace,
+                        &fixture->changes, &fixture->report);
 }
 
 static void expect_minute(const struct fixture *fixture, size_t i, struct changes_minute wanted) {
