@@ -36,8 +36,9 @@ struct trial {
     redisContext *user;
 };
 
-static const char *const types[] = {"string", "list",        "set", "sorted-set", "hash",
-                                    "stream", "hyperloglog", "geo", "bitmap",     "absent"};
+static const char *const types[] = {"string", "list",   "set",         "sorted-set",
+                                    "hash",   "stream", "hyperloglog", "geo",
+                                    "bitmap", "bf",     "absent"};
 
 static void fill(redisContext *admin, const char *prefix, const char *content) {
     static const char script[] =
@@ -49,6 +50,7 @@ static void fill(redisContext *admin, const char *prefix, const char *content) {
         "redis.call('XADD', p .. 'stream', 1, 1, c) redis.call('PFADD', p .. 'hyperloglog', c) "
         "redis.call('PFCOUNT', p .. 'hyperloglog') redis.call('GEOADD', p .. 'geo', 1, 1, c, 1, 1, "
         "1) "
+        "redis.call('BF.ADD', p .. 'bf', c) "
         "if p ~= 'ro:' then for _, g in ipairs{1, 'streams'} do "
         "redis.call('XGROUP', 'CREATE', p .. 'stream', g, 0) end end";
     redisReply *reply = redisCommand(admin, "EVAL %s 0 %s %s", script, prefix, content);

@@ -27,7 +27,6 @@ static const struct family {
               "get merge mget mset numincrby nummultby numpowby objkeys objlen resp set strappend "
               "strlen toggle type"},
     /* Probabilistic types */
-    {"bf.", "add card debug exists info insert load loadchunk madd mexists reserve scandump"},
     {"cf.", "add addnx compact count debug del exists info insert insertnx loadchunk mexists "
             "reserve scandump"},
     {"cms.", "incrby info initbydim initbyprob merge query"},

@@ -1,6 +1,7 @@
 #include "core/commands/effect.h"
 
 #include "base/buffer.h"
+#include "core/commands/bloom/bloom_effects.h"
 #include "core/commands/collection_effects.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/log_export.h"
@@ -479,6 +480,37 @@ static const struct effect_kind_row kind_rows[] = {
                               .features = FEATURES_ONE_SERVER,
                               .parts = EFFECT_PART_SLOT | EFFECT_PART_FIELD,
                               .write_text = log_export_record_text},
+    [EFFECT_BLOOM_CREATE] = {.name = "bloom_create",
+                             .features = FEATURES_DOCUMENTS,
+                             .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD,
+                             .types = 1 << VALUE_BLOOM,
+                             .check = bloom_effect_check,
+                             .apply = bloom_effect_element,
+                             .write_commands = bloom_effect_create_commands,
+                             .write_text = bloom_effect_text},
+    [EFFECT_BLOOM_GROW] = {.name = "bloom_grow",
+                           .features = FEATURES_DOCUMENTS,
+                           .parts = EFFECT_PART_KEY | EFFECT_PART_VALUE,
+                           .types = 1 << VALUE_BLOOM,
+                           .check = bloom_effect_check,
+                           .apply = bloom_effect_grow,
+                           .write_text = bloom_effect_text},
+    [EFFECT_BLOOM_ADD] = {.name = "bloom_add",
+                          .features = FEATURES_DOCUMENTS,
+                          .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD,
+                          .types = 1 << VALUE_BLOOM,
+                          .check = bloom_effect_check,
+                          .apply = bloom_effect_add,
+                          .command = "BF.ADD key field"},
+    [EFFECT_BLOOM_ELEMENT] = {.name = "bloom_element",
+                              .features = FEATURES_DOCUMENTS,
+                              .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | EFFECT_PART_VALUE,
+                              .loads_type = VALUE_BLOOM,
+                              .types = 1 << VALUE_BLOOM,
+                              .check = bloom_effect_check,
+                              .apply = bloom_effect_element,
+                              .write_commands = bloom_effect_element_commands,
+                              .write_text = bloom_effect_text},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
 _Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");

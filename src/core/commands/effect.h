@@ -68,6 +68,10 @@
  *   46      stream_element   key name     value  -         -       core/store/stream/stream_type.h
  *   47      record_put       -    name     value -         -       of a slot: core/store/records.h
  *   48      record_delete    -    name     -     -         -       likewise
+ *   49      bloom_create     key header   -      -         -       bloom/bloom_effects.h
+ *   50      bloom_grow       key -        layer  -         -
+ *   51      bloom_add        key item     -      -         -
+ *   52      bloom_element    key name     value  -         -
  */
 #ifndef TARN_COMMANDS_EFFECT_H
 #define TARN_COMMANDS_EFFECT_H
@@ -126,6 +130,10 @@ enum effect_kind {
     EFFECT_STREAM_ELEMENT = 46,
     EFFECT_RECORD_PUT = 47,
     EFFECT_RECORD_DELETE = 48,
+    EFFECT_BLOOM_CREATE = 49,
+    EFFECT_BLOOM_GROW = 50,
+    EFFECT_BLOOM_ADD = 51,
+    EFFECT_BLOOM_ELEMENT = 52,
     EFFECT_KINDS,
 };
 

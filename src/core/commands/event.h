@@ -106,7 +106,9 @@ enum event_class {
     ROW(64, GEOSEARCHSTORE, "geosearchstore", EVENT_SORTED_SET)                                    \
     ROW(65, GEORADIUSSTORE, "georadiusstore", EVENT_SORTED_SET)                                    \
     ROW(66, OVERWRITTEN, "overwritten", EVENT_OVERWRITTEN)                                         \
-    ROW(67, TYPE_CHANGED, "type_changed", EVENT_TYPE_CHANGED)
+    ROW(67, TYPE_CHANGED, "type_changed", EVENT_TYPE_CHANGED)                                      \
+    ROW(68, BLOOM_ADD, "bloom.add", EVENT_GENERIC)                                                 \
+    ROW(69, BLOOM_RESERVE, "bloom.reserve", EVENT_GENERIC)
 
 enum event {
     EVENT_NONE = 0,

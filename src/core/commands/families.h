@@ -4,6 +4,7 @@
 #define TARN_COMMANDS_FAMILIES_H
 
 #include "core/commands/bitmap/bitmap.h"
+#include "core/commands/bloom/bloom.h"
 #include "core/commands/geo/geo.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/hyperloglog/hyperloglog.h"
@@ -32,7 +33,8 @@
         list_pop_commands, list_move_commands, stream_commands, stream_delete_commands,            \
         stream_range_commands, stream_read_commands, stream_group_commands, stream_claim_commands, \
         stream_info_commands, stream_idempotence_commands, stream_release_commands,                \
-        hyperloglog_commands, hyperloglog_debug_commands, geo_commands, geo_search_commands
+        hyperloglog_commands, hyperloglog_debug_commands, geo_commands, geo_search_commands,       \
+        bloom_commands, bloom_info_commands, bloom_transfer_commands
 
 extern const struct command *const data_command_families[];
 extern const size_t data_command_families_count;

@@ -114,7 +114,8 @@ static bool takes_several(const struct effect_record *record) {
  * transaction that has it, so the command is sent outside of one. */
 static bool stands_alone(const struct effect_record *record) {
     const struct effect_kind_row *row = effect_kind_find(record->effect.kind);
-    return row->features >= FEATURES_STREAMS_8_8 && row->write_commands != NULL;
+    return row->types == 1 << VALUE_STREAM && row->features >= FEATURES_STREAMS_8_8 &&
+           row->write_commands != NULL;
 }
 
 /* Reads the next effect that is no note and of no record. A flush with its note is no

@@ -224,7 +224,7 @@ static enum rdb_read_status read_key(struct rdb_reader *reader, struct span left
     if (status != RDB_DONE) {
         return waits_or_failed(reader, status, "a key");
     }
-    if (!rdb_type_is_read(reader->type, reader->version)) {
+    if (!rdb_value_is_read(reader->type, reader->version, left)) {
         return refuse_type(reader, key, left);
     }
     reader->key.key = key;

@@ -1,5 +1,6 @@
 #include "core/store/store_options.h"
 
+#include "base/numbers.h"
 #include "core/store/stream/stream_producers.h"
 
 /* In the order in which redis-server names them in its error. */
@@ -16,6 +17,27 @@ static const struct option_word policies[] = {
     {"noeviction", MAXMEMORY_NO_EVICTION},
     {NULL, 0},
 };
+
+static bool rate_parse(const struct option *row, void *place, const struct span *arguments,
+                       size_t count, struct buffer *error) {
+    (void)row;
+    double rate;
+    if (count != 1 || !number_parse_double(arguments[0], &rate) || rate <= 0 || rate >= 1) {
+        buffer_append_string(error, "argument must be a number above 0 and below 1");
+        return false;
+    }
+    memcpy(place, &rate, sizeof(rate));
+    return true;
+}
+
+static void rate_format(const struct option *row, const void *place, struct buffer *text) {
+    (void)row;
+    char digits[NUMBER_DOUBLE_TEXT_BYTES_MAX];
+    buffer_append(text, digits, number_format_double(digits, *(const double *)place));
+}
+
+static const struct option_custom rate_option = {
+    .size_bytes = sizeof(double), .shape = "fraction", .parse = rate_parse, .format = rate_format};
 
 static const struct option rows[] = {
     {.name = NULL, .help = "Memory and eviction"},
@@ -243,6 +265,55 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .default_text = "100",
         .help = "Entries at which one node of a stream is full; 0 is no limit.",
+    },
+    {
+        .name = "bf-error-rate",
+        .alias = "bf.bloom-fp-rate",
+        .type = OPTION_CUSTOM,
+        .custom = &rate_option,
+        .offset = offsetof(struct store_options, bloom_error),
+        .default_text = "0.01",
+        .help = "Rate of false positives of a new Bloom filter, unless the command names one.",
+    },
+    {
+        .name = "bf-initial-size",
+        .alias = "bf.bloom-capacity",
+        .type = OPTION_INTEGER,
+        .min = 1,
+        .max = INT64_MAX,
+        .offset = offsetof(struct store_options, bloom_capacity),
+        .default_text = "100",
+        .help = "Items that a new Bloom filter takes before it grows, unless the command names a "
+                "capacity.",
+    },
+    {
+        .name = "bf-expansion-factor",
+        .alias = "bf.bloom-expansion",
+        .type = OPTION_INTEGER,
+        .min = 0,
+        .max = UINT32_MAX,
+        .offset = offsetof(struct store_options, bloom_expansion),
+        .default_text = "2",
+        .help = "Each sub-filter of a new Bloom filter has so many times the capacity of the one "
+                "before. With 0, new filters do not grow.",
+    },
+    {
+        .name = "bf.bloom-tightening-ratio",
+        .type = OPTION_CUSTOM,
+        .custom = &rate_option,
+        .offset = offsetof(struct store_options, bloom_tightening),
+        .default_text = "0.5",
+        .help = "Default of TIGHTENING for a Bloom filter that BF.INSERT creates with SEED.",
+    },
+    {
+        .name = "bf.bloom-memory-usage-limit",
+        .type = OPTION_MEMORY,
+        .min = 0,
+        .max = INT64_MAX,
+        .offset = offsetof(struct store_options, bloom_bytes_max),
+        .default_text = "4gb",
+        .help = "BF commands refuse to create or grow a Bloom filter beyond this size. More than "
+                "64gb counts as 64gb.",
     },
 };
 

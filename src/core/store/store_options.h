@@ -74,6 +74,13 @@ struct store_options {
     int64_t stream_node_max_entries;
     int64_t stream_idmp_duration; /* seconds */
     int64_t stream_idmp_maxsize;  /* messages */
+
+    /* Defaults of new Bloom filters, and the limit of their size. */
+    int64_t bloom_capacity;
+    int64_t bloom_expansion;
+    double bloom_error;
+    double bloom_tightening;
+    int64_t bloom_bytes_max;
 };
 
 extern const struct option_table store_option_table;

@@ -74,6 +74,8 @@ struct type {
      * walk. An element takes no more than its bytes and 2 * RDB_STRING_MORE_BYTES_MAX. */
     uint64_t (*encode)(const struct entry *entry, uint64_t position, bool compresses,
                        struct buffer *payload);
+    /* The most bytes that `encode` needs, if the elements do not tell; otherwise NULL. */
+    size_t (*encoded_bytes_max)(const struct entry *entry);
     /* An element's value is many strings: it may take twice its bytes, and as much more. */
     bool has_packed_strings;
     /* The payload of a large collection whose elements come one by one: this type byte, what all

@@ -174,7 +174,7 @@ bool loading_words(struct loading *loading, const struct span *words, size_t cou
     if (span_is(words[0], "loadmodule")) {
         return loading_module(loading, words + 1, count - 1, reason);
     }
-    if (config_is_module_option(words[0])) {
+    if (config_is_module_option(words[0]) && config_find(loading->config, words[0]) == NULL) {
         return loading_module_option(loading, words, count, reason);
     }
     if (is_among(words[0], without_row, COUNT_OF(without_row)) && count == 2) {

@@ -1,37 +1,15 @@
 #include "core/commands/hyperloglog/cardinality.h"
 
-#include "base/bytes.h"
+#include "base/hash/murmur.h"
 
 #include <math.h>
 
 /* ---- the hash ---- */
 
 #define HASH_SEED UINT64_C(0xadc83b19)
-#define HASH_FACTOR UINT64_C(0xc6a4a7935bd1e995)
-#define HASH_SHIFT 47
-
-static uint64_t scramble(uint64_t word) {
-    word *= HASH_FACTOR;
-    return (word ^ word >> HASH_SHIFT) * HASH_FACTOR;
-}
-
-static uint64_t murmur_hash(struct span bytes) {
-    uint64_t hash = HASH_SEED ^ bytes.length * HASH_FACTOR;
-    size_t at = 0;
-    for (; bytes.length - at >= sizeof(uint64_t); at += sizeof(uint64_t)) {
-        hash = (hash ^ scramble(bytes_load_u64(bytes.bytes + at))) * HASH_FACTOR;
-    }
-    if (at < bytes.length) {
-        char rest[sizeof(uint64_t)] = {0};
-        memcpy(rest, bytes.bytes + at, bytes.length - at);
-        hash = (hash ^ bytes_load_u64(rest)) * HASH_FACTOR;
-    }
-    hash = (hash ^ hash >> HASH_SHIFT) * HASH_FACTOR;
-    return hash ^ hash >> HASH_SHIFT;
-}
 
 struct register_rank cardinality_rank(struct span element) {
-    uint64_t hash = murmur_hash(element);
+    uint64_t hash = murmur_64(element, HASH_SEED);
     /* A one behind the highest bit ends the search where all others are 0. */
     uint64_t others = hash >> REGISTERS_BITS | UINT64_C(1) << (RANK_MAX - 1);
     return (struct register_rank){

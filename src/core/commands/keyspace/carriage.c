@@ -122,8 +122,9 @@ static bool write_view(struct call *call, struct place *place, struct buffer *ou
     number_parse_unsigned(call->args[4], &limit);
     if (view == CARRIAGE_WHOLE) {
         const size_t least_bytes =
-            type == VALUE_STRING
-                ? value_string_length(entry)
+            type == VALUE_STRING ? value_string_length(entry)
+            : type == VALUE_BLOOM
+                ? value_encoded_bytes_max(entry)
                 : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
         if (least_bytes <= limit) {
             carriage_write_value(out, place, entry);

@@ -1,6 +1,7 @@
 #include "core/store/payload/value_codec.h"
 
 #include "base/memory.h"
+#include "core/store/bloom/bloom_codec.h"
 #include "core/store/features.h"
 #include "core/store/hash/expiring_codec.h"
 #include "core/store/hash/expiring_value.h"
@@ -9,6 +10,7 @@
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"
 #include "core/store/list/list_codec.h"
+#include "core/store/payload/module_form.h"
 #include "core/store/payload/payload_translation.h"
 #include "core/store/set/set_codec.h"
 #include "core/store/sorted_set/sorted_codec.h"
@@ -24,9 +26,6 @@ typedef enum rdb_status translate_body(struct span body, struct buffer *payload)
 
 static decode_body decode_string;
 
-/* Its body begins with the number of the module. */
-enum { TYPE_MODULE = 7 };
-
 /* One row per type byte, the only place to edit. items says what the body consists of:
  *
  *   s  a string
@@ -34,6 +33,8 @@ enum { TYPE_MODULE = 7 };
  *   d  8 bytes, such as a score
  *   i  16 bytes: the id of a stream's entry
  *   t  a score as text: a byte, and so many behind it; from 253 on none
+ *   f  4 bytes
+ *   m  the items of a module's value, up to their end
  *   (  a count, which says how often the items up to the bracket's end come
  *
  * Types without items exist in Redis but not here. */
@@ -56,7 +57,7 @@ static const struct rdb_type rdb_types[RDB_TYPES] = {
     [RDB_TYPE_SORTED_SET] = {"sorted set", VALUE_SORTED_SET, "(sd)",
                              .begin = sorted_codec_begin_scores},
     [6] = {"module value of an old form", VALUE_STRING, NULL, NULL},
-    [TYPE_MODULE] = {"module value", VALUE_STRING, NULL, NULL},
+    [RDB_TYPE_MODULE] = {"module value", VALUE_STRING, NULL, NULL},
     [9] = {"hash as a zipmap", VALUE_HASH, "s", hash_codec_decode_zipmap},
     [10] = {"list as a ziplist", VALUE_LIST, "s", list_codec_decode_ziplist},
     [RDB_TYPE_SET_INTEGERS] = {"set as an integer set", VALUE_SET, "s", set_codec_decode_integers},
@@ -102,6 +103,46 @@ static const struct rdb_type *find_type(uint8_t type, unsigned version) {
     return type < RDB_TYPES ? &rdb_types[type] : &none;
 }
 
+#define MODULE_ITEMS "nm"
+
+/* The types of modules that are read, each with a range of ids. A body begins with its id. */
+static const struct module_type {
+    uint64_t first_id;
+    uint64_t last_id;
+    struct rdb_type row;
+} module_types[] = {
+    {BLOOM_REDIS_ID - BLOOM_REDIS_ID % MODULE_VERSIONS,
+     BLOOM_REDIS_ID,
+     {"Bloom filter", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_redis}},
+    {BLOOM_VALKEY_ID,
+     BLOOM_VALKEY_ID,
+     {"Bloom filter of Valkey", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_valkey}},
+};
+
+/* Returns the row for a value. For the value of a module, the start of the body decides. */
+static const struct rdb_type *find_value_type(uint8_t type, unsigned version, struct span body) {
+    uint64_t id;
+    if (type == RDB_TYPE_MODULE && rdb_number_read(&body, &id) == RDB_DONE) {
+        for (size_t i = 0; i < sizeof(module_types) / sizeof(module_types[0]); i++) {
+            if (id >= module_types[i].first_id && id <= module_types[i].last_id) {
+                return &module_types[i].row;
+            }
+        }
+    }
+    return find_type(type, version);
+}
+
+/* Returns the row for a payload. The row has no name if the type does not exist. */
+static const struct rdb_type *find_payload_type(struct span payload, unsigned version) {
+    return payload.length == 0 ? find_type(RDB_TYPES, version)
+                               : find_value_type((uint8_t)payload.bytes[0], version,
+                                                 span_of(payload.bytes + 1, payload.length - 1));
+}
+
+bool rdb_value_is_read(uint8_t type, unsigned version, struct span body) {
+    return find_value_type(type, version, body)->items != NULL;
+}
+
 /* Tells whether we can read this RDB version. The numbers between Redis' newest and Valkey's are
  * reserved for later versions of Redis. */
 bool rdb_version_is_read(unsigned version) {
@@ -133,7 +174,7 @@ void rdb_module_name_append(struct span bytes, struct buffer *text) {
 void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct buffer *text) {
     buffer_append_string(text, rdb_type_name(type, version));
     struct buffer module = BUFFER_EMPTY;
-    if (type == TYPE_MODULE) {
+    if (type == RDB_TYPE_MODULE) {
         rdb_module_name_append(body, &module);
     }
     if (module.length > 0) {
@@ -147,7 +188,7 @@ unsigned value_payload_features(struct span payload) {
     if (type == RDB_TYPE_STREAM_8_6 || type == RDB_TYPE_STREAM_8_8) {
         return FEATURES_STREAMS_8_8;
     }
-    return type < RDB_TYPES ? value_type_features(rdb_types[type].type) : 0;
+    return value_type_features(find_payload_type(payload, RDB_VERSION_8_8)->type);
 }
 
 uint16_t value_payload_version(struct span payload) {
@@ -161,8 +202,9 @@ uint16_t value_payload_version(struct span payload) {
 /* ---- how far a body reaches ---- */
 
 void value_extent_begin(struct value_extent *extent, uint8_t type, unsigned version) {
-    ASSERT(rdb_type_is_read(type, version));
-    *extent = (struct value_extent){.item = find_type(type, version)->items};
+    *extent = (struct value_extent){
+        .item = type == RDB_TYPE_MODULE ? MODULE_ITEMS : find_type(type, version)->items};
+    ASSERT(extent->item != NULL);
 }
 
 /* Passes over so many bytes. */
@@ -202,6 +244,8 @@ static enum rdb_status pass_item(char item, struct span *left, size_t *missing) 
         return rdb_number_read(left, &number);
     case 'd':
         return pass(left, sizeof(uint64_t), missing);
+    case 'f':
+        return pass(left, sizeof(float), missing);
     case 'i':
         return pass(left, 2 * sizeof(uint64_t), missing);
     case 't':
@@ -209,6 +253,29 @@ static enum rdb_status pass_item(char item, struct span *left, size_t *missing) 
     default:
         return pass_string(left, missing);
     }
+}
+
+/* Passes over one item of a module's value with its opcode, or over the end of these items. */
+static enum rdb_status pass_module_item(struct value_extent *extent, struct span *left,
+                                        size_t *missing) {
+    static const char items[] = {[MODULE_SIGNED] = 'n',
+                                 [MODULE_UNSIGNED] = 'n',
+                                 [MODULE_FLOAT] = 'f',
+                                 [MODULE_DOUBLE] = 'd',
+                                 [MODULE_STRING] = 's'};
+    struct span rest = *left;
+    enum rdb_status status = pass(&rest, 1, missing);
+    if (status != RDB_DONE) {
+        return status;
+    }
+    const unsigned char opcode = (unsigned char)left->bytes[0];
+    if (opcode == MODULE_END) {
+        extent->item++;
+    } else {
+        status = opcode < sizeof(items) ? pass_item(items[opcode], &rest, missing) : RDB_DAMAGED;
+    }
+    *left = status == RDB_DONE ? rest : *left;
+    return status;
 }
 
 /* Reads a count. Without rounds, what is counted is passed over. */
@@ -252,6 +319,8 @@ enum rdb_status value_extent_find(struct value_extent *extent, struct span bytes
             end_round(extent);
         } else if (*extent->item == '(') {
             status = begin_rounds(extent, &left);
+        } else if (*extent->item == 'm') {
+            status = pass_module_item(extent, &left, &missing);
         } else {
             status = pass_item(*extent->item, &left, &missing);
             extent->item += status == RDB_DONE;
@@ -265,6 +334,9 @@ enum rdb_status value_extent_find(struct value_extent *extent, struct span bytes
 /* ---- writing ---- */
 
 size_t value_encoded_bytes_max(const struct entry *entry) {
+    if (value_type_of(entry) != VALUE_STRING && type_of(entry)->encoded_bytes_max != NULL) {
+        return type_of(entry)->encoded_bytes_max(entry);
+    }
     size_t size = 1 + 2 * RDB_STRING_MORE_BYTES_MAX;
     if (value_type_of(entry) != VALUE_STRING && !entry_kind_is_large(entry_kind(entry))) {
         size += entry_is_shaped_hash(entry) ? shaped_hash_pack_bytes(entry)
@@ -373,9 +445,8 @@ static enum value_decode_status decode_string(struct store *store, struct span b
 
 enum value_decode_status value_translate(struct span *payload, unsigned version,
                                          struct buffer *room) {
-    const struct rdb_type *type =
-        payload->length == 0 ? NULL : find_type((uint8_t)payload->bytes[0], version);
-    if (type == NULL || type->name == NULL) {
+    const struct rdb_type *type = find_payload_type(*payload, version);
+    if (type->name == NULL) {
         return VALUE_DAMAGED;
     }
     if (type->translate == NULL) {
@@ -394,7 +465,7 @@ enum value_decode_status value_translate(struct span *payload, unsigned version,
 /* Begins to decode a payload whose type has steps. */
 static void begin_steps(struct store *store, struct span payload, bool wants_large,
                         struct decoding *decoding) {
-    const struct rdb_type *type = &rdb_types[(uint8_t)payload.bytes[0]];
+    const struct rdb_type *type = find_payload_type(payload, RDB_VERSION_8_8);
     *decoding = (struct decoding){.left = span_of(payload.bytes + 1, payload.length - 1),
                                   .status = VALUE_DECODED,
                                   .wants_large = wants_large};
@@ -403,8 +474,7 @@ static void begin_steps(struct store *store, struct span payload, bool wants_lar
 }
 
 bool value_decode_begin(struct store *store, struct span payload, struct decoding *decoding) {
-    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
-    bool has_steps = type < RDB_TYPES && rdb_types[type].begin != NULL;
+    bool has_steps = find_payload_type(payload, RDB_VERSION_8_8)->begin != NULL;
     if (has_steps) {
         begin_steps(store, payload, false, decoding);
     }
@@ -414,19 +484,19 @@ bool value_decode_begin(struct store *store, struct span payload, struct decodin
 /* Decodes the whole payload with the decoder of its type. */
 static enum value_decode_status decode(struct store *store, struct span payload,
                                        struct value_content *content) {
-    uint8_t type = payload.length == 0 ? RDB_TYPES : (uint8_t)payload.bytes[0];
-    if (type >= RDB_TYPES || rdb_types[type].name == NULL) {
+    const struct rdb_type *type = find_payload_type(payload, RDB_VERSION_8_8);
+    if (type->name == NULL) {
         return VALUE_DAMAGED;
     }
-    if (rdb_types[type].begin != NULL) {
+    if (type->begin != NULL) {
         struct decoding decoding;
         begin_steps(store, payload, content->wants_large, &decoding);
         return decoding_finish(&decoding, content);
     }
-    if (rdb_types[type].decode == NULL) {
+    if (type->decode == NULL) {
         return VALUE_UNSUPPORTED;
     }
-    return rdb_types[type].decode(store, span_of(payload.bytes + 1, payload.length - 1), content);
+    return type->decode(store, span_of(payload.bytes + 1, payload.length - 1), content);
 }
 
 enum value_decode_status value_decode(struct store *store, struct span payload,

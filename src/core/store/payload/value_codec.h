@@ -8,6 +8,7 @@
  *   3     sorted set  count, then member and score as text               no
  *   4     hash        count, then field and value, a string each         for tables
  *   5     sorted set  count, then member and score as 8 bytes            for large ones
+ *   7     of a module module_form.h                                      for these types
  *   9     hash        string: a zipmap (Redis 2.4)                       no
  *   10    list        string: a ziplist                                  no
  *   11    set         string: sorted integers (set_value.h)              for these
@@ -81,6 +82,8 @@ bool rdb_version_is_read(unsigned version);
 const char *rdb_type_name(uint8_t type, unsigned version);
 /* Whether values of this type can be taken. */
 bool rdb_type_is_read(uint8_t type, unsigned version);
+/* The same for one value, which may be of a module. `body` needs only the module's number. */
+bool rdb_value_is_read(uint8_t type, unsigned version, struct span body);
 /* Appends what a value is that cannot be taken, such as: sparse array; module value of "vectorset".
  * The module's name is from the start of the body. */
 void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct buffer *text);
