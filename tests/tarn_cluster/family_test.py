@@ -77,7 +77,8 @@ class Family(undo_test.Tools):
         for node in self.nodes:
             members = json.loads(self.tool("status", "--json", "--node", node))["members"]
             self.assertEqual([(member["role"], member["keys"]) for member in members], [("primary", 2), ("replica", 2)])
-        self.assertRegex(self.tool("check", status=1), f"option appendfsync is different.*: {replica} against")
+        self.assertRegex(self.tool("check", status=1), f"option appendfsync is different.*: {replica} against the rest "
+                                                       r"\(no against everysec\)\n.* config set appendfsync VALUE ")
         primary.server.kill()
         self.assertIn(f"{primary.address.port} does not answer", self.tool("check", "--node", replica, status=1))
 

@@ -188,16 +188,21 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
     for setting in differences(list(cluster.nodes.values())):
         if setting.is_vital:
             others = named(node.address for variant in setting.variants[1:] for node in variant.nodes)
-            yield Finding(f"the {setting.title} is different or missing on some nodes: {others} against the rest",
+            usual, *odd = map(setting.text_of, setting.variants)
+            values = "" if setting.kind == USER else f" ({named(odd)} against {usual})"
+            yield Finding(f"the {setting.title} is different or missing on some nodes: {others} against the rest{values}",
                           remedy_of(cluster, setting))
 
 
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
-    """Returns the command that gives all nodes the usual value. The command never deletes a user."""
-    usual = next(variant for variant in setting.variants if variant.value is not None)
+    """Returns the command that gives all nodes the usual value. The command never deletes a user. If no value is
+    the usual one, the command has a placeholder: a guess could switch off the log."""
+    usual, *others = (variant for variant in setting.variants if variant.value is not None)
+    is_open = any(len(other.nodes) == len(usual.nodes) for other in others)
     if setting.kind == USER:
-        return cluster.suggest("users", "copy", usual.nodes[0].address, setting.name)
-    return cluster.suggest("config", "set", setting.name, "-" if is_secret(setting.name) else usual.value)
+        return cluster.suggest("users", "copy", "NODE" if is_open else usual.nodes[0].address, setting.name)
+    value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
+    return cluster.suggest("config", "set", setting.name, value)
 
 
 def _of_differences(cluster: Cluster) -> Iterator[Finding]:

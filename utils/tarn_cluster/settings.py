@@ -158,8 +158,8 @@ def differences_of(node: Node, others: Sequence[Node]) -> List[Setting]:
 
 
 def _rules(text: str) -> List[str]:
-    """The rules of a user, without the flag that versions of Redis list differently."""
-    return [rule for rule in text.split(" ") if rule not in ("", "sanitize-payload", "skip-sanitize-payload")]
+    """The rules of a user, without the flags that versions of Redis and Valkey list differently."""
+    return [rule for rule in text.split(" ") if rule not in ("", "sanitize-payload", "skip-sanitize-payload", "alldbs")]
 
 
 def _hashes(text: str) -> List[str]:

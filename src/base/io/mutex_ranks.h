@@ -29,7 +29,7 @@
     ROW(OPLOG,           "a log's positions, pending frames and list of segments")                 \
     /* No mutex is taken under these. */                                                           \
     ROW(WEB_INBOX,       "whether the HTTP thread takes messages")                                 \
-    ROW(USERS,           "the ACL users, for the HTTP thread, which no stop holds still")          \
+    ROW(USERS,           "the ACL users, for the HTTP and cluster threads, which no stop holds")   \
     ROW(LOG_CHECK,       "whether the check of the log at the start has ended")                    \
     ROW(LOADING,         "how many workers still load, and the first failure")                     \
     ROW(PUBLICATIONS,    "published messages that wait to go to other nodes")                      \

@@ -52,7 +52,7 @@ struct server {
     char *pid_file;     /* likewise */
     char *followed_requirepass; /* the options as node_state.users has them: server_users.h */
     char *followed_user_lines;
-    /* Held while node_state.users changes. The HTTP listener reads users, and no stop holds it. */
+    /* Held while node_state.users changes. No stop holds the HTTP and cluster threads still. */
     struct mutex users_mutex;
     struct figures_samples *samples;
     struct latency *latency;

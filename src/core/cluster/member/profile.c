@@ -220,7 +220,10 @@ static void mark_lacking(const struct comparison *all, uint64_t name) {
     for (size_t i = 0; i < all->count; i++) {
         struct profile_node *node = &all->nodes[i];
         size_t itself = node->slots > 0;
-        node->verdict.lacks_user |= owners_lacking == itself && lacks(node->profile, name);
+        if (owners_lacking == itself && lacks(node->profile, name)) {
+            node->verdict.lacks_user = true;
+            node->verdict.has_other_users = true;
+        }
     }
 }
 

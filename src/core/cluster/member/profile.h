@@ -49,8 +49,8 @@ struct profile *profile_read(struct span bytes);
 bool profile_equal(const struct profile *profile, const struct profile *other);
 
 struct profile_verdict {
-    bool has_other_users;   /* than most nodes */
-    bool has_other_options; /* likewise */
+    bool has_other_users;   /* than most nodes; also if lacks_user */
+    bool has_other_options; /* than most nodes */
     bool lacks_user;        /* that all other owners of slots have, as far as they are known */
 };
 

@@ -61,6 +61,7 @@ static void expect(const char *letters, const struct sample *samples) {
     profile_compare(nodes, count);
     for (size_t i = 0; i < count; i++) {
         struct profile_verdict verdict = nodes[i].verdict;
+        ck_assert(verdict.has_other_users || !verdict.lacks_user);
         found[i] = (char)(verdict.lacks_user          ? 'L'
                           : verdict.has_other_users   ? 'U'
                           : verdict.has_other_options ? 'O'
@@ -104,6 +105,7 @@ START_TEST(a_node_lacks_a_user_that_all_other_known_owners_have) {
     EXPECT("L--", {.slots = 1}, owner, owner);
     EXPECT("--LL", owner, owner, {.slots = 0}, {.rules = "off"});
     EXPECT("--L", {.is_unknown = true, .slots = 1}, owner, {.slots = 0});
+    EXPECT("ULL", owner, {.slots = 0}, {.slots = 0});
     EXPECT("U--", owner, {.slots = 1}, {.slots = 1});
     EXPECT("-U", {.slots = 1}, {.rules = "on"});
 }
