@@ -3,6 +3,7 @@
 #include "node/undo/undo_request.h"
 
 #include "core/store/slot_text.h"
+#include "core/undo/key_marks.h"
 
 #define ARGS_MAX 32
 
@@ -31,12 +32,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     }
     args[count++] = rest;
     struct undo_request request;
-    if (undo_request_parse(&request, (enum undo_kind)(bytes[0] % (UNDO_EXPORT + 1)), args, count) !=
+    if (undo_request_parse(&request, (enum undo_kind)(bytes[0] % (UNDO_MARKS + 1)), args, count) !=
         NULL) {
         return 0;
     }
     ASSERT(request.wish.time_ms >= 0);
     ASSERT(request.keys_count == 0 || request.keys + request.keys_count <= args + count);
+    if (request.has_marks) {
+        struct key_marks *marks = key_marks_new(0, ARGS_MAX);
+        key_marks_decode(marks, request.marks);
+        key_marks_free(marks);
+    }
     if (request.has_slots) {
         check_slots(&request.choice.slots);
     }

@@ -4,6 +4,8 @@
  *   - After an undo, each chosen key has the value and the expiry of the mark, unless that expiry
  *     has passed. All other keys are untouched, also by an undo that was killed.
  *   - DIFF changes nothing. DIFF and APPLY count as the records do.
+ *   - With KEEPNEWER, a key that was changed after the damage stays, and a key that no command has
+ *     named since goes back. tests/tarn_cluster/undo_checker_test.py adds moves and drains.
  *   - A replica has the data of its primary.
  *   - A shard leaves the slots that it got after the mark. Their former owner supplies them.
  *   - A moment is refused only if INFO says that it is out of reach. A single server with room on
@@ -22,6 +24,7 @@
 #define WRITES_MAX 80 /* between two other steps */
 #define ANY_DATABASE UINT32_MAX
 #define BY_TIME (-1)
+#define KEEPING_PERIOD 6 /* rounds */
 #define INFO_TRIES 3000
 #define PREFIX_SCRIPT                                                                              \
     "local keys = redis.call('KEYS', ARGV[1]) "                                                    \
@@ -535,6 +538,71 @@ static void run_round(struct checker *checker) {
     go_back(checker);
 }
 
+/* ---- keeping newer keys ---- */
+
+struct keeping {
+    struct mark mark;     /* before the damage */
+    struct mark damaged;  /* after the damage */
+    struct buffer names;  /* that commands have named since, as a C string */
+    struct record before; /* the undo */
+    struct record after;
+};
+
+/* A command may have changed nothing, so a named key that is as the damage left it may go back. */
+static void keeping_expect(const struct keeping *keeping, const struct record *keys) {
+    for (const struct recorded *key = keys->keys; key < keys->keys + keys->count; key++) {
+        char word[RECORD_NAME_BYTES + 2];
+        snprintf(word, sizeof(word), " %s ", key->name);
+        const struct recorded *old = record_find(&keeping->before, key);
+        const struct recorded *found = record_find(&keeping->after, key);
+        const bool may_stay = strstr(keeping->names.bytes, word) != NULL;
+        const bool may_go_back = recorded_equal(old, key_of_mark(&keeping->damaged, key));
+        ck_assert_msg((may_stay && recorded_equal(found, old)) ||
+                          (may_go_back && recorded_equal(found, key_of_mark(&keeping->mark, key))),
+                      "KEEPNEWER should have %s the key %s of database %u",
+                      may_go_back ? "taken back" : "kept", key->name, key->database);
+    }
+}
+
+static void run_keeping_round(struct checker *checker) {
+    struct fleet *fleet = &checker->fleet;
+    struct keeping keeping = {.mark = mark_take(checker)};
+    write_some(checker);
+    damage(checker);
+    keeping.damaged = mark_take(checker);
+    checker->workload.names = &keeping.names;
+    write_some(checker);
+    fleet_level(fleet);
+    (fleet_has_replica(fleet) ? fleet_fail_over : fleet_kill_any)(fleet);
+    fleet_settle(fleet);
+    write_some(checker);
+    checker->workload.names = NULL;
+    buffer_append_byte(&keeping.names, '\0');
+    wait_past(checker->workload.brief_end_ms);
+    keeping.before = record_take(fleet);
+
+    struct undo undo = {.mark = &keeping.mark};
+    buffer_format(&undo.words, "KEEPNEWER UNTIL %lld", (long long)keeping.damaged.times_ms[0]);
+    buffer_append_byte(&undo.words, '\0');
+    const bool is_done = undo_run(checker, &undo, "APPLY");
+    say("%s: %s", undo.words.bytes, is_done ? "done" : "refused");
+    keeping.after = record_take(fleet);
+    if (is_done) {
+        keeping_expect(&keeping, &keeping.mark.record);
+        keeping_expect(&keeping, &keeping.before);
+        keeping_expect(&keeping, &keeping.after);
+    }
+    fleet_level(fleet);
+    mark_keep(checker, &keeping.mark);
+    mark_keep(checker, &keeping.damaged);
+    free(keeping.before.keys);
+    free(keeping.after.keys);
+    buffer_free(&keeping.names);
+    buffer_free(&undo.words);
+}
+
+/* ---- the tests ---- */
+
 /* Rounds go on until enough undos have run. */
 static void check(enum fleet_kind kind) {
     struct checker checker = {.workload = {.fleet = &checker.fleet}};
@@ -549,6 +617,9 @@ static void check(enum fleet_kind kind) {
         ck_assert_msg(i < 3 * undo_seeds.rounds + 20, "only %llu undos have run in %llu rounds",
                       (unsigned long long)checker.undos, (unsigned long long)i);
         run_round(&checker);
+        if (i % KEEPING_PERIOD == 0) {
+            run_keeping_round(&checker);
+        }
     }
     while (checker.marks_count > 0) {
         mark_drop(&checker, &checker.marks[0]);

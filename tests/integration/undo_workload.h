@@ -88,6 +88,7 @@ struct workload {
     struct fleet *fleet;
     int64_t brief_end_ms; /* all brief expiries have passed by then */
     uint64_t errors;
+    struct buffer *names; /* unless NULL, gets each name that a command has, between blanks */
 };
 
 struct workload_keys {
@@ -143,6 +144,9 @@ static inline void workload_replace(struct workload *workload, const struct work
     const char *name = strchr(name_letters, letter);
     if (name != NULL) {
         buffer_append_string(text, names[name - name_letters]);
+        if (workload->names != NULL) {
+            buffer_format(workload->names, " %s ", names[name - name_letters]);
+        }
     } else if (letter == 'V' || letter == 'L') {
         size_t length = letter == 'L' ? fleet_below(fleet, WORKLOAD_LARGE_BYTES) : 0;
         memset(buffer_reserve(text, length + 1), 'a' + (int)fleet_below(fleet, 26), length);

@@ -99,7 +99,7 @@ class Input(unittest.TestCase):
             return History([entry for entry in logs[asked.address.port] if entry.time_ms >= since_ms], 0, [])
         jobs = mock.Mock(all=lambda work, items: [work(item) for item in items])
         with mock.patch("tarn_cluster.undo_notes.read_history", read):
-            return GoalBefore(jobs, [node(port) for port in logs], Sought(command, database), NOW_MS)
+            return GoalBefore(jobs, [[node(port)] for port in logs], Sought(command, database), NOW_MS)
 
     def test_each_shard_goes_before_its_own_note_of_the_last_command_that_changed_keys(self) -> None:
         long_ms = 100 * MINUTE_MS
@@ -143,11 +143,11 @@ class Input(unittest.TestCase):
     def test_a_terminal_gets_the_latest_and_the_largest_of_a_long_history(self) -> None:
         history = History([note(1000 - i, 7777 if i == 3 else 2000) for i in range(100)], 0,
                           [Minute(NOW_MS + i * MINUTE_MS, 1, 8888 if i == 9 else 0, 0, 0) for i in range(60)])
-        lines = history_lines(node(1), history, True)
+        lines = history_lines([node(1)], history, True)
         self.assertLess(len(lines), 25)
         for text in ("7,777", "8,888", moment_text(history.notes[-1].before_ms), "100 notes and 60 minutes"):
             self.assertIn(text, "\n".join(lines))
-        self.assertGreater(len(history_lines(node(1), history, False)), 160)
+        self.assertGreater(len(history_lines([node(1)], history, False)), 160)
 
 
 if __name__ == "__main__":

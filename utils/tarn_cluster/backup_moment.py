@@ -28,7 +28,7 @@ class MomentBackup(Backup):
         if found.missing:
             raise NodeError(f"there is no backup: no node has {slots_text(list(found.missing))} as of "
                             f"{moment_text(goal.time_ms)}")
-        super().__init__(shards.cluster, folder, [Source(tuple(sorted(slots)), (shards.cluster.nodes[name],))
+        super().__init__(shards.cluster, folder, [Source(tuple(sorted(slots)), (found.logs[name],))
                                                   for name, slots in found.slots_of.items()])
         self.stop = jobs.stop
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots

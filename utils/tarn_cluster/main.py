@@ -151,6 +151,7 @@ def main(words: Optional[Sequence[str]] = None) -> int:
     words = sys.argv[1:] if words is None else words
     is_about_settings = bool(words) and words[0] in settings_options.ACTIONS
     args = settings_options.parse(parser, words) if is_about_settings else parser.parse_args(words)
+    undo_options.check_options(parser, args)
 
     def plan() -> int:
         try:

@@ -7,7 +7,7 @@ import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from typing import Any, Callable, Dict, Iterator, List, Sequence, Set, TypeVar, Union
 
 from .backup import Stopped
@@ -65,7 +65,7 @@ class UndoJob:
                 error = printable(self.status["error"]).rstrip(".")
                 if error == "cancelled":
                     raise FinalError(f"somebody has cancelled the job at {self._link.address}")
-                raise NodeError(f"{self._link.address}: {error}")
+                raise (FinalError if error.startswith("too many") else NodeError)(f"{self._link.address}: {error}")
 
     def read(self) -> bytes:
         """The next piece of an export; empty at the end."""
@@ -106,12 +106,16 @@ class UndoJobs:
         self.say = say
         self.stop = threading.Event()
         self.client_name = "tarn-cluster"
+        self._locks: Dict[Address, threading.RLock] = {}
+
+    def lock(self, address: Address) -> threading.RLock:
+        """The lock that a thread has while its job runs at this node."""
+        return self._locks.setdefault(address, threading.RLock())
 
     @contextmanager
     def begin(self, address: Address, *words: Word) -> Iterator[UndoJob]:
         """Sends UNDO with these words. The job has ended when the block is left."""
-        link = Link(address, self.access, ANSWER_SECONDS_MAX)
-        try:
+        with self.lock(address), closing(Link(address, self.access, ANSWER_SECONDS_MAX)) as link:
             job = UndoJob(link, self._send(link, words), self.stop)
             try:
                 yield job
@@ -119,8 +123,6 @@ class UndoJobs:
                 job.cancel()
                 if not job.has_ended and (self.stop.is_set() or words[0] == "APPLY"):
                     self.say(f"{address} has not confirmed the end of its job, which may go on.")
-        finally:
-            link.close()
 
     def finish(self, address: Address, *words: Word) -> UndoJob:
         """Runs a job to its end."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import Dict, List, NamedTuple, Optional, Sequence, Tuple
 
-from .link import Address, NodeError, Word
+from .link import NodeError, Word
 from .node import Node, count_text, printable
 from .times import moment_text
 from .undo_job import UndoJobs
-from .undo_shards import EARLIEST
+from .undo_logs import EARLIEST, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
@@ -65,10 +65,29 @@ class History(NamedTuple):
 
 def read_history(jobs: UndoJobs, node: Node, since_ms: int) -> History:
     """The history of a node since a time."""
-    status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0)).status
+    status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0), *log_words(node)).status
     notes = [Note._make(printable(value) if isinstance(value, bytes) else value for value in row[:len(Note._fields)])
              for row in status["notes"]]
     return History(notes, status["notes_dropped"], [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]])
+
+
+def read_shard_history(jobs: UndoJobs, logs: Sequence[Node], since_ms: int) -> History:
+    """The history of a shard, from the logs that Shards.logs_of() names. The second log supplies the time before the
+    first one begins."""
+    history = read_history(jobs, logs[0], since_ms)
+    begin_ms = logs[0].number(EARLIEST)
+    if len(logs) == 1 or since_ms > begin_ms:
+        return history
+    try:
+        older = read_history(jobs, logs[1], since_ms)
+    except NodeError as error:
+        jobs.say(f"Warning: changes before {moment_text(begin_ms)} may be missing: {error}.")
+        return history
+    notes = [note for note in older.notes if note.time_ms <= begin_ms] + history.notes
+    minutes = history.minutes + [minute for minute in older.minutes if minute.time_ms <= begin_ms]
+    minutes.sort(key=lambda minute: (minute.time_ms, sum(minute[1:])))     # the fuller count of a minute wins
+    return History(list(dict.fromkeys(notes)), max(history.notes_dropped, older.notes_dropped),
+                   list({minute.time_ms: minute for minute in minutes}.values()))
 
 
 class Moment(NamedTuple):
@@ -76,13 +95,14 @@ class Moment(NamedTuple):
 
     time_ms: int
     note: Optional[Note] = None
+    log: Tuple[Word, ...] = ()      # the words that name a former log
 
     @property
     def words(self) -> Tuple[Word, ...]:
         """The moment in a command."""
         if self.note:
-            return "AT", self.note.time_ms, "POSITION", self.note.position
-        return "AT", self.time_ms
+            return ("AT", self.note.time_ms, "POSITION", self.note.position, *self.log)
+        return ("AT", self.time_ms, *self.log)
 
 
 class Goal:
@@ -91,11 +111,19 @@ class Goal:
     def __init__(self, time_ms: int) -> None:
         self.time_ms = time_ms
         self.command = ""
+        self.keeps_newer = False
+        self.until_ms: Optional[int] = None     # the end of the damage, unless the damage is the command alone
         self.remarks: List[str] = []    # for the plan
 
-    def moment_at(self, _node: Node) -> Moment:
+    def moment_at(self, node: Node) -> Moment:
         """The moment that a node goes back to."""
-        return Moment(self.time_ms)
+        return Moment(self.time_ms, None, log_words(node))
+
+    def until_words(self, moment: Moment) -> Tuple[Word, ...]:
+        """The end of the damage in a command. A shard that has not run the command has no damage."""
+        if moment.note and (self.until_ms is None or self.until_ms < moment.note.time_ms):
+            return ()
+        return "UNTIL", self.until_ms or self.time_ms
 
     def may_cut_transactions(self) -> bool:
         """Whether a shard may have the writes of a transaction that is still open on another shard."""
@@ -126,31 +154,31 @@ class GoalBefore(Goal):
     """Each node goes to just before its own note of a command. A node without one goes to `time_ms`, which is just
     before the earliest of these notes."""
 
-    def __init__(self, jobs: UndoJobs, nodes: Sequence[Node], sought: Sought, now_ms: int) -> None:
+    def __init__(self, jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought, now_ms: int) -> None:
         self._jobs, self._sought = jobs, sought
-        self._latest, found = _search(jobs, nodes, sought, now_ms)
-        self._own = {address: own_note(notes, self._latest) for address, notes in found.items()}
+        self._latest, found = _search(jobs, shards, sought, now_ms)
+        self._own = {name: own_note(notes, self._latest) for name, notes in found.items()}
         super().__init__(min(note.before_ms for note in self._own.values() if note))
         self.command = sought.command
         self._remark_on_others(found)
 
     def moment_at(self, node: Node) -> Moment:
         """A successor, or a former owner of slots, is asked for its note when it is first needed."""
-        if node.address not in self._own:
+        if node.id not in self._own:
             notes = read_history(self._jobs, node, _begin_ms(self._latest)).notes
-            self._own[node.address] = own_note(self._sought.among(notes, self._latest), self._latest)
-        note = self._own[node.address]
-        return Moment(note.before_ms, note) if note else Moment(self.time_ms)
+            self._own[node.id] = own_note(self._sought.among(notes, self._latest), self._latest)
+        note = self._own[node.id]
+        return Moment(note.before_ms if note else self.time_ms, note, log_words(node))
 
     def may_cut_transactions(self) -> bool:
         """A flush over shards pins all slots. So the flush is the only open transaction, and no shard has run it."""
         return not (self.command in FLUSHES and len(self._own) > 1 and all(self._own.values()))
 
-    def _remark_on_others(self, found: Dict[Address, List[Note]]) -> None:
+    def _remark_on_others(self, found: Dict[str, List[Note]]) -> None:
         earlier: List[Note] = []
         has_later = False
-        for address, notes in found.items():
-            own = self._own[address]
+        for name, notes in found.items():
+            own = self._own[name]
             is_before = [note.position < own.position if own else note.time_ms <= self.time_ms for note in notes]
             earlier += [note for note, before in zip(notes, is_before)
                         if before and note.keys and note.time_ms >= self.time_ms - EARLIER_MS]
@@ -189,19 +217,20 @@ def _begin_ms(latest: Note) -> int:
     return (int(latest.name.rpartition("-")[2]) if _is_of_run(latest) else latest.time_ms) - _close_ms(latest)
 
 
-def _search(jobs: UndoJobs, nodes: Sequence[Node], sought: Sought, now_ms: int) -> Tuple[Note, Dict[Address, List[Note]]]:
-    """The latest note of a command, and each node's notes of it. Logs may be large, so the search begins with their
-    last minutes."""
-    earliest_ms = min(node.number(EARLIEST) for node in nodes)
+def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought,
+            now_ms: int) -> Tuple[Note, Dict[str, List[Note]]]:
+    """The latest note of a command, and each shard's notes of it, by the ID of its first log. Logs may be large, so the
+    search begins with their last minutes."""
+    earliest_ms = min(logs[-1].number(EARLIEST) for logs in shards)
     since_ms = now_ms - FIRST_STRETCH_MS
     while True:
         since_ms = since_ms if since_ms > max(earliest_ms, 0) else 0
-        histories = jobs.all(lambda node: read_history(jobs, node, since_ms), nodes)
+        histories = jobs.all(lambda logs: read_shard_history(jobs, logs, since_ms), shards)
         latest = latest_note([note for history in histories for note in history.notes if sought.fits(note)])
         if latest and (latest.has_changed or not since_ms):
             needed_ms = _begin_ms(latest) - EARLIER_MS
             if not since_ms or since_ms <= needed_ms:
-                return latest, {node.address: sought.among(history.notes, latest) for node, history in zip(nodes, histories)}
+                return latest, {logs[0].id: sought.among(history.notes, latest) for logs, history in zip(shards, histories)}
             since_ms = needed_ms
         elif since_ms:
             since_ms = now_ms - (now_ms - since_ms) * STRETCH_GROWTH

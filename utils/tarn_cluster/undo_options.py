@@ -48,11 +48,25 @@ def add_choice_options(parser: Parser) -> None:
                         help="the moment")
     moment.add_argument("--before", action=_Once, type=str.upper, metavar="COMMAND",
                         help="just before the latest such command that `history` lists")
+    parser.add_argument("--keep-newer", action="store_true",
+                        help="keys that clients have written after the damage stay as they are")
+    parser.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME",
+                        help="with --keep-newer: the end of the damage; --before needs none")
     parser.add_argument("--match", action=_Once, metavar="PATTERN", help="only keys that match, as with SCAN")
     parser.add_argument("--keys", action=_Once, metavar="FILE",
                         help="only these keys, one in each line; - is the standard input")
     parser.add_argument("--db", action=_Once, type=checked(_database), metavar="N", help="only keys of this database")
     parser.add_argument("--shard", action=_Once, metavar="NODE", help="only keys of the shard of this node")
+
+
+def check_options(parser: Parser, args: argparse.Namespace) -> None:
+    """Refuses an option of `diff` and `undo` that lacks another one."""
+    if args.verb not in ("diff", "undo"):
+        return
+    if args.until and not args.keep_newer:
+        parser.error("--until needs --keep-newer")
+    if args.keep_newer and args.at and not args.until:
+        parser.error("--keep-newer with --to needs --until TIME, the end of the damage")
 
 
 def add_backup_options(parser: Parser) -> None:

@@ -8,12 +8,14 @@ from .link import NodeError
 from .node import Node, slot_ranges
 from .times import moment_text
 from .undo_job import UndoJobs
+from .undo_logs import EARLIEST, FormerLog, former_logs
 from .undo_notes import Goal, Moment
-from .undo_shards import EARLIEST, Shards, no_past_text, read_info, why_unfit
+from .undo_shards import Shards, no_past_text, read_info, why_unfit
 
 SLOTS_TEXT_MAX = 200
 # Why slots are left.
 NO_SOURCE = "no node has their past"
+NO_MARKS = "their newer keys are not known, because a log of the time since the damage is missing"
 NO_OWNER = "they have no owner; see tarn-cluster check"
 MOVING = "they are being moved; tarn-cluster heal finishes a move that was interrupted"
 
@@ -38,7 +40,7 @@ class Step(NamedTuple):
 
 class Sources:
     """Asks the owners of some slots which slots they had at the moment. Other nodes are asked only for the rest: first
-    the primaries, and then the replicas, since a primary that gives away its last slot becomes a replica."""
+    the primaries, then the former logs of drained nodes, and then the replicas."""
 
     def __init__(self, jobs: UndoJobs, shards: Shards, goal: Goal, slots: AbstractSet[int]) -> None:
         self.slots_of: Dict[str, Set[int]] = {}     # by the ID of the source; no slot is in two
@@ -46,23 +48,26 @@ class Sources:
         self.failures: Dict[str, NodeError] = {}    # by the ID of the node
         self._jobs, self._shards, self._goal, self._slots = jobs, shards, goal, slots
         self._owners = shards.owners(slots)
+        self.logs = {**shards.cluster.nodes, **{log.id: log for log in former_logs(shards.cluster.nodes.values())}}
         asked = {node.id for node in self._owners}
         others = [node for node in shards.cluster.nodes.values() if node.id not in asked]
         for nodes in (self._owners, [node for node in others if not node.primary_id],
+                      [log for log in self.logs.values() if isinstance(log, FormerLog)],
                       [node for node in others if node.primary_id]):
             if self.missing:
                 self._ask(nodes)
 
     def check(self, advises_shard: bool) -> None:
         """Raises an error if an owner has failed to find the moment. An owner that is too young does no harm if
-        others have the past of all its slots."""
+        others have the past of all its slots, or if those slots came from a node that is gone."""
         early = []
         for node in self._owners:
             failure = self.failures.get(node.id)
             if failure and not isinstance(failure, TooEarly):
                 raise failure
-            if isinstance(failure, TooEarly) and not self.missing.isdisjoint(node.slots):
-                early.append(failure)
+            if isinstance(failure, TooEarly) and self._is_to_blame(node):
+                oldest = self._shards.logs_of(node)[1:]
+                early.append(TooEarly(oldest[0], oldest[0].number(EARLIEST)) if oldest else failure)
         if not early:
             return
         worst = max(early, key=lambda failure: (failure.earliest_ms < 0, failure.earliest_ms))
@@ -79,19 +84,35 @@ class Sources:
         left = {slot: NO_OWNER for slot, owner in enumerate(cluster.owners) if not owner and slot in self._slots}
         left.update((slot, MOVING) for node in cluster.nodes.values()
                     for slot in (*node.migrating, *node.importing) if slot in self._slots)
-        unasked = [failure for name, failure in self.failures.items() if not cluster.nodes[name].primary_id]
+        unasked = [failure for name, failure in self.failures.items() if not self.logs[name].primary_id
+                   and not (isinstance(failure, TooEarly) and self._began_without(self.logs[name]))]
         reason = NO_SOURCE + (f" ({unasked[0]})" if unasked else "")
         left.update((slot, reason) for slot in self.missing)
         steps = []
         for owner in self._owners:
-            if owner.id in self.failures:
+            if owner.id in self.failures and self._is_to_blame(owner):
                 left.update(dict.fromkeys(self.missing.intersection(owner.slots), str(self.failures[owner.id])))
             owned = set(owner.slots).difference(left)
             for name, slots in self.slots_of.items():
                 if common := owned & slots:
-                    source = cluster.nodes[name]
+                    source = self.logs[name]
                     steps.append(Step(owner, source, self._goal.moment_at(source), tuple(sorted(common))))
         return sorted(steps, key=lambda step: step.source is not step.owner), left
+
+    def _is_to_blame(self, owner: Node) -> bool:
+        """Whether slots lack their past because this owner has failed to find the moment."""
+        return not self.missing.isdisjoint(owner.slots) and not (self.slots_of and self._began_without(owner))
+
+    def _began_without(self, node: Node) -> bool:
+        """Whether a node's past begins after the moment, and without any of the missing slots."""
+        failure = self.failures[node.id]
+        if not self.missing or not isinstance(failure, TooEarly) or failure.earliest_ms < 0:
+            return False
+        try:
+            job = self._jobs.finish(node.address, "FIND", *Goal(failure.earliest_ms).moment_at(node).words)
+        except NodeError:
+            return False
+        return self.missing.isdisjoint(job.slots("slots"))
 
     def _ask(self, nodes: Sequence[Node]) -> None:
         claims = []
@@ -115,7 +136,8 @@ class Sources:
         try:
             return self._jobs.finish(node.address, "FIND", *moment.words).slots("slots")
         except NodeError:
-            earliest_ms = int(read_info(node.address, self._jobs.access).get(EARLIEST, -1))
+            info = node.info if isinstance(node, FormerLog) else read_info(node.address, self._jobs.access)
+            earliest_ms = int(info.get(EARLIEST, -1))
             if not 0 <= earliest_ms <= moment.time_ms:
                 raise TooEarly(node, earliest_ms) from None
             raise

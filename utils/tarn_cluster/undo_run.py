@@ -7,27 +7,30 @@ the nodes as they are then. That is safe because a second APPLY finds nothing to
 from __future__ import annotations
 
 import re
-import threading
+import tempfile
 import time
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from typing import Dict, FrozenSet, List, Mapping, NamedTuple, Optional, Sequence, Set, Tuple
+from typing import Dict, FrozenSet, Iterator, List, Mapping, NamedTuple, Optional, Sequence, Set, Tuple
 
 from .backup import Stopped
 from .effort import Amount
 from .link import Address, NodeError, RefusedError, Word
 from .node import slot_ranges
 from .undo_job import FinalError, UndoJob, UndoJobs
+from .undo_marks import Marks
 from .undo_notes import Goal
-from .undo_plan import MOVING, Sources, Step
+from .undo_plan import MOVING, NO_MARKS, Sources, Step
 from .undo_shards import Shards, why_unfit
 
 ROUNDS_MAX = 5
 ROUND_PAUSE_SECONDS = 1
 FAILOVER_SECONDS_MAX = 60
 SAMPLES_MAX = 10
+PIECE_BYTES_MAX = 1 << 20
 DIFFERENT = ("missing", "changed", "added")
-KINDS = (*DIFFERENT, "expired", "no_room")
+KEPT = ("kept", "lost")         # with --keep-newer; the earlier content of the second kind stays lost
+KINDS = (*DIFFERENT, "expired", "no_room", *KEPT)
 # Refusals that a failover or a restart causes.
 _PASSING = re.compile("READONLY|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNDO (STATUS|READ|WRITE)")
 
@@ -40,6 +43,10 @@ class Choice(NamedTuple):
     pattern: Optional[bytes] = None
     keys: Optional[Mapping[int, Sequence[bytes]]] = None    # by slot
 
+    def names(self, slots: Sequence[int]) -> List[bytes]:
+        """The named keys of these slots, each once."""
+        return list(dict.fromkeys(key for slot in slots for key in self.keys[slot])) if self.keys else []
+
     def words(self, slots: Sequence[int]) -> List[Word]:
         """The conditions in a command about these slots."""
         words: List[Word] = []
@@ -48,7 +55,7 @@ class Choice(NamedTuple):
         if self.pattern is not None:
             words += ["MATCH", self.pattern]
         if self.keys is not None:
-            keys = list(dict.fromkeys(key for slot in slots for key in self.keys[slot]))
+            keys = self.names(slots)
             words += ["KEYS", len(keys), *keys]
         return words
 
@@ -59,11 +66,14 @@ class Tally:
 
     counts: Dict[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS, 0))
     samples: Dict[str, List[Tuple[int, bytes]]] = field(default_factory=lambda: {kind: [] for kind in KINDS})
+    lost_keys: List[Tuple[int, bytes]] = field(default_factory=list)
 
     def add(self, job: UndoJob, kinds: Sequence[str]) -> None:
         """Adds what a job has counted of these kinds."""
         for kind in kinds:
             self.counts[kind] += job.status.get(kind, 0)
+        if "lost" in kinds:
+            self.lost_keys += [(row[0], row[1]) for row in job.status.get("lost_keys", ())]
         for name, database, key in job.status.get("samples", ()):
             kind = name.decode()
             if kind in kinds and len(self.samples[kind]) < SAMPLES_MAX:
@@ -80,12 +90,12 @@ class Pass:
         self.steps, self.left = sources.steps()     # of the first round; slots with the reason why they are left
         self.tallies: Dict[Address, Tally] = {}
         self.same_count = 0                         # keys that are as they were; another round counts them again
+        self._existing: Optional[Set[bytes]] = set()     # named keys of then or now; None: a node does not tell
         self.failure: Optional[NodeError] = None    # that no other attempt would mend
         self.transactions: Dict[str, Set[int]] = {}     # that were open at the moment, with their slots
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
-        self._locks: Dict[str, threading.Lock] = {}     # by the ID of the node
         self._told: Set[str] = set()                    # failures
 
     @property
@@ -107,9 +117,20 @@ class Pass:
         """The keys of these kinds in all shards."""
         return sum(tally.counts[kind] for tally in self.tallies.values() for kind in kinds)
 
+    def unknown_keys(self) -> Tuple[int, List[bytes]]:
+        """Counts and lists the named keys that existed neither then nor now. Earlier versions only let us count."""
+        keys = self._choice.keys
+        if keys is None or self._choice.pattern or self.stop.is_set() or not self.is_counted:
+            return 0, []
+        names = self._choice.names(list(keys))
+        if self._existing is None:
+            return 0 if self.left else max(len(names) - self.count(*KINDS) - self.same_count, 0), []
+        unknown = sorted(set(names).difference(self._existing, *(keys[slot] for slot in self.left)))
+        return len(unknown), unknown
+
     def run(self) -> None:
         """Returns when each slot is done or left, or soon after `stop`."""
-        again = {slot for slot, reason in self.left.items() if reason == MOVING} | self._run_round(self.steps)
+        again = {slot for slot, reason in self.left.items() if reason == MOVING} | self._run_round(self.steps, True)
         for _ in range(ROUNDS_MAX - 1):
             if not again or not self._wait_for_owners(again):
                 break
@@ -118,15 +139,36 @@ class Pass:
                 break
             steps, left = sources.steps()
             self.left.update(left)
-            again = set(left) | self._run_round(steps)
+            again = set(left) | self._run_round(steps, False)
         if not self._goal.may_cut_transactions():
             self.transactions.clear()
 
-    def _run_round(self, steps: Sequence[Step]) -> Set[int]:
-        """Answers the slots that are worth another round."""
-        self._locks = {name: threading.Lock() for name in self._shards.cluster.nodes}
+    def _collect_marks(self, slots: Sequence[int], again: Set[int]) -> Tuple[Optional[Marks], Set[int]]:
+        """Returns the marks of these slots, and the slots that are left for lack of them. Those are added to `again`
+        if a node has failed."""
+        if not self._goal.keeps_newer or not slots:
+            return None, set()
+        marks = None
+        try:
+            marks = Marks(self._jobs, self._shards, self._goal, slots, ["SLOTS", slot_ranges(slots), *self._choice.words(slots)])
+            unknown, failures = marks.unknown, marks.failures
+        except NodeError as error:
+            unknown, failures = set(slots), [error]
+        self.left.update(dict.fromkeys(unknown, str(failures[0]) if failures else NO_MARKS))
+        if not all(map(_is_final, failures)):
+            again |= unknown
+        return marks, unknown
+
+    def _run_round(self, steps: Sequence[Step], is_first: bool) -> Set[int]:
+        """Answers the slots that are worth another round. In the first round, an owner that has the past takes the
+        newer keys from its own log. That owner leaves each slot that has been away since."""
+        def needs_marks(step: Step) -> bool:
+            return step.source is not step.owner or not is_first
         again: Set[int] = set()
-        for step, result in zip(steps, self._jobs.each(self._run_step, steps)):
+        marks, unknown = self._collect_marks([slot for step in filter(needs_marks, steps) for slot in step.slots], again)
+        steps = [step._replace(slots=slots) for step in steps if (slots := tuple(sorted(set(step.slots) - unknown)))]
+        results = self._jobs.each(lambda step: self._run_step(step, marks if needs_marks(step) else None), steps)
+        for step, result in zip(steps, results):
             for slot in step.slots:
                 self.left.pop(slot, None)
             if not isinstance(result, NodeError):
@@ -157,28 +199,52 @@ class Pass:
                 return any(is_fit)
         return False
 
-    def _run_step(self, step: Step) -> Set[int]:
+    def _run_step(self, step: Step, marks: Optional[Marks]) -> Set[int]:
         """Answers the slots that the owner has left. Keys that lacked room get a second job if the first one has
         removed others, which may have come later in its order."""
-        job = self._run_job(step, is_last=False)
-        return (self._run_job(step, is_last=True) if _has_made_room(job) else job).slots("left")
+        words = [*self._slots_words(step), *self._choice.words(step.slots)]
+        if self._goal.keeps_newer:
+            words += ["KEEPNEWER", *(marks.words(step.slots) if marks else self._goal.until_words(step.moment))]
+        job = self._run_job(step, words, is_last=False)
+        if "existing" not in job.status:
+            self._existing = None
+        elif (existing := self._existing) is not None:
+            existing.update([key for key, sign in zip(self._choice.names(step.slots), job.status["existing"].decode())
+                             if sign == "1"])
+        return (self._run_job(step, words, is_last=True) if _has_made_room(job) else job).slots("left")
 
-    def _run_job(self, step: Step, is_last: bool) -> UndoJob:
-        words = [] if self._shards.is_single else ["SLOTS", slot_ranges(step.slots)]
+    def _slots_words(self, step: Step) -> List[Word]:
+        return [] if self._shards.is_single else ["SLOTS", slot_ranges(step.slots)]
+
+    def _export(self, stack: ExitStack, step: Step) -> Iterator[bytes]:
+        """Returns the pieces of the source's past once they are ready, because the owner's job would not wait long.
+        A node runs one job at a time, so the owner's own former log passes through a temporary file."""
+        export = stack.enter_context(self._jobs.begin(step.source.address, "EXPORT", *step.moment.words,
+                                                      *self._slots_words(step)))
+        export.wait("sending")
+        export.note_open_transactions(self.transactions)
+        if step.source.address != step.owner.address:
+            return iter(export.read, b"")
+        try:
+            file = stack.enter_context(tempfile.TemporaryFile())
+            file.writelines(iter(export.read, b""))
+            file.seek(0)
+        except OSError as error:
+            raise FinalError(f"cannot write a temporary file (TMPDIR names its folder): {error.strerror}") from None
+        return iter(lambda: file.read(PIECE_BYTES_MAX), b"")
+
+    def _run_job(self, step: Step, words: Sequence[Word], is_last: bool) -> UndoJob:
+        """Runs the owner's job, with these words behind the moment."""
         with ExitStack() as stack:
             # All steps take the locks in the same order, so two that supply each other cannot block each other.
-            for name in sorted({step.owner.id, step.source.id}):
-                stack.enter_context(self._locks[name])
+            for address in sorted({step.owner.address, step.source.address}):
+                stack.enter_context(self._jobs.lock(address))
             if step.source is step.owner:
-                job = self._begin(stack, step, [*step.moment.words, *words, *self._choice.words(step.slots)], is_last)
+                job = self._begin(stack, step, [*step.moment.words, *words], is_last)
             else:
-                export = stack.enter_context(self._jobs.begin(step.source.address, "EXPORT", *step.moment.words, *words))
-                # The owner's job would give up while it waits for a large export.
-                export.wait("sending")
-                export.note_open_transactions(self.transactions)
-                job = self._begin(stack, step, ["AT", step.moment.time_ms, *words, *self._choice.words(step.slots),
-                                                "SUPPLIED"], is_last)
-                while piece := export.read():
+                pieces = self._export(stack, step)
+                job = self._begin(stack, step, ["AT", step.moment.time_ms, *words, "SUPPLIED"], is_last)
+                for piece in pieces:
                     job.write(piece)
                 job.write(b"")
             job.wait()

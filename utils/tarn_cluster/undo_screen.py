@@ -9,13 +9,14 @@ from .key_file import key_text
 from .link import Address
 from .node import Node, count_text, slot_ranges
 from .times import moment_text
+from .undo_logs import EARLIEST, FormerLog
 from .undo_notes import Goal, History, Minute, Moment, Note
 from .undo_plan import Step, slots_text
-from .undo_run import DIFFERENT, KINDS, Pass, Tally
-from .undo_shards import EARLIEST
+from .undo_run import DIFFERENT, KEPT, KINDS, Pass, Tally
 
 SHOWN_ROWS_MAX = 10             # notes of a shard on a terminal, and as many minutes
 SHOWN_SAMPLES_MAX = 3
+SHOWN_NAMES_MAX = 20            # of a list of keys on a terminal
 Row = TypeVar("Row")
 
 
@@ -26,10 +27,8 @@ def table_lines(rows: Sequence[Sequence[str]], numbers: Collection[int]) -> List
                       for i, (cell, width) in enumerate(zip(row, widths))).rstrip() for row in rows]
 
 
-def history_lines(node: Node, history: History, is_short: bool) -> List[str]:
+def history_lines(logs: Sequence[Node], history: History, is_short: bool) -> List[str]:
     """A shard's part of `history`."""
-    lines = [f"{node.address} reaches back to {moment_text(node.number(EARLIEST))} "
-             f"({time_text(node.number('tarn_undo_reach_seconds'))})"]
     notes = _chosen(history.notes, lambda note: note.keys) if is_short else history.notes
     minutes = _chosen(history.minutes, lambda minute: minute.written + minute.removed) if is_short else history.minutes
     body = table_lines([("just before", "keys", "client", "user", "command"),
@@ -45,7 +44,17 @@ def history_lines(node: Node, history: History, is_short: bool) -> List[str]:
     if len(notes) + len(minutes) < len(history.notes) + len(history.minutes):
         body.append(f"The latest and the largest of {count_text(len(history.notes), 'note')} and "
                     f"{count_text(len(history.minutes), 'minute')}; a pipe or a file gets all of them")
-    return [*lines, *("  " + line for line in body)]
+    return [_reach_text(logs), *("  " + line for line in body)]
+
+
+def _reach_text(logs: Sequence[Node]) -> str:
+    """Names a shard, and tells how far back its logs reach."""
+    first, oldest = logs[0], logs[-1]
+    reach = f"reaches back to {moment_text(oldest.number(EARLIEST))}"
+    if isinstance(first, FormerLog):
+        return f"The shard that {first.address} left at {moment_text(first.left_ms)} {reach}"
+    return (f"{first.address} {reach} ({time_text(oldest.number('tarn_undo_reach_seconds'))})"
+            + (f", with the log of {oldest.address}" if oldest is not first else ""))
 
 
 def _chosen(rows: Sequence[Row], size: Callable[[Row], int]) -> List[Row]:
@@ -59,10 +68,12 @@ def _client_text(note: Note) -> str:
     return note.client + (f" ({note.name})" if note.name else "")
 
 
-def history_json(node: Node, history: History) -> Dict[str, Any]:
+def history_json(logs: Sequence[Node], history: History) -> Dict[str, Any]:
     """A shard's part of `history --json`."""
+    node, earliest_ms = logs[0], logs[-1].number(EARLIEST)
     return {"node": str(node.address), "slots": slot_ranges(node.slots),
-            "earliest": moment_text(node.number(EARLIEST)), "earliest_ms": node.number(EARLIEST),
+            **({"left": moment_text(node.left_ms)} if isinstance(node, FormerLog) else {}),
+            "earliest": moment_text(earliest_ms), "earliest_ms": earliest_ms,
             "notes": [{"time": moment_text(note.time_ms), "before": moment_text(note.before_ms), **note._asdict()}
                       for note in history.notes],
             "notes_dropped": history.notes_dropped,
@@ -78,7 +89,14 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
                          + (f": {_moment_text(goal, step.moment)}" if goal.command else ""))
         elif goal.command:
             lines.append(f"  {step.owner.address}  {_moment_text(goal, step.moment)}")
-    if goal.command and any(not step.moment.note for step in steps):
+    lacks_note = goal.command and any(not step.moment.note for step in steps)
+    if goal.keeps_newer:
+        end = moment_text(goal.until_ms) if goal.until_ms else f"the {goal.command}"
+        lines.append(f"Keys that clients have written after {end} stay as they are.")
+        if lacks_note and not goal.until_ms:
+            lines.append(f"Warning: on shards without this {goal.command}, all writes count as newer. If the damage "
+                         "has reached them, name its end with --until TIME.")
+    elif lacks_note:
         lines.append(f"Warning: shards without this {goal.command} go back, too. --shard NODE takes one shard alone.")
     return [*lines, *goal.remarks]
 
@@ -103,10 +121,34 @@ def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool) -> List[s
         lines.append(row)
         for kind in kinds:
             shown = tally.samples[kind][:SHOWN_SAMPLES_MAX]
-            if shown and (shows_samples or kind == "no_room"):
-                texts = [key_text(key) + (f" (db {database})" if database else "") for database, key in shown]
+            if shown and kind != "lost" and (shows_samples or kind == "no_room"):
+                texts = [_place_text(database, key) for database, key in shown]
                 lines.append(f"    {kind.replace('_', ' ')}: " + "  ".join(texts)
                              + ("  ..." if tally.counts[kind] > len(shown) else ""))
+    return lines
+
+
+def _place_text(database: int, key: bytes) -> str:
+    return key_text(key) + (f" (db {database})" if database else "")
+
+
+def name_lines(names: Sequence[str], count: int, is_short: bool) -> List[str]:
+    """Lists the names that are known of `count` keys, one in each line."""
+    shown = list(names[:SHOWN_NAMES_MAX] if is_short else names)
+    if shown and len(shown) < count:
+        shown.append(f"... and {count - len(shown):,} more" + ("; a pipe or a file gets the list" if is_short else ""))
+    return ["    " + name for name in shown]
+
+
+def kept_lines(work: Pass, is_short: bool) -> List[str]:
+    """Counts the keys that --keep-newer leaves, and names those that the damage had hit."""
+    lines = []
+    if work.count(*KEPT):
+        lines.append(f"Written after the damage, and kept: {count_text(work.count(*KEPT), 'key')}.")
+    if work.count("lost"):
+        lost = sorted(key for tally in work.tallies.values() for key in tally.lost_keys)
+        lines += [f"Warning: the earlier content of {count_text(work.count('lost'), 'kept key')} stays lost:",
+                  *name_lines([_place_text(*key) for key in lost], work.count("lost"), is_short)]
     return lines
 
 
@@ -137,9 +179,11 @@ def diff_json(goal: Goal, done: Pass, warnings: Sequence[str]) -> Dict[str, Any]
     """The output of `diff --json`."""
     return {"time": moment_text(goal.time_ms), "time_ms": goal.time_ms, **{kind: done.count(kind) for kind in KINDS},
             "shards": [{"node": str(address), **tally.counts,
+                        "lost_keys": [{"db": database, "key": key_text(key)} for database, key in sorted(tally.lost_keys)],
                         "samples": [{"kind": kind, "db": database, "key": key_text(key)}
                                     for kind in KINDS for database, key in tally.samples[kind]]}
                        for address, tally in sorted(done.tallies.items())],
             "left": [{"slots": slot_ranges(slots), "reason": reason} for reason, slots in _by_reason(done.left).items()],
+            "unknown_keys": [key_text(key) for key in done.unknown_keys()[1]],
             "open_transactions": transactions_json(done.transactions),
             "warnings": [*goal.remarks, *warnings]}

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import time
-from typing import AbstractSet, Dict, List, NamedTuple, Sequence
+from contextlib import suppress
+from typing import AbstractSet, Callable, Dict, List, NamedTuple, Sequence
 
 from .cluster import Cluster, read_cluster
 from .link import Access, Address, Link, NodeError
 from .node import Node, check_port, parse_info
 from .plan import SLOTS
 from .undo_job import UndoJobs
+from .undo_logs import EARLIEST, FORMER_COUNT, former_shards, widest
 
-EARLIEST = "tarn_undo_earliest_ms"
 CHAIN_MAX = 8                   # replicas of replicas
 APART_MS_MAX = 100              # harmless between the clocks of two nodes ...
 AHEAD_MS_MAX = 1000             # ... and between a node's and this machine's
 FENCE_MS_MAX = 2000             # how long a run waits for the slowest clock
+JOIN_SECONDS_MAX = 10           # how long a run waits for a node that copies its data
+JOIN_PAUSE_SECONDS = 0.2
 
 
 class Shards:
@@ -36,6 +39,32 @@ class Shards:
     def owners(self, slots: AbstractSet[int]) -> List[Node]:
         """The primaries that own some of these slots."""
         return [node for node in self.primaries if not slots.isdisjoint(node.slots)]
+
+    def logs_of(self, primary: Node) -> List[Node]:
+        """The one or two members whose logs have all the past of a primary's shard; the newest log comes first."""
+        return widest([primary, *(node for node in self.cluster.nodes.values() if node.primary_id == primary.id)])
+
+    def former_logs(self) -> List[List[Node]]:
+        """The same for each shard that nodes have left."""
+        return list(filter(None, map(widest, former_shards(self.cluster.nodes.values()))))
+
+    def logs(self) -> List[List[Node]]:
+        """The same for all shards, present and former, that have a past."""
+        return [*filter(None, map(self.logs_of, self.primaries)), *self.former_logs()]
+
+    def wait_for_joiners(self, say: Callable[[str], None]) -> None:
+        """Waits a little for replicas that copy their data. A node that was just drained is one, and cannot read its
+        former log meanwhile."""
+        for turn in range(int(JOIN_SECONDS_MAX / JOIN_PAUSE_SECONDS)):
+            primaries = {node.id for node in self.primaries if not node.failed and FORMER_COUNT in node.info}
+            joiners = [node for node in self.cluster.nodes.values() if node.primary_id in primaries and not node.failed
+                       and (node.is_loading or node.info.get("master_link_status") != "up")]
+            if self.is_single or not joiners:
+                return
+            if turn == 0:
+                say(f"Waiting up to {JOIN_SECONDS_MAX} s for {joiners[0].address} to follow its primary.")
+            time.sleep(JOIN_PAUSE_SECONDS)
+            self.cluster = self._read(self._seeds[0], self.cluster.access)
 
     def primary_of(self, name: str) -> Node:
         """The primary of the shard that has the named node."""
@@ -64,7 +93,7 @@ class Shards:
         for _ in range(CHAIN_MAX):
             if "master_host" not in info:
                 node = Node("-", address, 0, frozenset(), "", tuple(range(SLOTS)), {}, {}, info=info)
-                return Cluster({node.id: node}, access)
+                return Cluster({member.id: member for member in (node, *_read_replicas(node, access))}, access)
             replica, address = address, Address(info["master_host"], int(info["master_port"]))
             try:
                 info = read_info(address, access)
@@ -84,6 +113,19 @@ def read_info(address: Address, access: Access) -> Dict[str, str]:
         return info
     finally:
         link.close()
+
+
+def _read_replicas(primary: Node, access: Access) -> List[Node]:
+    """The replicas of a server without a cluster, unless the server has all of its undo window itself."""
+    replicas = []
+    if primary.number("tarn_undo_reach_seconds") < primary.number("tarn_undo_window_seconds"):
+        for line in primary.lines("slave"):
+            address = Address(line["ip"], int(line["port"]))
+            with suppress(NodeError):
+                info = read_info(address, access) if address.port else {}
+                if info.get("master_link_status") == "up" and info.get("master_replid") == primary.info["master_replid"]:
+                    replicas.append(Node(str(address), address, 0, frozenset(), primary.id, (), {}, {}, info=info))
+    return replicas
 
 
 def _check_successor(before: Node, after: Node) -> None:
@@ -112,6 +154,15 @@ def check_fit(nodes: Sequence[Node]) -> None:
     for node in nodes:
         if why_unfit(node):
             raise NodeError(why_unfit(node))
+
+
+def check_keeps_newer(nodes: Sequence[Node]) -> None:
+    """Raises an error for the first node that cannot tell which keys were written since a moment."""
+    for node in nodes:
+        if FORMER_COUNT not in node.info:
+            raise NodeError(f"{node.address} runs an older Tarn without --keep-newer: upgrade it first")
+        if node.info.get("aof_enabled") == "0":
+            raise NodeError(f"--keep-newer needs appendonly yes at {node.address}")
 
 
 def no_past_text(node: Node) -> str:

@@ -6,7 +6,6 @@ import argparse
 import json
 import os
 import re
-import shlex
 import sys
 from contextlib import suppress
 from typing import Dict, FrozenSet, Iterable, List, Sequence, Tuple
@@ -23,16 +22,20 @@ from .node import Node, count_text
 from .plan import ANCHOR, SLOTS
 from .restore import slot_of
 from .screen import watch
+from .suggestion import suggest
 from .times import When, moment_text
 from .undo_job import UndoJobs
-from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_history
-from .undo_plan import NO_SOURCE
+from .undo_logs import EARLIEST, FormerLog, has_past
+from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_shard_history
+from .undo_plan import NO_MARKS, NO_SOURCE, Sources
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
-from .undo_screen import diff_json, history_json, history_lines, left_lines, plan_lines, tally_lines, transaction_lines
-from .undo_shards import EARLIEST, Shards, check_fit, clock_warnings, fence_ms, no_past_text, read_clocks, why_unfit
+from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
+                          transaction_lines)
+from .undo_shards import Shards, check_fit, check_keeps_newer, clock_warnings, fence_ms, no_past_text, read_clocks, why_unfit
 
 # The options that a printed command repeats.
-REPEATED = ("match", "keys", "db", "shard", "node", "user", "cacert", "cacertdir", "cert", "key", "sni")
+REPEATED = ("match", "keys", "db", "shard")
+NEWER_WARNING = "Warning: writes after the damage are taken back, too. {} keeps them."
 
 
 class UndoRun:
@@ -45,6 +48,7 @@ class UndoRun:
             console.file = sys.stderr
         self.jobs = UndoJobs(access, self.say)
         self.shards = Shards(args.node, access)
+        self.shards.wait_for_joiners(self.say)
         self._warnings: List[str] = []  # about clocks
         if self.shards.is_single and self.shards.primaries[0].address != args.node:
             self.say(f"{args.node} is a replica. This is about its primary, {self.shards.primaries[0].address}.")
@@ -59,24 +63,27 @@ class UndoRun:
     def history(self) -> int:
         """Lists the large changes and the sums of each minute. A shard that cannot tell does not hide the others."""
         nodes = [self.shards.primary_of(self.args.shard)] if self.args.shard else self.shards.primaries
-        able = [node for node in nodes if not why_unfit(node) and node.number(EARLIEST) >= 0]
+        shards = [self.shards.logs_of(node) or [node] for node in nodes]
+        shards += [] if self.args.shard else self.shards.former_logs()
+        able = [logs[0] for logs in shards if has_past(logs[0])]
         if not able:
             raise NodeError(why_unfit(nodes[0]) or no_past_text(nodes[0]))
         now_ms = self._read_clocks(able)
         since_ms = _resolve(self.args.since, now_ms) if self.args.since else 0
 
-        def read(node: Node) -> History:
-            if node not in able:
-                raise NodeError(why_unfit(node) or no_past_text(node))
-            return read_history(self.jobs, node, max(since_ms, node.number(EARLIEST)))
-        found = list(zip(nodes, self.jobs.each(read, nodes)))
+        def read(logs: Sequence[Node]) -> History:
+            if not has_past(logs[0]):
+                raise NodeError(why_unfit(logs[0]) or no_past_text(logs[0]))
+            return read_shard_history(self.jobs, logs, max(since_ms, logs[-1].number(EARLIEST)))
+        found = [(logs, history) for logs, history in zip(shards, self.jobs.each(read, shards))
+                 if not isinstance(logs[0], FormerLog) or history != History([], 0, [])]
         if self.args.json:
             print(json.dumps({"now": moment_text(now_ms), "warnings": self._warnings, "shards": [
-                history_json(node, history) if isinstance(history, History) else
-                {"node": str(node.address), "problem": str(history)} for node, history in found]}, indent=2))
+                history_json(logs, history) if isinstance(history, History) else
+                {"node": str(logs[0].address), "problem": str(history)} for logs, history in found]}, indent=2))
         else:
-            for node, history in found:
-                self.say(*history_lines(node, history, self.console.is_terminal) if isinstance(history, History)
+            for logs, history in found:
+                self.say(*history_lines(logs, history, self.console.is_terminal) if isinstance(history, History)
                          else [str(history)], "")
             self.say(*self._warnings, f"It is {moment_text(now_ms)} now. diff --at and undo --to take any of these times.")
         return 0 if all(isinstance(history, History) for _, history in found) else NOT_FINISHED
@@ -95,7 +102,7 @@ class UndoRun:
             self._show_difference(compared)
             count = compared.count(*DIFFERENT)
             self.say(f"Different now: {count_text(count, 'key')}." if count else "No key is different now.",
-                     *_remarks(compared, choice), *left_lines(compared.left, "Not compared:"))
+                     *self._remarks(compared), *left_lines(compared.left, "Not compared:"))
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
@@ -106,21 +113,18 @@ class UndoRun:
         self.say(f"This takes {self._choice_text(choice)} back to {_goal_text(goal)}.",
                  *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: this leaves"))
         if not asks:
+            if not goal.keeps_newer:
+                self.say(NEWER_WARNING.format(_keep_options(goal)))
             return self._apply(first, goal, choice)
         known = set(first.left)
         self._compare(first)
         self._show_difference(first)
-        self.say(*_remarks(first, choice), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
+        self.say(*self._remarks(first), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                                "Warning: not compared:"))
         if not first.count(*DIFFERENT, "no_room"):
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
             return NOT_FINISHED if first.left else 0
-        if first.count("missing"):
-            self.say(f"This brings back {count_text(first.count('missing'), 'missing key')}.")
-        if first.count("changed", "added"):
-            self.say(f"Warning: this overwrites {count_text(first.count('changed'), 'changed key')} and removes "
-                     f"{count_text(first.count('added'), 'added key')}. Their newer values are lost.")
-        self.say("Writes to the chosen keys during the undo may be taken back, too.")
+        self._show_consequences(first, goal)
         if self.args.keys == "-" and self.console.is_terminal:
             with suppress(OSError):     # the keys have used up the standard input
                 sys.stdin = open("/dev/tty", encoding="utf-8")  # pylint: disable=consider-using-with
@@ -167,21 +171,48 @@ class UndoRun:
                 keys[ANCHOR] = names    # any of them may be in a whole database
         choice = Choice(slots if keys is None else frozenset(keys), self.args.db,
                         os.fsencode(self.args.match) if self.args.match else None, keys)
-        return choice, self._read_goal(self.shards.owners(choice.slots))
+        goal = self._read_goal(self.shards.owners(choice.slots), choice.slots)
+        if self.args.keep_newer:
+            self._read_damage_end(goal, self.shards.owners(choice.slots))
+        return choice, goal
 
-    def _read_goal(self, nodes: Sequence[Node]) -> Goal:
+    def _read_damage_end(self, goal: Goal, nodes: Sequence[Node]) -> None:
+        """Gives the goal what --keep-newer and --until say."""
+        check_keeps_newer(nodes)
+        goal.keeps_newer = True
+        if self.args.until:
+            goal.until_ms = self._read_time(self.args.until, nodes)
+            if goal.until_ms < goal.time_ms:
+                raise NodeError(f"--until {moment_text(goal.until_ms)} is before the moment, {moment_text(goal.time_ms)}")
+
+    def _read_goal(self, nodes: Sequence[Node], slots: FrozenSet[int] = frozenset(range(SLOTS))) -> Goal:
         """The moment, by the clocks and the logs of the concerned primaries."""
         if not nodes:
             whose = f"the shard of {self.args.shard}" if self.args.shard else "the cluster"
             raise NodeError(f"{whose} has no slot" + (" of these keys" if self.args.keys else "s"))
         check_fit(nodes)
-        logged = [node for node in nodes if node.number(EARLIEST) >= 0]
-        if not logged:
+        if not any(map(self.shards.logs_of, nodes)):
             raise NodeError(no_past_text(nodes[0]))
+        return self._find_command(nodes, slots) if self.args.before else Goal(self._read_time(self.args.at, nodes))
+
+    def _read_time(self, when: When, nodes: Sequence[Node]) -> int:
         now_ms = self._read_clocks(nodes)
-        if self.args.before:
-            return GoalBefore(self.jobs, logged, Sought(self.args.before, self.args.db), now_ms)
-        return Goal(fence_ms(self.jobs, nodes) if self.args.at.is_now else _resolve(self.args.at, now_ms))
+        return fence_ms(self.jobs, nodes) if when.is_now else _resolve(when, now_ms)
+
+    def _find_command(self, owners: Sequence[Node], slots: FrozenSet[int]) -> Goal:
+        """The goal of --before. The latest command of all shards counts if it has hit the chosen slots, wherever those
+        were then. Otherwise the latest command of their owners counts."""
+        sought, now_ms = Sought(self.args.before, self.args.db), self._read_clocks(owners)
+        own = list(filter(None, map(self.shards.logs_of, owners)))
+        if len(slots) == SLOTS:
+            return GoalBefore(self.jobs, self.shards.logs(), sought, now_ms)
+        if len(own) < len(self.shards.logs()):
+            with suppress(NodeError):
+                goal = GoalBefore(self.jobs, self.shards.logs(), sought, now_ms)
+                steps, _ = Sources(self.jobs, self.shards, goal, slots).steps()
+                if any(step.moment.note and step.source is not step.owner for step in steps):
+                    return goal
+        return GoalBefore(self.jobs, own, sought, now_ms)
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:
         """Answers the time of the slowest clock, which is in no node's future."""
@@ -199,20 +230,21 @@ class UndoRun:
             text += f" of {self.shards.owners(choice.slots)[0].address}"
         return text
 
-    def _command_text(self, choice: Choice, option: str, value: str) -> str:
+    def _command_text(self, choice: Choice, *moment: str) -> str:
         """This undo with another moment. It names no node that was lost meanwhile."""
         options = dict(vars(self.args))
         if self.shards.is_single or any(node.failed for node in self.shards.cluster.nodes.values()):
             living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
             if living:
                 options.update(node=living[0], shard=living[0] if self.args.shard else None)
-        words = ["tarn-cluster", "undo", option, value, *["--tls"] * self.args.tls]
+        words = ["undo", *moment]
         for name in REPEATED:
             given = options[name]
             if given not in (None, ""):
                 # The parser would take a value that begins with a dash for an option.
                 words += [f"--{name}={given}"] if re.match("-.", str(given)) else [f"--{name}", str(given)]
-        return shlex.join(words) + ("    # with the same keys as input" if self.args.keys == "-" else "")
+        return suggest(options["node"], self.jobs.access, "tarn-cluster", *words) + (
+            "    # with the same keys as input" if self.args.keys == "-" else "")
 
     # ---- the work ----
 
@@ -231,13 +263,40 @@ class UndoRun:
         if compared.count(*KINDS):
             self.say(*tally_lines(compared.tallies, True))
 
+    def _show_consequences(self, compared: Pass, goal: Goal) -> None:
+        """Tells what the undo will do to the keys that differ."""
+        if compared.count("missing"):
+            self.say(f"This brings back {count_text(compared.count('missing'), 'missing key')}.")
+        if compared.count("changed", "added"):
+            text = (f"overwrites {count_text(compared.count('changed'), 'changed key')} and removes "
+                    f"{count_text(compared.count('added'), 'added key')}")
+            self.say(f"This {text}." if goal.keeps_newer else f"Warning: this {text}. Their newer values are lost.")
+        if not goal.keeps_newer:
+            self.say("Writes to the chosen keys during the undo may be taken back, too.",
+                     NEWER_WARNING.format(_keep_options(goal)))
+        elif compared.count("missing"):
+            self.say("A DEL of a key that was missing already has left no trace, so such a key comes back, too.")
+
+    def _remarks(self, work: Pass) -> List[str]:
+        """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
+        is_short = self.console.is_terminal
+        lines = [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
+            ("expired", "Expired since, and gone for good"),
+            ("no_room", "Not undone for lack of memory (raise maxmemory)")) if work.count(kind)]
+        count, unknown = work.unknown_keys()
+        if count:
+            lines += [f"Not there, neither then nor now: {count_text(count, 'named key')}.",
+                      *name_lines([key_text(key) for key in unknown], count, is_short)]
+        return lines + kept_lines(work, is_short) + transaction_lines(work.transactions)
+
     def _apply(self, work: Pass, goal: Goal, choice: Choice) -> int:
         """Runs the undo, and tells how it ended and how to take it back."""
         began_ms = fence_ms(self.jobs, self.shards.owners(choice.slots))
         self.jobs.client_name = RUN_NAME.format(began_ms)
 
         def say_way_back() -> None:
-            self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms))}")
+            keeping = ("--keep-newer", "--until", moment_text(began_ms)) if goal.keeps_newer else ()
+            self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms), *keeping)}")
         say_way_back()
         seconds = self._watch(work, "The jobs are being cancelled.")
         if work.count(*KINDS):
@@ -247,13 +306,11 @@ class UndoRun:
                      f"and {work.count('added'):,} removed in {seconds:.1f} s.")
         if not work.is_counted:
             self.say("These numbers lack what a node did just before its connection was lost.")
-        self.say(*_remarks(work, choice), *left_lines(work.left, "Not undone:"))
+        self.say(*self._remarks(work), *left_lines(work.left, "Not undone:"))
         is_half = work.stop.is_set() or work.count("no_room") > 0 \
-            or any(not reason.startswith(NO_SOURCE) for reason in work.left.values())
+            or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
         if is_half:
-            # A second --before would find a newer note of a command that runs often, or of this undo.
-            moment = ("--before", goal.command) if goal.command in FLUSHES else ("--to", moment_text(goal.time_ms))
-            self.say(f"The undo is half done. To finish it: {self._command_text(choice, *moment)}")
+            self.say(f"The undo is half done. To finish it: {self._command_text(choice, *_moment_options(goal))}")
         if is_half or work.count(*DIFFERENT) or not work.is_counted:
             say_way_back()
         else:
@@ -283,13 +340,16 @@ def _goal_text(goal: Goal) -> str:
     return f"just before {goal.command}" if goal.command else moment_text(goal.time_ms)
 
 
-def _remarks(work: Pass, choice: Choice) -> List[str]:
-    """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
-    lines = [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
-        ("expired", "Expired since, and gone for good"),
-        ("no_room", "Not undone for lack of memory (raise maxmemory)")) if work.count(kind)]
-    if choice.keys is not None and not (choice.pattern or work.left or work.stop.is_set()) and work.is_counted:
-        unknown = sum(map(len, choice.keys.values())) - work.count(*KINDS) - work.same_count
-        if unknown > 0:
-            lines.append(f"Not there, neither then nor now: {count_text(unknown, 'named key')}.")
-    return lines + transaction_lines(work.transactions)
+def _keep_options(goal: Goal) -> str:
+    return "--keep-newer" if goal.command else "--keep-newer --until TIME"
+
+
+def _moment_options(goal: Goal) -> List[str]:
+    """The options that name the same goal again. A second --before may find a newer note of a command that runs often,
+    or of this undo. But only --before tells the command from the writes around it."""
+    is_command_alone = goal.keeps_newer and not goal.until_ms and goal.command != "UNDO"
+    is_before = goal.command in FLUSHES or is_command_alone
+    words = ["--before", goal.command] if is_before else ["--to", moment_text(goal.time_ms)]
+    if goal.keeps_newer:
+        words += ["--keep-newer", *(() if is_command_alone else ("--until", moment_text(goal.until_ms or goal.time_ms)))]
+    return words

@@ -90,6 +90,14 @@ static bool take_spread(struct span *rest, struct note *note) {
     return before <= STORE_DATABASES_MAX && after <= STORE_DATABASES_MAX;
 }
 
+/* The name of a kind of note that has no fields, or NULL for any other kind. */
+static const char *bare_name(enum note_kind kind) {
+    return kind == NOTE_PADDING      ? "padding"
+           : kind == NOTE_UNDO_BEGIN ? "undo_begin"
+           : kind == NOTE_UNDO_END   ? "undo_end"
+                                     : NULL;
+}
+
 bool note_read(const struct effect *effect, struct note *note) {
     if (!note_is(effect) || effect->value.length == 0) {
         return false;
@@ -99,8 +107,9 @@ bool note_read(const struct effect *effect, struct note *note) {
         *note = (struct note){.kind = NOTE_CHANGE};
         return take_change(&rest, &note->change);
     }
-    if (effect->value.bytes[0] == NOTE_PADDING) {
-        *note = (struct note){.kind = NOTE_PADDING};
+    const enum note_kind kind = (enum note_kind)(unsigned char)effect->value.bytes[0];
+    if (bare_name(kind) != NULL) {
+        *note = (struct note){.kind = kind};
         return true;
     }
     *note = (struct note){.kind = NOTE_SLOTS};
@@ -159,7 +168,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
     buffer_append_byte(room, (char)note->kind);
     if (note->kind == NOTE_CHANGE) {
         put_change(room, &note->change);
-    } else {
+    } else if (note->kind == NOTE_SLOTS) {
         struct slot_set difference = note->slots_after;
         flip_slots(&difference, &note->slots);
         put_set(room, &note->slots);
@@ -228,8 +237,8 @@ static void append_text(struct buffer *text, const char *name, struct span value
 }
 
 void note_append_fields(struct buffer *text, const struct note *note) {
-    if (note->kind == NOTE_PADDING) {
-        buffer_append_string(text, " padding");
+    if (bare_name(note->kind) != NULL) {
+        buffer_format(text, " %s", bare_name(note->kind));
         return;
     }
     if (note->kind == NOTE_SLOTS) {

@@ -5,6 +5,7 @@
  *   change   which command, client and user made a large change, or changed functions. The note
  *            follows the change's effects, in their group
  *   slots    which slots the shard had whole, from the slots note before it up to this one
+ *   undo     the effects from undo_begin to undo_end in one frame are an undo's, not a client's
  *   padding  nothing: it lengthens its frame (core/replication/redis_padding.h)
  *
  * A note is a sharded message (core/commands/effect.h) on NOTE_CHANNEL. Every version reads that
@@ -15,6 +16,7 @@
  *   change   keys, then the texts command, arguments, client, name and user
  *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
  *            then the byte 1, `spread` and `spread_after`, unless both numbers are 1
+ *   undo     nothing
  *   padding  zeros
  *
  * A set is the number 0 and a struct slot_set, or else 1 + the number of its runs. A run is the
@@ -39,7 +41,13 @@
 #define NOTE_WORD_BYTES_MAX 80
 
 /* Permanent. */
-enum note_kind { NOTE_CHANGE = 1, NOTE_SLOTS = 2, NOTE_PADDING = 3 };
+enum note_kind {
+    NOTE_CHANGE = 1,
+    NOTE_SLOTS = 2,
+    NOTE_PADDING = 3,
+    NOTE_UNDO_BEGIN = 4,
+    NOTE_UNDO_END = 5,
+};
 
 struct note_change {
     struct span command;   /* its name in upper case, such as FLUSHALL */

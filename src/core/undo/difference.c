@@ -10,6 +10,7 @@
 #include "base/memory.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/undo/key_comparison.h"
+#include "core/undo/key_marks.h"
 #include "core/undo/old_value.h"
 
 /* Work beyond the bytes of names and values. */
@@ -93,15 +94,34 @@ static void leave_name(struct difference *difference) {
     difference->name_index++;
 }
 
+/* Leaves the key as it is if a client has written it after the damage, and returns true then. A key
+ * that was deleted in a move and is still there was deleted by MIGRATE. */
+static bool keep_if_newer(struct difference *difference) {
+    const struct difference_caller *caller = &difference->plan.caller;
+    const unsigned marks =
+        caller->marks == NULL ? 0 : caller->marks(caller->context, &difference->live);
+    const bool is_deleted =
+        (marks & KEY_MARK_DELETED_IN_MOVE) != 0 && place_entry(&difference->live) == NULL;
+    if ((marks & KEY_MARK_NEWER) == 0 && !is_deleted) {
+        return false;
+    }
+    const bool is_lost = (marks & KEY_MARK_DAMAGED) != 0 && difference->past != NULL;
+    tell(difference, is_lost ? DIFFERENCE_LOST : DIFFERENCE_KEPT);
+    leave_name(difference);
+    return true;
+}
+
+/* Goes on to write the key. A comparison without writes only reports the key. */
 static void found_difference(struct difference *difference, enum difference_kind kind) {
     difference->kind = kind;
     difference->stage = STAGE_ASK;
-    if (!difference->plan.writes) {
+    if (!difference->plan.writes && !keep_if_newer(difference)) {
         tell(difference, kind);
         leave_name(difference);
     }
 }
 
+/* Finds the live key of a name, and decides whether there are two values to compare. */
 static void look(struct difference *difference, const struct name *name) {
     difference->live = (struct place){
         .store = difference->plan.store,
@@ -117,6 +137,12 @@ static void look(struct difference *difference, const struct name *name) {
     const int64_t now_ms = difference->call->now_ms;
     const bool is_expired = name->past != NULL && has_expired(name->past, now_ms);
     const bool is_live = live_entry(difference) != NULL;
+    const bool was_live =
+        name->past != NULL && !has_expired(name->past, difference->plan.moment_ms);
+    const struct difference_caller *caller = &difference->plan.caller;
+    if (difference->scan == SCAN_NAMES && (is_live || was_live) && caller->name_exists != NULL) {
+        caller->name_exists(caller->context, name->entry);
+    }
     difference->past = is_expired ? NULL : name->past;
     if (difference->past != NULL && is_live) {
         key_comparison_begin(&difference->comparison, difference->past, now_ms);
@@ -124,7 +150,7 @@ static void look(struct difference *difference, const struct name *name) {
     } else if (difference->past != NULL || is_live) {
         found_difference(difference, is_live ? DIFFERENCE_ADDED : DIFFERENCE_MISSING);
     } else {
-        if (is_expired && !has_expired(name->past, difference->plan.moment_ms)) {
+        if (was_live) {
             tell(difference, DIFFERENCE_EXPIRED);
         }
         leave_name(difference);
@@ -206,6 +232,9 @@ static void copy_value(struct difference *difference) {
 
 /* Writes at once if the old value needs no copy. False: the write must wait. */
 static bool begin_write(struct difference *difference) {
+    if (keep_if_newer(difference)) {
+        return true;
+    }
     const bool is_first = difference->stage == STAGE_ASK;
     const enum difference_permit permit = ask(difference, is_first ? growth_bytes(difference) : 0);
     if (permit == DIFFERENCE_REFUSE) {

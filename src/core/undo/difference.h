@@ -17,6 +17,8 @@ enum difference_kind {
     DIFFERENCE_ADDED,   /* it was not there, or would have expired since */
     DIFFERENCE_EXPIRED, /* it is gone and stays gone, because its expiry has passed */
     DIFFERENCE_NO_ROOM, /* it differs and stays as it is, because memory is short */
+    DIFFERENCE_KEPT,    /* it differs and stays, because a client wrote it after the damage */
+    DIFFERENCE_LOST,    /* likewise, but the damage has taken its earlier content */
     DIFFERENCE_KINDS,
 };
 
@@ -43,6 +45,10 @@ struct difference_caller {
     enum difference_permit (*write)(void *context, const struct difference_write *write);
     /* Told once for each key that differs. */
     void (*found)(void *context, enum difference_kind kind, uint32_t database, struct span key);
+    /* Returns the KEY_MARK_* bits of a key that differs. Asked again just before the write. */
+    unsigned (*marks)(void *context, const struct place *place);
+    /* Told of an entry of the choice's names if a key has that name, or had it at the moment. */
+    void (*name_exists)(void *context, const struct entry *name);
 };
 
 struct difference;

@@ -114,6 +114,7 @@ static const struct command_reach rows[] = {
     {.name = "undo|export", .reach = REACH_ALL_DATA},
     {.name = "undo|find", .reach = REACH_ALL_DATA},
     {.name = "undo|history", .reach = REACH_ALL_DATA},
+    {.name = "undo|marks", .reach = REACH_ALL_DATA},
     {.name = "undo|read", .reach = REACH_ALL_DATA},
     {.name = "undo|status", .reach = REACH_ALL_DATA},
     {.name = "undo|write", .reach = REACH_ALL_DATA},

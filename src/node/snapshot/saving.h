@@ -25,6 +25,7 @@
 #include "core/undo/past_files.h"
 #include "node/config/data_folder.h"
 #include "node/config/parts.h"
+#include "node/snapshot/former_logs.h"
 #include "node/snapshot/saving_step.h"
 
 #define SAVING_RESERVE "reserve" /* in SAVING_LOG: see saving_reserve.c */
@@ -141,8 +142,9 @@ struct saving_past {
  * saving thread does, and fills in `files`. No base and no log is removed until they are released,
  * unless room is short. Waits for a removal that is under way, so a worker should not call it.
  * False: there is no kept log, or a folder cannot be opened; a sentence is appended to the
- * report. */
-bool saving_past_open(struct saving *saving, struct saving_past *past, struct buffer *report);
+ * report. former_id: 0, or the former log to open instead. */
+bool saving_past_open(struct saving *saving, int64_t former_id, struct saving_past *past,
+                      struct buffer *report);
 /* The files may be removed again. The disks stay open. */
 void saving_past_release(struct saving *saving, struct saving_past *past);
 void saving_past_close(struct saving *saving, struct saving_past *past);
@@ -153,6 +155,7 @@ struct saving_undo_figures {
     uint64_t bytes;      /* on disk for the window alone */
     uint64_t bytes_max;  /* undo-window-size, or SAVING_DISK_NO_MAX */
     uint64_t snapshots;  /* earlier ones that are kept */
+    struct former_logs former;
 };
 
 /* The disk's free bytes with those of the undo window, which gives way when room is short. Any

@@ -431,6 +431,9 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
     bool is_ready = open_folder(saving, &change->report) && save_what_is_lost(saving, own, change);
     struct log_cut cut = {.needs_base = false};
     int status = 0;
+    if (is_ready && had_log && is_unrelated(saving, own, plan)) {
+        saving_undo_keep_former(saving);
+    }
     if (is_ready) {
         status = log_cut(&(struct log_cut_plan){.primary = plan,
                                                 .home = &saving->home,

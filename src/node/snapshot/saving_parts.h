@@ -67,6 +67,7 @@ struct saving_undo {
     /* The thread's. */
     struct bases bases;
     int64_t read_ms; /* when these were listed */
+    struct former_logs former;
     int64_t told_short_ms;
     bool has_told_short;
     bool has_told_read;
@@ -220,6 +221,8 @@ void saving_undo_pause(struct saving *saving);
 void saving_undo_follow(struct saving *saving);
 /* Keeps the last snapshot, which a new one is about to replace. By the thread that writes that. */
 void saving_undo_keep(struct saving *saving);
+/* Keeps the closed log and its snapshots as a former log, because the node leaves their shard. */
+void saving_undo_keep_former(struct saving *saving);
 /* Removes the snapshots and the log that neither the window nor others need. `needed`: others need
  * the log from there on. A kept log is open. */
 void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed);

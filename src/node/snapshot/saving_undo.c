@@ -7,6 +7,8 @@
  *   log-size-max         its half, less what else counts for it
  *   the disk's free room less the next two segments, the reserve twice, a snapshot and an RDB file
  *
+ * Former logs (former_logs.h) count for these limits, and are the first to go.
+ *
  * Files that only the window needs leave the system's cache. Otherwise new log would always be
  * written to memory that was not in use before, which costs more.
  *
@@ -21,6 +23,8 @@
 #include "base/memory.h"
 #include "node/snapshot/undo_folder.h"
 #include "node/snapshot/undo_window.h"
+
+#include <errno.h>
 
 /* How often the window is fitted while it takes room. */
 #define UNDO_FIT_MS 1000
@@ -87,7 +91,8 @@ static void publish(struct saving *saving, uint64_t log_bytes) {
     mutex_lock(&saving->mutex);
     figures->earliest_ms = -1;
     figures->snapshots = count_kept(bases);
-    saving->disk.kept_bytes = 0;
+    figures->former = saving->undo.former;
+    saving->disk.kept_bytes = former_logs_bytes(&figures->former);
     for (size_t i = 0; i < bases->count; i++) {
         const struct base *base = &bases->list[i];
         if (i == 0 || base->end_ms < figures->earliest_ms) {
@@ -120,6 +125,10 @@ void saving_undo_follow(struct saving *saving) {
     if (list_bases(saving) && !is_between) {
         clean(saving, &undo->bases);
     }
+    former_logs_load(&undo->former, &saving->home);
+    while (undo->former.count > 0 && !has_kept_log(saving) && !saving_options(saving)->appendonly) {
+        former_logs_remove_oldest(&undo->former, &saving->home);
+    }
     /* The next trim counts the log's part anew. */
     publish(saving, has_kept_log(saving) ? undo->figures.bytes - saving->disk.kept_bytes : 0);
     mutex_lock(&saving->mutex);
@@ -140,6 +149,25 @@ void saving_undo_keep(struct saving *saving) {
                    "The undo window may reach back only to the last snapshot. Cannot make a hard "
                    "link to the one before in " BASES_FOLDER "/",
                    undo_folder_keep(&saving->home, saving->start_name));
+    }
+}
+
+void saving_undo_keep_former(struct saving *saving) {
+    ASSERT(saving->log == NULL);
+    mutex_lock(&saving->mutex);
+    const bool has_window = saving->undo.figures.window_s > 0;
+    mutex_unlock(&saving->mutex);
+    if (!has_window || saving->server->node.cluster == NULL || saving->end == 0 ||
+        saving->undo.bases.count == 0) {
+        return;
+    }
+    const struct past_files files = {
+        .home = &saving->home, .snapshot = saving->start_name, .log = saving->log_folder};
+    const int error = former_log_keep(&files, clock_wall_ms());
+    if (error != 0) {
+        log_warning("An undo cannot reach the past of the shard that this node leaves. Cannot make "
+                    "hard links to its files in " BASES_FOLDER "/: %s",
+                    strerror(-error));
     }
 }
 
@@ -170,7 +198,8 @@ static uint64_t headroom(struct saving *saving) {
 /* How much the window may take. */
 static struct limit limit_of(struct saving *saving, const struct undo_window *window) {
     struct limit limit = {.bytes = UINT64_MAX};
-    uint64_t held = undo_window_held(window, &saving->undo.bases);
+    uint64_t held =
+        undo_window_held(window, &saving->undo.bases) + former_logs_bytes(&saving->undo.former);
     mutex_lock(&saving->mutex);
     uint64_t own_max = saving->undo.figures.bytes_max;
     uint64_t others = oplog_disk_bytes(saving->log) + saving_disk_beside_log(&saving->disk);
@@ -237,6 +266,26 @@ static struct undo_kept fit_snapshots(struct saving *saving, const struct undo_w
     return kept;
 }
 
+/* Removes the former logs that the window has passed, or for which the limit has no room. Returns
+ * the bytes of those that stay. */
+static uint64_t fit_former(struct saving *saving, const struct undo_window *window,
+                           const struct limit *limit) {
+    struct former_logs *former = &saving->undo.former;
+    const uint64_t room = less(limit->bytes, undo_window_held(window, &saving->undo.bases));
+    while (former->count > 0) {
+        const bool is_wanted =
+            window->keeps_all || window->now_ms - former->list[0].id < window->window_ms;
+        if (is_wanted && former_logs_bytes(former) <= room) {
+            break;
+        }
+        if (is_wanted) {
+            tell_cut_short(saving, limit->cause);
+        }
+        former_logs_remove_oldest(former, &saving->home);
+    }
+    return former_logs_bytes(former);
+}
+
 void saving_undo_trim(struct saving *saving, const struct retention *retention, uint64_t needed) {
     struct saving_undo *undo = &saving->undo;
     struct undo_window window = {
@@ -253,7 +302,7 @@ void saving_undo_trim(struct saving *saving, const struct retention *retention, 
     if (must_go) {
         limit_lower(&limit, 0, "the disk is full");
     }
-    window.bytes_max = limit.bytes;
+    window.bytes_max = limit.bytes - fit_former(saving, &window, &limit);
     bool has_removed = false;
     struct undo_kept kept = fit_snapshots(saving, &window, &has_removed);
     if (kept.is_cut_short) {
@@ -330,13 +379,10 @@ bool saving_undo_is_giving_way(struct saving *saving) {
 
 /* ---- readers of the past ---- */
 
-/* With the mutex. */
-static bool past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
-    ASSERT_HELD(&saving->mutex);
-    if (!saving->undo.has_log) {
-        buffer_append_string(report, "This node keeps no log on disk now. Going back in time needs "
-                                     "appendonly yes. ");
-        return false;
+/* Opens `dir` and the log's folder, or those of a former log. Returns 0 or a negative errno. */
+static int open_folders(struct saving *saving, int64_t former_id, struct saving_past *past) {
+    if (former_id != 0) {
+        return former_log_open(&saving->home, former_id, &past->home, &past->log);
     }
     int error = disk_open_inside(&past->home, &saving->home, ".");
     if (error == 0) {
@@ -345,6 +391,23 @@ static bool past_open(struct saving *saving, struct saving_past *past, struct bu
             disk_close(&past->home);
         }
     }
+    return error;
+}
+
+/* Opens the files, and counts their reader. With the mutex. */
+static bool past_open(struct saving *saving, int64_t former_id, struct saving_past *past,
+                      struct buffer *report) {
+    ASSERT_HELD(&saving->mutex);
+    if (!saving->undo.has_log) {
+        buffer_append_string(report, "This node keeps no log on disk now. Going back in time needs "
+                                     "appendonly yes. ");
+        return false;
+    }
+    const int error = open_folders(saving, former_id, past);
+    if (error == -ENOENT && former_id != 0) {
+        buffer_append_string(report, "This node has no such former log. ");
+        return false;
+    }
     if (error != 0) {
         buffer_format(report, "Cannot open the node's folders: %s. ", strerror(-error));
         return false;
@@ -352,22 +415,23 @@ static bool past_open(struct saving *saving, struct saving_past *past, struct bu
     memcpy(past->snapshot, saving->start_name, sizeof(past->snapshot));
     past->files = (struct past_files){
         .home = &past->home,
-        .snapshot = past->snapshot,
+        .snapshot = former_id != 0 ? FORMER_LOG_SNAPSHOT : past->snapshot,
         .log = &past->log,
-        .log_end = oplog_written_position(saving->log),
-        .started_ms = saving->undo.began_ms,
+        .log_end = former_id != 0 ? OPLOG_READ_ALL : oplog_written_position(saving->log),
+        .started_ms = former_id != 0 ? 0 : saving->undo.began_ms,
     };
     past->holds_files = true;
     saving->undo.readers++;
     return true;
 }
 
-bool saving_past_open(struct saving *saving, struct saving_past *past, struct buffer *report) {
+bool saving_past_open(struct saving *saving, int64_t former_id, struct saving_past *past,
+                      struct buffer *report) {
     mutex_lock(&saving->mutex);
     while (saving->undo.is_fitting) {
         mutex_wait(&saving->changed, &saving->mutex);
     }
-    bool is_open = past_open(saving, past, report);
+    bool is_open = past_open(saving, former_id, past, report);
     mutex_unlock(&saving->mutex);
     return is_open;
 }

@@ -3,6 +3,7 @@
  *   undo_commands.c   the subcommands: begin a job, ask for its state, pass its file
  *   undo_run.c        the job's thread: finds the moment, and rebuilds it part by part (core/undo/)
  *   undo_lanes.c      the workers compare each part with their stores, and write
+ *   undo_newer.c      finds the keys that clients have written since the damage
  *   undo_transfer.c   an export on its way to the client, or a supplied past on its way here
  *
  * Lifecycle: undo_new(); undo_end() while the workers still run; undo_free(). Thread: the main

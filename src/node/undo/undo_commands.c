@@ -42,10 +42,11 @@ static const char *refusal_of(const struct node *node, const struct undo_request
     if (request->kind == UNDO_APPLY && node_is_led(node)) {
         return "READONLY An undo must run on the primary";
     }
-    if (request->is_supplied) {
+    if (request->is_supplied && !request->keeps_newer) {
         return NULL;
     }
-    if (request->kind != UNDO_HISTORY && request->wish.time_ms > clock_wall_ms()) {
+    if (request->kind != UNDO_HISTORY &&
+        (request->wish.time_ms > clock_wall_ms() || request->until_ms > clock_wall_ms())) {
         return "ERR The time is in the future by this node's clock";
     }
     return node_state(node)->log != NULL && node_state(node)->log_gates
@@ -94,6 +95,10 @@ static void apply_command(struct session *session) {
 
 static void export_command(struct session *session) {
     begin(session, UNDO_EXPORT);
+}
+
+static void marks_command(struct session *session) {
+    begin(session, UNDO_MARKS);
 }
 
 /* ---- a job that has begun ---- */
@@ -166,7 +171,8 @@ static void write_command(struct session *session) {
 #define MOMENT_SYNTAX "AT unix-time-milliseconds [POSITION position]"
 #define CHOICE_SYNTAX                                                                              \
     MOMENT_SYNTAX " [SLOTS ranges] [DB index] [MATCH pattern] [KEYS count name [name ...]] "       \
-                  "[SUPPLIED]"
+                  "[UNTIL end-time-milliseconds]"
+#define COMPARISON_SYNTAX CHOICE_SYNTAX " [SUPPLIED] [KEEPNEWER] [MARKS marks]"
 #define REBUILDING "O(1). The job takes O(N), with N the keys and the log since their snapshot."
 
 static const struct command subcommands[] = {
@@ -178,7 +184,7 @@ static const struct command subcommands[] = {
         .session = apply_command,
         .complexity = REBUILDING,
         .summary = "Begins a job that gives keys the values that they had at a moment.",
-        .syntax = CHOICE_SYNTAX,
+        .syntax = COMPARISON_SYNTAX,
     },
     {
         JOB_ROW,
@@ -196,7 +202,7 @@ static const struct command subcommands[] = {
         .session = diff_command,
         .complexity = REBUILDING,
         .summary = "Begins a job that counts the keys that differ from a moment.",
-        .syntax = CHOICE_SYNTAX,
+        .syntax = COMPARISON_SYNTAX,
     },
     {
         UNDO_ROW,
@@ -206,7 +212,7 @@ static const struct command subcommands[] = {
         .session = export_command,
         .complexity = REBUILDING,
         .summary = "Begins a job that makes a snapshot or an RDB file of a moment, for UNDO READ.",
-        .syntax = MOMENT_SYNTAX " [SLOTS ranges] [RDB]",
+        .syntax = MOMENT_SYNTAX " [SLOTS ranges] [RDB] [FORMER id]",
     },
     {
         JOB_ROW,
@@ -214,7 +220,7 @@ static const struct command subcommands[] = {
         .arity = -4,
         .session = find_command,
         .summary = "Begins a job that finds a moment, and the slots that the shard had then.",
-        .syntax = MOMENT_SYNTAX " [FUNCTIONS]",
+        .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
     {
@@ -225,8 +231,19 @@ static const struct command subcommands[] = {
         .session = history_command,
         .complexity = "O(1). The job takes O(N), with N the log that it reads.",
         .summary = "Begins a job that lists large changes, sums per minute, and changes of keys.",
-        .syntax = "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
-                  "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds]",
+        .syntax =
+            "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
+            "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id]",
+    },
+    {
+        UNDO_ROW,
+        .name = "marks",
+        .arity = -4,
+        .flags = UNDO_FLAGS | COMMAND_STALE,
+        .session = marks_command,
+        .complexity = "O(1). The job takes O(N), with N the log since the moment.",
+        .summary = "Begins a job that lists the keys written since a moment, for UNDO READ.",
+        .syntax = CHOICE_SYNTAX " [FORMER id]",
     },
     {
         JOB_ROW,

@@ -15,11 +15,11 @@ static struct span copy_to(struct buffer *room, struct span text) {
     return copy;
 }
 
-/* One allocation has the spans of the keys, their bytes, and the pattern. */
+/* One allocation has the spans of the keys, their bytes, the pattern and the marks. */
 static bool copy_arguments(struct undo_job *job) {
     struct undo_request *request = &job->request;
     const size_t spans_bytes = request->keys_count * sizeof(struct span);
-    size_t size_bytes = spans_bytes + request->choice.pattern.length + 1;
+    size_t size_bytes = spans_bytes + request->choice.pattern.length + request->marks.length + 1;
     for (uint32_t i = 0; i < request->keys_count; i++) {
         size_bytes += request->keys[i].length;
     }
@@ -34,9 +34,11 @@ static bool copy_arguments(struct undo_job *job) {
     }
     request->keys = keys;
     request->choice.pattern = copy_to(&job->arguments, request->choice.pattern);
+    request->marks = copy_to(&job->arguments, request->marks);
     return true;
 }
 
+/* Copies what the job needs to know of the node. A former log ends without slots. */
 static void read_node(struct undo_job *job) {
     const struct node *node = &job->server->node;
     const struct node_state *state = node_state(node);
@@ -45,7 +47,9 @@ static void read_node(struct undo_job *job) {
     job->log_end = state->log == NULL ? 0 : oplog_end_position(state->log);
     job->demotions = state->demotions;
     job->request.wish.wants_slots = node->cluster != NULL;
-    notes_whole_slots(node, &job->whole);
+    if (job->request.former_id == 0) {
+        notes_whole_slots(node, &job->whole);
+    }
     if (node->cluster == NULL) {
         slot_set_fill(&job->owned);
     } else {
@@ -87,6 +91,9 @@ void undo_job_free(struct undo_job *job) {
     buffer_free(&job->note_arguments);
     buffer_free(&job->error);
     buffer_free(&job->open_parts);
+    buffer_free(&job->existing);
+    buffer_free(&job->lost_keys);
+    buffer_free(&job->cover);
     libraries_clear(&job->libraries);
     changes_free(&job->changes);
     pthread_cond_destroy(&job->changed);

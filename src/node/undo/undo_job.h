@@ -18,6 +18,7 @@
 
 #define UNDO_SAMPLES_MAX 10 /* of each kind */
 #define UNDO_SAMPLE_BYTES_MAX 256
+#define UNDO_LOST_KEYS_MAX 10000 /* that are named */
 
 enum undo_state { UNDO_RECEIVING, UNDO_RUNNING, UNDO_SENDING, UNDO_DONE, UNDO_FAILED };
 
@@ -28,7 +29,8 @@ struct undo_sample {
 };
 
 struct undo_job {
-    /* Constant once the job has begun, except request.choice, which its thread completes. */
+    /* Constant once the job has begun, except request.choice and log_end, which its thread
+     * completes. */
     uint64_t id;
     struct server *server;
     struct undo_request request; /* points into `arguments` */
@@ -46,6 +48,10 @@ struct undo_job {
     uint64_t demotions;
     bool compresses;
 
+    /* For each name of KEYS, '1' once a key of that name was found, else '0'. A lane writes the
+     * bytes of its own slots. Others read them when the job is done. */
+    struct buffer existing;
+
     atomic_bool has_failed;
     struct mutex mutex; /* of what follows */
     pthread_cond_t changed;
@@ -60,6 +66,8 @@ struct undo_job {
     uint64_t same_count;
     struct undo_sample samples[DIFFERENCE_KINDS][UNDO_SAMPLES_MAX];
     uint32_t samples_counts[DIFFERENCE_KINDS];
+    struct buffer lost_keys;  /* of struct undo_sample */
+    struct buffer cover;      /* the lines of core/undo/later_writes.h */
     struct buffer open_parts; /* the lines of core/undo/open_parts.h, once all slots are done */
     uint64_t file_keys;       /* of an export */
     uint64_t file_bytes;

@@ -27,16 +27,18 @@ struct lane {
 
     /* The worker's while the lane is busy. */
     struct difference *difference;
-    uint64_t counts[DIFFERENCE_KINDS]; /* of this step */
-    uint32_t samples_counts[DIFFERENCE_KINDS];
-    const char *obstacle;      /* why this step had to wait */
-    int64_t obstacle_since_us; /* 0: the last step did not */
-    uint64_t appended;         /* the position behind its last write */
+    uint64_t counts[DIFFERENCE_KINDS];    /* of this step */
+    bool has_all_names[DIFFERENCE_KINDS]; /* the job takes no more keys of this kind */
+    const char *obstacle;                 /* why this step had to wait */
+    int64_t obstacle_since_us;            /* 0: the last step did not */
+    uint64_t appended;                    /* the position behind its last write */
     bool has_note;
+    bool is_writing; /* this step has written NOTE_UNDO_BEGIN */
 };
 
 struct undo_lanes {
     struct undo_job *job;
+    struct undo_newer *newer;
     const struct past_part *part; /* NULL: the lanes wait until their writes are safe */
     struct lane *list;
     uint32_t count;
@@ -57,10 +59,13 @@ static void leave_slot(struct undo_job *job, uint16_t slot) {
     mutex_unlock(&job->mutex);
 }
 
+/* Refuses a slot that is not here or was away, and waits for one that others hold. */
 static enum difference_permit enter(void *context, uint16_t slot) {
     struct lane *lane = context;
     const struct node *node = lane->task.worker->node;
-    if (!notes_is_whole_slot(node, slot)) {
+    const struct undo_newer *newer = lane->lanes->newer;
+    if (!notes_is_whole_slot(node, slot) ||
+        (newer != NULL && !undo_newer_knows_slot(newer, slot))) {
         leave_slot(lane->lanes->job, slot);
         return DIFFERENCE_REFUSE;
     }
@@ -123,6 +128,19 @@ static void write_note(struct lane *lane) {
     lane->has_note = true;
 }
 
+/* Tells the log and the watch where the undo's own writes begin and end. */
+static void set_writing(struct lane *lane, bool is_writing) {
+    if (lane->is_writing == is_writing) {
+        return;
+    }
+    lane->is_writing = is_writing;
+    notes_write_undo(lane->task.worker, is_writing ? NOTE_UNDO_BEGIN : NOTE_UNDO_END);
+    if (lane->lanes->newer != NULL) {
+        undo_newer_set_writing(lane->lanes->newer, lane->task.worker, is_writing);
+    }
+}
+
+/* Permits a write when a client could make it, and prepares the log for it. */
 static enum difference_permit permit_write(void *context, const struct difference_write *write) {
     struct lane *lane = context;
     struct worker *worker = lane->task.worker;
@@ -144,27 +162,48 @@ static enum difference_permit permit_write(void *context, const struct differenc
     if (permit == DIFFERENCE_GO && !lane->has_note) {
         write_note(lane);
     }
+    if (permit == DIFFERENCE_GO) {
+        set_writing(lane, true);
+    }
     gate_begin_group(worker);
     return permit;
 }
 
+/* Counts a key that differs, and gives its name to the job while the job has room for it. */
 static void count_key(void *context, enum difference_kind kind, uint32_t database,
                       struct span key) {
     struct lane *lane = context;
     struct undo_job *job = lane->lanes->job;
     lane->counts[kind]++;
-    if (lane->samples_counts[kind] == UNDO_SAMPLES_MAX) {
+    if (lane->has_all_names[kind]) {
         return;
     }
+    struct undo_sample sample = {
+        .database = database, .length = (uint32_t)quoted_part(key, UNDO_SAMPLE_BYTES_MAX).length};
+    memcpy(sample.key, key.bytes, sample.length);
     mutex_lock(&job->mutex);
     if (job->samples_counts[kind] < UNDO_SAMPLES_MAX) {
-        struct undo_sample *sample = &job->samples[kind][job->samples_counts[kind]++];
-        sample->database = database;
-        sample->length = (uint32_t)quoted_part(key, UNDO_SAMPLE_BYTES_MAX).length;
-        memcpy(sample->key, key.bytes, sample->length);
+        job->samples[kind][job->samples_counts[kind]++] = sample;
     }
-    lane->samples_counts[kind] = job->samples_counts[kind];
+    if (kind == DIFFERENCE_LOST && job->lost_keys.length < UNDO_LOST_KEYS_MAX * sizeof(sample)) {
+        buffer_append(&job->lost_keys, &sample, sizeof(sample));
+    } else {
+        lane->has_all_names[kind] = job->samples_counts[kind] == UNDO_SAMPLES_MAX;
+    }
     mutex_unlock(&job->mutex);
+}
+
+static unsigned marks_of(void *context, const struct place *place) {
+    const struct lane *lane = context;
+    return undo_newer_marks(lane->lanes->newer, place);
+}
+
+/* The value of a chosen name is its index among the request's keys. */
+static void note_existing(void *context, const struct entry *name) {
+    const struct lane *lane = context;
+    struct buffer *existing = &lane->lanes->job->existing;
+    ASSERT((size_t)entry_integer(name) < existing->length);
+    existing->bytes[entry_integer(name)] = '1';
 }
 
 /* ---- a step, on the lane's worker ---- */
@@ -184,6 +223,7 @@ static void check_slots(const struct lane *lane) {
     }
 }
 
+/* Compares the next keys of the part, and appends the step's writes to the log. */
 static enum difference_status compare(struct lane *lane) {
     struct worker *worker = lane->task.worker;
     const struct undo_job *job = lane->lanes->job;
@@ -194,12 +234,18 @@ static enum difference_status compare(struct lane *lane) {
             .store = worker_store(worker),
             .moment_ms = job->request.wish.time_ms,
             .writes = job->request.kind == UNDO_APPLY,
-            .caller = {.context = lane, .enter = enter, .write = permit_write, .found = count_key},
+            .caller = {.context = lane,
+                       .enter = enter,
+                       .write = permit_write,
+                       .found = count_key,
+                       .marks = lane->lanes->newer == NULL ? NULL : marks_of,
+                       .name_exists = note_existing},
         });
     }
     struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
     const enum difference_status status = difference_step(lane->difference, &call);
-    if (call.changes > 0) {
+    if (lane->is_writing) {
+        set_writing(lane, false);
         gate_append(worker);
         worker->executor.changes += call.changes;
         lane->appended = worker->appended;
@@ -290,10 +336,11 @@ static bool lane_step(struct store_task *task) {
 
 /* ---- the job's thread ---- */
 
-struct undo_lanes *undo_lanes_new(struct undo_job *job) {
+struct undo_lanes *undo_lanes_new(struct undo_job *job, struct undo_newer *newer) {
     const struct node *node = &job->server->node;
     struct undo_lanes *lanes = memory_alloc_zeroed(sizeof(*lanes));
     lanes->job = job;
+    lanes->newer = newer;
     lanes->count = node->worker_count;
     lanes->list = memory_alloc_zeroed(lanes->count * sizeof(*lanes->list));
     for (uint32_t i = 0; i < lanes->count; i++) {

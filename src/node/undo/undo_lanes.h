@@ -5,7 +5,8 @@
  *     and keys, and room in the log. It fails on a node that is no primary.
  *  2. A slot that the shard does not have whole when its turn comes is left, and named in the job.
  *  3. A key gets its old value only if that fits below maxmemory. No key is evicted for it.
- *  4. The log has the job's note before its first write.
+ *  4. The log has the job's note before its first write. The writes of each step stand between
+ *     NOTE_UNDO_BEGIN and NOTE_UNDO_END.
  *
  * Lifecycle: undo_lanes_new(); for each part undo_lanes_begin() and undo_lanes_wait();
  * undo_lanes_confirm(); undo_lanes_free(). Thread: the job's.
@@ -13,14 +14,15 @@
 #ifndef TARN_UNDO_UNDO_LANES_H
 #define TARN_UNDO_UNDO_LANES_H
 
-#include "node/undo/undo_job.h"
+#include "node/undo/undo_newer.h"
 
 /* The job fails if it cannot write for so long. */
 #define UNDO_WAIT_SECONDS 30
 
 struct undo_lanes;
 
-struct undo_lanes *undo_lanes_new(struct undo_job *job);
+/* `newer` is NULL unless the job keeps newer keys. */
+struct undo_lanes *undo_lanes_new(struct undo_job *job, struct undo_newer *newer);
 void undo_lanes_free(struct undo_lanes *lanes);
 
 void undo_lanes_begin(struct undo_lanes *lanes, const struct past_part *part);

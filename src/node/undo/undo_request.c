@@ -6,8 +6,8 @@
 #define WRONG_TIME "ERR The time must be a number of milliseconds since 1970"
 
 #define COMPARISONS (1U << UNDO_DIFF | 1U << UNDO_APPLY)
-#define CHOICES (COMPARISONS | 1U << UNDO_HISTORY)
-#define MOMENTS (COMPARISONS | 1U << UNDO_EXPORT | 1U << UNDO_FIND)
+#define CHOICES (COMPARISONS | 1U << UNDO_HISTORY | 1U << UNDO_MARKS)
+#define MOMENTS (COMPARISONS | 1U << UNDO_EXPORT | 1U << UNDO_FIND | 1U << UNDO_MARKS)
 
 enum word {
     WORD_SINCE,
@@ -22,6 +22,10 @@ enum word {
     WORD_TO,
     WORD_EVENT,
     WORD_FUNCTIONS,
+    WORD_FORMER,
+    WORD_KEEPNEWER,
+    WORD_UNTIL,
+    WORD_MARKS,
     WORDS,
 };
 
@@ -33,7 +37,7 @@ static const struct word_row {
     [WORD_SINCE] = {"since", 1U << UNDO_HISTORY, true},
     [WORD_AT] = {"at", MOMENTS, true},
     [WORD_POSITION] = {"position", MOMENTS, true},
-    [WORD_SLOTS] = {"slots", COMPARISONS | 1U << UNDO_EXPORT, true},
+    [WORD_SLOTS] = {"slots", COMPARISONS | 1U << UNDO_EXPORT | 1U << UNDO_MARKS, true},
     [WORD_DB] = {"db", CHOICES, true},
     [WORD_MATCH] = {"match", CHOICES, true},
     [WORD_KEYS] = {"keys", CHOICES, true},
@@ -42,6 +46,10 @@ static const struct word_row {
     [WORD_TO] = {"to", 1U << UNDO_HISTORY, true},
     [WORD_EVENT] = {"event", 1U << UNDO_HISTORY, true},
     [WORD_FUNCTIONS] = {"functions", 1U << UNDO_FIND, false},
+    [WORD_FORMER] = {"former", ~COMPARISONS, true},
+    [WORD_KEEPNEWER] = {"keepnewer", COMPARISONS, false},
+    [WORD_UNTIL] = {"until", COMPARISONS | 1U << UNDO_MARKS, true},
+    [WORD_MARKS] = {"marks", COMPARISONS, true},
 };
 
 static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
@@ -127,6 +135,19 @@ static const char *take_word(struct undo_request *request, enum word word,
     case WORD_FUNCTIONS:
         request->wants_libraries = true;
         return NULL;
+    case WORD_FORMER:
+        return parse_up_to(values[0], INT64_MAX, &request->former_id) && request->former_id > 0
+                   ? NULL
+                   : "ERR FORMER needs an id from INFO persistence";
+    case WORD_KEEPNEWER:
+        request->keeps_newer = true;
+        return NULL;
+    case WORD_UNTIL:
+        return parse_up_to(values[0], INT64_MAX, &request->until_ms) ? NULL : WRONG_TIME;
+    case WORD_MARKS:
+        request->has_marks = true;
+        request->marks = values[0];
+        return NULL;
     case WORD_SUPPLIED:
         request->is_supplied = true;
         return NULL;
@@ -144,6 +165,26 @@ static enum word find_word(enum undo_kind kind, struct span text) {
         word++;
     }
     return word;
+}
+
+/* Returns an error if a word lacks another one that it needs, or else NULL. */
+static const char *check_words(const struct undo_request *request, const bool is_given[WORDS]) {
+    if (request->kind != UNDO_HISTORY && !is_given[WORD_AT]) {
+        return "ERR The moment is missing: AT time";
+    }
+    if (!request->keeps_newer && request->kind != UNDO_MARKS) {
+        return is_given[WORD_UNTIL] || request->has_marks ? "ERR UNTIL and MARKS need KEEPNEWER"
+                                                          : NULL;
+    }
+    if (request->is_supplied && !request->has_marks) {
+        return "ERR KEEPNEWER with SUPPLIED needs MARKS";
+    }
+    if (!is_given[WORD_UNTIL]) {
+        return is_given[WORD_POSITION] && !request->has_marks
+                   ? NULL
+                   : "ERR The end of the damage is missing: UNTIL time";
+    }
+    return request->until_ms < request->wish.time_ms ? "ERR UNTIL is before the moment" : NULL;
 }
 
 const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,
@@ -167,5 +208,5 @@ const char *undo_request_parse(struct undo_request *request, enum undo_kind kind
     }
     request->wants_key_changes = is_given[WORD_MATCH] || is_given[WORD_KEYS] || is_given[WORD_DB] ||
                                  is_given[WORD_EVENT] || is_given[WORD_TO];
-    return kind == UNDO_HISTORY || is_given[WORD_AT] ? NULL : "ERR The moment is missing: AT time";
+    return check_words(request, is_given);
 }

@@ -7,7 +7,7 @@
 
 #define UNDO_WRONG_DATABASE "ERR DB index is out of range"
 
-enum undo_kind { UNDO_HISTORY, UNDO_FIND, UNDO_DIFF, UNDO_APPLY, UNDO_EXPORT };
+enum undo_kind { UNDO_HISTORY, UNDO_FIND, UNDO_DIFF, UNDO_APPLY, UNDO_EXPORT, UNDO_MARKS };
 
 struct undo_request {
     enum undo_kind kind;
@@ -16,6 +16,12 @@ struct undo_request {
     bool has_slots;
     bool is_supplied;
     bool is_rdb;
+    int64_t former_id; /* of the former log to read (node/snapshot/former_logs.h), or 0 */
+    bool keeps_newer;
+    int64_t
+        until_ms; /* the end of the damage; with marks, the time up to which they are complete */
+    bool has_marks;
+    struct span marks;                   /* core/undo/key_marks.h; among the arguments */
     bool wants_libraries;                /* of FIND */
     bool wants_key_changes;              /* of HISTORY */
     struct key_changes_wish key_changes; /* without its choice */

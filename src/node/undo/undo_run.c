@@ -34,6 +34,7 @@ struct run {
     int64_t looked_us;       /* at the free room */
     struct moment moment;
     struct store *names;
+    struct undo_newer *newer;
 };
 
 /* Fails the job with what the report says. Answers false. */
@@ -65,22 +66,26 @@ static void spare_disk(struct run *run) {
 
 /* The files must have all that the log had when the job began. Otherwise the slots that the shard
  * had at that time would not be those at the end of the files. */
-static bool open_files(struct run *run) {
+static bool open_past(struct run *run, struct saving_past *past) {
     const struct timespec pause = {.tv_nsec = LOG_TRY_NS};
     for (int tries = 0; tries < LOG_TRIES && undo_job_goes_on(run->job); tries++) {
-        if (!saving_past_open(run->saving, &run->files, &run->report)) {
+        if (!saving_past_open(run->saving, run->job->request.former_id, past, &run->report)) {
             return fail(run);
         }
-        if (run->job->request.kind == UNDO_HISTORY ||
-            run->files.files.log_end >= run->job->log_end) {
-            run->has_files = true;
+        if (run->job->request.kind == UNDO_HISTORY || past->files.log_end >= run->job->log_end) {
             return true;
         }
-        saving_past_close(run->saving, &run->files);
+        saving_past_close(run->saving, past);
         nanosleep(&pause, NULL);
     }
     undo_job_fail(run->job, "the latest changes cannot be written to the log");
     return false;
+}
+
+/* Opens the files for the rest of the job. */
+static bool open_files(struct run *run) {
+    run->has_files = open_past(run, &run->files);
+    return run->has_files;
 }
 
 static void show_moment(struct run *run, const struct slot_set *slots) {
@@ -163,7 +168,7 @@ static bool receive_moment(struct run *run) {
 
 /* ---- the choice ---- */
 
-/* Puts the chosen names into a store, and finds their slots. */
+/* Puts the chosen names into a store, with their indexes as values, and finds their slots. */
 static void choose_names(struct run *run, struct slot_set *slots) {
     struct undo_request *request = &run->job->request;
     slot_set_clear(slots);
@@ -178,8 +183,9 @@ static void choose_names(struct run *run, struct slot_set *slots) {
                               .hash = store_hash(run->names, key),
                               .slot = slot_of_key(key)};
         place_find(&place);
+        buffer_append_byte(&run->job->existing, '0');
         if (key.length <= ENTRY_KEY_BYTES_MAX) {
-            effect_apply(&place, &(struct effect){.kind = EFFECT_INTEGER_PUT});
+            effect_apply(&place, &(struct effect){.kind = EFFECT_INTEGER_PUT, .number = i});
             slot_set_add(slots, place.slot);
         }
     }
@@ -237,11 +243,43 @@ static void show_progress(void *context, uint32_t slot_end) {
     mutex_unlock(&job->mutex);
 }
 
+/* ---- newer keys ---- */
+
+/* Finds the chosen keys that were written since the moment. The log has grown since the job opened
+ * its files, so they are opened once more. */
+static bool find_newer(struct run *run) {
+    struct saving_past past;
+    run->newer = undo_newer_new(run->job);
+    if (!open_past(run, &past)) {
+        return false;
+    }
+    const bool is_read = undo_newer_read(run->newer, &past.files, &run->pace);
+    saving_past_close(run->saving, &past);
+    return is_read;
+}
+
+/* Runs UNDO MARKS. The job is about all chosen slots, whichever shard has them now. */
+static void send_marks(struct run *run) {
+    struct undo_request *request = &run->job->request;
+    struct slot_set named;
+    if (!request->has_slots) {
+        slot_set_fill(&request->choice.slots);
+    }
+    if (request->keys_count > 0) {
+        choose_names(run, &named);
+    }
+    request->choice.spread_databases = run->job->spread_databases;
+    request->choice.owning_slots = request->choice.slots;
+    if (find_newer(run)) {
+        undo_newer_send(run->newer);
+    }
+}
+
 /* ---- the parts ---- */
 
 static void compare_parts(struct run *run, struct past *past) {
     struct undo_job *job = run->job;
-    struct undo_lanes *lanes = undo_lanes_new(job);
+    struct undo_lanes *lanes = undo_lanes_new(job, run->newer);
     struct past_part *last = NULL;
     do {
         struct past_part *next = NULL;
@@ -297,10 +335,14 @@ static bool export_parts(struct run *run, struct past *past, const struct past_p
     return past_export(past, plan, &wanted, keys) || fail(run);
 }
 
+/* Rebuilds the chosen keys of the moment, and exports or compares them. */
 static void rebuild(struct run *run) {
     struct undo_job *job = run->job;
     const struct keyspace *keyspace = job->server->node.keyspace;
     choose(run);
+    if (job->request.keeps_newer && !find_newer(run)) {
+        return;
+    }
     const struct past_plan plan = {.moment = &run->moment,
                                    .log = run->has_files ? run->files.files.log : NULL,
                                    .choice = &job->request.choice,
@@ -413,11 +455,14 @@ void undo_run(void *context) {
     if (job->request.kind == UNDO_APPLY) {
         undo_status_log_begin(job);
     }
-    if (job->request.kind != UNDO_HISTORY) {
+    if (job->request.kind == UNDO_MARKS) {
+        send_marks(&run);
+    } else if (job->request.kind != UNDO_HISTORY) {
         use_moment(&run);
     } else if (open_files(&run)) {
         read_history(&run);
     }
+    undo_newer_free(run.newer);
     if (run.names != NULL) {
         store_free(run.names);
     }

@@ -9,21 +9,19 @@
 #define KEY_CHANGE_FIELDS 7
 #define SAMPLE_FIELDS 3
 
-static const char *const kind_names[] = {[UNDO_HISTORY] = "history",
-                                         [UNDO_FIND] = "find",
-                                         [UNDO_DIFF] = "diff",
-                                         [UNDO_APPLY] = "apply",
-                                         [UNDO_EXPORT] = "export"};
+static const char *const kind_names[] = {
+    [UNDO_HISTORY] = "history", [UNDO_FIND] = "find",     [UNDO_DIFF] = "diff",
+    [UNDO_APPLY] = "apply",     [UNDO_EXPORT] = "export", [UNDO_MARKS] = "marks"};
 static const char *const state_names[] = {[UNDO_RECEIVING] = "receiving",
                                           [UNDO_RUNNING] = "running",
                                           [UNDO_SENDING] = "sending",
                                           [UNDO_DONE] = "done",
                                           [UNDO_FAILED] = "failed"};
-static const char *const difference_names[DIFFERENCE_KINDS] = {[DIFFERENCE_MISSING] = "missing",
-                                                               [DIFFERENCE_CHANGED] = "changed",
-                                                               [DIFFERENCE_ADDED] = "added",
-                                                               [DIFFERENCE_EXPIRED] = "expired",
-                                                               [DIFFERENCE_NO_ROOM] = "no_room"};
+static const char *const difference_names[DIFFERENCE_KINDS] = {
+    [DIFFERENCE_MISSING] = "missing", [DIFFERENCE_CHANGED] = "changed",
+    [DIFFERENCE_ADDED] = "added",     [DIFFERENCE_EXPIRED] = "expired",
+    [DIFFERENCE_NO_ROOM] = "no_room", [DIFFERENCE_KEPT] = "kept",
+    [DIFFERENCE_LOST] = "lost"};
 
 /* A map whose pairs are counted as they are written. */
 struct fields {
@@ -51,6 +49,18 @@ static void reply_samples(struct reply *reply, const struct undo_job *job) {
         }
     }
     reply_array_at(reply, mark, count);
+}
+
+/* Writes database and name of the kept keys whose earlier content is lost, once the job is done. */
+static void reply_lost_keys(struct reply *reply, const struct undo_job *job) {
+    const struct undo_sample *keys = (const void *)job->lost_keys.bytes;
+    const size_t count = job->state == UNDO_DONE ? job->lost_keys.length / sizeof(*keys) : 0;
+    reply_array(reply, count);
+    for (size_t i = 0; i < count; i++) {
+        reply_array(reply, 2);
+        reply_integer(reply, keys[i].database);
+        reply_bulk(reply, span_of(keys[i].key, keys[i].length));
+    }
 }
 
 static void reply_notes(struct reply *reply, const struct changes *changes) {
@@ -153,6 +163,10 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_key_changes(field(&fields, "key_changes"), &job->changes.keys);
     reply_integer(field(&fields, "key_changes_found"), (int64_t)job->changes.keys.found);
     reply_libraries(field(&fields, "libraries"), &job->libraries);
+    reply_lost_keys(field(&fields, "lost_keys"), job);
+    reply_bulk(field(&fields, "cover"), buffer_span(&job->cover));
+    reply_bulk(field(&fields, "existing"),
+               job->state == UNDO_DONE ? buffer_span(&job->existing) : span_of_string(""));
     reply_map_at(reply, mark, fields.count);
 }
 
@@ -171,7 +185,8 @@ void undo_status_log_end(struct undo_job *job) {
     } else {
         buffer_format(&line, "has failed: %.*s", (int)job->error.length, job->error.bytes);
     }
-    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+    const size_t kinds = job->request.keeps_newer ? DIFFERENCE_KINDS : DIFFERENCE_KEPT;
+    for (size_t kind = 0; kind < kinds; kind++) {
         buffer_format(&line, "%s%s %llu", kind == 0 ? ". Keys: " : ", ", difference_names[kind],
                       (unsigned long long)job->counts[kind]);
     }

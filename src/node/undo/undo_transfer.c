@@ -27,6 +27,10 @@ static bool swap_piece(struct undo_job *job, bool is_wanted, struct buffer *piec
     return undo_job_goes_on(job);
 }
 
+bool undo_transfer_send_piece(struct undo_job *job, struct buffer *piece) {
+    return swap_piece(job, false, piece);
+}
+
 /* The empty piece at the end is swapped in when the client has taken the last bytes. */
 bool undo_transfer_send(struct undo_job *job, const struct disk *disk, struct disk_file *file) {
     struct buffer piece = BUFFER_EMPTY;
@@ -42,7 +46,7 @@ bool undo_transfer_send(struct undo_job *job, const struct disk *disk, struct di
         }
         buffer_commit(&piece, (size_t)count);
         offset += (uint64_t)count;
-    } while (swap_piece(job, false, &piece) && count > 0);
+    } while (undo_transfer_send_piece(job, &piece) && count > 0);
     buffer_free(&piece);
     return undo_job_goes_on(job);
 }
@@ -77,7 +81,7 @@ static bool refuse_failed(const struct undo_job *job, struct reply *reply) {
 }
 
 void undo_transfer_read(struct undo_job *job, struct reply *reply) {
-    if (job->request.kind != UNDO_EXPORT) {
+    if (job->request.kind != UNDO_EXPORT && job->request.kind != UNDO_MARKS) {
         reply_error(reply, "ERR This undo job is no export");
     } else if (refuse_failed(job, reply)) {
         return;

@@ -14,6 +14,9 @@
 bool undo_transfer_send(struct undo_job *job, const struct disk *disk, struct disk_file *file);
 bool undo_transfer_receive(struct undo_job *job, const struct disk *disk, struct disk_file *file,
                            const struct past_pace *pace);
+/* Waits until the client has taken the last piece, and offers this one. An empty piece is the end.
+ * `piece` gets the last piece's memory. */
+bool undo_transfer_send_piece(struct undo_job *job, struct buffer *piece);
 
 /* UNDO READ and UNDO WRITE. The caller has the job's mutex. */
 void undo_transfer_read(struct undo_job *job, struct reply *reply);

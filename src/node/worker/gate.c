@@ -62,16 +62,46 @@ static void record_of_replica(void *context, const struct call *call, const stru
     }
 }
 
+/* Observes an effect on a primary that has a watch. */
+static void record_watched(void *context, const struct call *call, const struct place *place,
+                           const struct effect *effect) {
+    const struct worker *worker = context;
+    const struct node_state *state = node_state(worker->node);
+    if (state->log != NULL) {
+        record(context, call, place, effect);
+    }
+    state->watch->written(state->watch->context, worker, place, effect);
+}
+
+/* Each case has its own observer of effects, so that a usual write checks for none of the others. */
+static void choose_recorder(struct worker *worker) {
+    const struct node_state *state = node_state(worker->node);
+    struct call_observer *observer = &worker->executor.environment.observer;
+    if (node_is_led(worker->node)) {
+        observer->effect = record_of_replica;
+    } else if (state->watch != NULL) {
+        observer->effect = record_watched;
+    } else {
+        observer->effect = state->log == NULL ? NULL : record;
+    }
+}
+
+void gate_set_watch(struct node *node, const struct write_watch *watch) {
+    ASSERT(node_is_stopped(node));
+    node_state_writable(node)->watch = watch;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        choose_recorder(node->workers[i]);
+    }
+}
+
 void gate_configure(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
     struct call_observer *observer = &worker->executor.environment.observer;
     observer->context = worker;
-    observer->effect = node_state(worker->node)->log == NULL ? NULL : record;
+    choose_recorder(worker);
     observer->databases = node_state(worker->node)->log == NULL ? NULL : notes_count_databases;
     observer->large_deletion = node_state(worker->node)->log == NULL ? NULL : notes_mark_command;
-    if (node_is_led(worker->node)) {
-        observer->effect = record_of_replica;
-    } else {
+    if (!node_is_led(worker->node)) {
         replica_expiry_forget(worker);
     }
     ASSERT(worker->changed_count == 0 && !worker->has_changed_all);

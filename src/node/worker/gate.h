@@ -35,6 +35,17 @@
  * another log than before. Under a stop, for each worker. */
 void gate_configure(struct worker *worker);
 
+/* Is told of each effect, by the worker that has the effect's store. `place` is NULL for an effect
+ * of node scope. */
+struct write_watch {
+    void (*written)(void *context, const struct worker *worker, const struct place *place,
+                    const struct effect *effect);
+    void *context;
+};
+
+/* Sets the node's one watch, or ends it with NULL. Under a stop. */
+void gate_set_watch(struct node *node, const struct write_watch *watch);
+
 /* The effects to come are not of the group of those before: another request, another key that
  * goes. */
 static inline void gate_begin_group(struct worker *worker) {

@@ -115,6 +115,7 @@ struct node_state {
     int64_t loading_refuses_from_us;   /* monotonic clock: requests wait until then */
     struct cutting *cutting;           /* of the snapshot being taken, or NULL */
     struct digesting *digesting;       /* NULL: nobody compares */
+    const struct write_watch *watch;   /* of a running undo (gate.h), or NULL */
     struct hot_tracking *hot_tracking; /* of the last HOTKEYS START, or NULL */
     atomic_bool active_expire_is_off;  /* DEBUG SET-ACTIVE-EXPIRE 0 */
 

@@ -14,19 +14,29 @@ static bool writes_change_notes(const struct node *node) {
 }
 
 /* Adds the note to the worker's open group, or as a new group if there is none. */
-static void add_change(struct worker *worker, const struct note_change *change) {
+static void add_note(struct worker *worker, const struct note *note) {
     if (!writes_change_notes(worker->node)) {
         return;
     }
     struct buffer room = BUFFER_EMPTY;
     const struct effect_record record = {
-        .effect = note_effect(&(struct note){.kind = NOTE_CHANGE, .change = *change}, &room),
+        .effect = note_effect(note, &room),
         .slot = EFFECT_NODE_SLOT,
         .is_joined = worker->group_is_open,
     };
     effect_write(&worker->batch.bytes, &record);
     buffer_free(&room);
     worker->group_is_open = true;
+}
+
+static void add_change(struct worker *worker, const struct note_change *change) {
+    add_note(worker, &(struct note){.kind = NOTE_CHANGE, .change = *change});
+}
+
+void notes_write_undo(struct worker *worker, enum note_kind kind) {
+    gate_begin_group(worker);
+    add_note(worker, &(struct note){.kind = kind});
+    gate_begin_group(worker);
 }
 
 void notes_write_change(struct worker *worker, const struct note_change *change) {

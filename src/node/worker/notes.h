@@ -93,6 +93,9 @@ void notes_describe_command(const struct span *args, uint32_t args_count,
 void notes_describe_client(const struct connection *connection, struct note_change *change,
                            struct buffer *room);
 
+/* Adds NOTE_UNDO_BEGIN or NOTE_UNDO_END to the worker's effects, as a group of its own. */
+void notes_write_undo(struct worker *worker, enum note_kind kind);
+
 /* ---- padding notes ---- */
 
 /* Appends a padding note if the log owes padding that no write has brought. So an idle primary

@@ -52,6 +52,14 @@ static void append_undo(struct buffer *info, const struct server *server,
     info_unsigned(info, "tarn_undo_disk_max",
                   undo->bytes_max == SAVING_DISK_NO_MAX ? 0 : undo->bytes_max);
     info_unsigned(info, "tarn_undo_snapshots", undo->snapshots);
+    info_unsigned(info, "tarn_undo_former_logs", undo->former.count);
+    for (size_t i = 0; i < undo->former.count; i++) {
+        const struct former_log *log = &undo->former.list[i];
+        char history[HISTORY_TEXT_BYTES];
+        buffer_format(info, "tarn_undo_former%zu:id=%lld,earliest_ms=%lld,history=%s,end=%llu\r\n",
+                      i, (long long)log->id, (long long)log->earliest_ms,
+                      history_format(history, &log->history), (unsigned long long)log->end);
+    }
 }
 
 static void append_loading(struct buffer *info, const struct server *server) {

@@ -77,7 +77,7 @@ START_TEST(other_messages_unknown_kinds_and_runs_beyond_the_slots_are_not_read) 
     ck_assert(note_read(&effect, &note) && slot_set_has(&note.slots, SLOTS - 1));
     effect.value = span_of_string("\2\2\xff\x7f\2\1");
     ck_assert(!note_read(&effect, &note));
-    effect.value = span_of_string("\4\1\1");
+    effect.value = span_of_string("\77\1\1");
     ck_assert(note_is(&effect) && !note_read(&effect, &note));
 }
 END_TEST

@@ -1,0 +1,186 @@
+#include "core/undo/later_writes.h"
+
+#include "core/commands/note.h"
+#include "core/store/slot_text.h"
+#include "core/undo/log_time.h"
+
+#include <inttypes.h>
+
+#define SWAP_FIRST_SHIFT 32
+
+/* ---- one effect ---- */
+
+/* Whether the effect is the server's housekeeping. Of several fields that expire or are deleted at
+ * once, only the last has the event that tells which. */
+static bool is_housekeeping(const struct effect *effect) {
+    return event_is_unasked(effect->event) || effect_keeps_value(effect) ||
+           effect->kind == EFFECT_STREAM_FORGET ||
+           (effect->kind == EFFECT_HASH_DELETE && effect->event == EVENT_NONE);
+}
+
+/* The marks that an effect gives to a key, or 0. */
+static unsigned bits_of(const struct later_writes *writes, const struct effect *effect,
+                        const struct marked_key *key) {
+    const bool is_whole = slot_set_has(
+        &writes->whole, key_choice_owning_slot(writes->choice, key->database, key->slot));
+    if (!is_whole && (effect->event == EVENT_NONE || effect->event == EVENT_RESTORE_ID)) {
+        return 0;
+    }
+    if (writes->is_damage) {
+        return KEY_MARK_DAMAGED;
+    }
+    return !is_whole && effect->event == EVENT_DEL_ID ? KEY_MARK_DELETED_IN_MOVE : KEY_MARK_NEWER;
+}
+
+static bool is_chosen(const struct key_choice *choice, const struct marked_key *key) {
+    if (!key_choice_has_database(choice, key->database) ||
+        !key_choice_owns(choice, key->database, key->slot)) {
+        return false;
+    }
+    return key->is_whole_slot ||
+           key_choice_has_name(choice, key->slot, key->name,
+                               choice->names == NULL ? 0 : store_hash(choice->names, key->name));
+}
+
+static void mark_key(const struct later_writes *writes, const struct effect *effect,
+                     const struct marked_key *key) {
+    const unsigned bits = bits_of(writes, effect, key);
+    if (bits != 0 && is_chosen(writes->choice, key)) {
+        key_marks_add(writes->marks, key, bits);
+    }
+}
+
+static void mark_database(const struct later_writes *writes, const struct effect *effect,
+                          uint32_t database) {
+    for (uint16_t slot = 0; slot < SLOTS; slot++) {
+        mark_key(writes, effect,
+                 &(struct marked_key){.database = database, .slot = slot, .is_whole_slot = true});
+    }
+}
+
+void later_writes_mark(const struct later_writes *writes, const struct effect_record *record) {
+    const struct effect *effect = &record->effect;
+    if (effect->kind == EFFECT_DATABASE_SWAP) {
+        mark_database(writes, effect, (uint32_t)(effect->number >> SWAP_FIRST_SHIFT));
+    }
+    if (effect->kind == EFFECT_DATABASE_SWAP || effect->kind == EFFECT_DATABASE_FLUSH) {
+        mark_database(writes, effect, (uint32_t)effect->number);
+    }
+    if (record->slot == EFFECT_NODE_SLOT || !effect_changes_data(effect->kind) ||
+        is_housekeeping(effect)) {
+        return;
+    }
+    struct marked_key key = {
+        .database = record->database, .slot = record->slot, .name = record->key};
+    mark_key(writes, effect, &key);
+    if (effect->kind == EFFECT_KEY_MOVE) {
+        key.database = (uint32_t)effect->number;
+        key.name = effect->field;
+        mark_key(writes, effect, &key);
+    }
+}
+
+/* ---- the log ---- */
+
+struct reading {
+    struct later_writes *writes;
+    const struct later_writes_plan *plan;
+    struct later_writes_cover *cover;
+    uint64_t groups;     /* that have begun since the moment */
+    bool is_after_until; /* stays set if the clock goes back */
+    bool is_in_undo;
+    int64_t noted_ms;          /* the time of the last slots note, or of the moment */
+    struct slot_set importing; /* MIGRATE has brought keys, and the slots are not whole yet */
+    struct slot_set covered;   /* the slots of the cover's last line */
+};
+
+/* Records that the log covers these slots since the last slots note. */
+static void add_cover(struct reading *reading, const struct slot_set *slots) {
+    struct buffer *lines = &reading->cover->lines;
+    if (lines->length == 0 || memcmp(slots, &reading->covered, sizeof(*slots)) != 0) {
+        reading->covered = *slots;
+        buffer_format(lines, "%" PRId64 " ", reading->noted_ms);
+        slot_text_append(lines, slots);
+        buffer_append_byte(lines, '\n');
+    }
+}
+
+static void follow_slots(struct reading *reading, const struct note *note, int64_t time_ms) {
+    struct slot_set covered = reading->importing;
+    slot_set_add_all(&covered, &note->slots);
+    slot_set_add_all(&covered, &note->slots_after);
+    add_cover(reading, &covered);
+    reading->noted_ms = time_ms;
+    reading->writes->whole = note->slots_after;
+    slot_set_remove_all(&reading->importing, &note->slots);
+    slot_set_remove_all(&reading->importing, &note->slots_after);
+    slot_set_keep(&reading->cover->always, &note->slots);
+    slot_set_keep(&reading->cover->always, &note->slots_after);
+}
+
+static void take_note(struct reading *reading, const struct note *note, int64_t time_ms) {
+    if (note->kind == NOTE_SLOTS && reading->plan->moment->has_slots) {
+        follow_slots(reading, note, time_ms);
+    } else if (note->kind == NOTE_UNDO_BEGIN || note->kind == NOTE_UNDO_END) {
+        reading->is_in_undo = note->kind == NOTE_UNDO_BEGIN;
+    }
+}
+
+/* Marks the keys of an effect. The writes of an undo count as damage, so that they can be taken
+ * back in turn. */
+static void take_write(struct reading *reading, const struct effect_record *record) {
+    struct later_writes *writes = reading->writes;
+    writes->is_damage = !reading->is_after_until || reading->is_in_undo ||
+                        (reading->plan->begins_with_damage && reading->groups == 1);
+    later_writes_mark(writes, record);
+    if (record->effect.event == EVENT_RESTORE_ID && record->slot != EFFECT_NODE_SLOT) {
+        slot_set_add(&reading->importing,
+                     key_choice_owning_slot(writes->choice, record->database, record->slot));
+    }
+}
+
+static bool read_frame(struct reading *reading, const struct oplog_frame *frame) {
+    const size_t before = moment_content_before(reading->plan->moment, frame).length;
+    struct span rest = span_of(frame->content.bytes + before, frame->content.length - before);
+    struct effect_record record;
+    struct note note;
+    enum effect_read_status status;
+    reading->is_in_undo = false;
+    while ((status = effect_read(&rest, &record)) == EFFECT_READ_DONE) {
+        reading->is_after_until |= frame->time_ms > reading->plan->until_ms;
+        reading->groups += !record.is_joined;
+        if (note_read(&record.effect, &note)) {
+            take_note(reading, &note, frame->time_ms);
+        } else {
+            take_write(reading, &record);
+        }
+    }
+    if (status != EFFECT_READ_END) {
+        buffer_format(reading->plan->report, "cannot decode the log's frame at position %" PRIu64,
+                      frame->position);
+    }
+    return status == EFFECT_READ_END;
+}
+
+bool later_writes_read(struct later_writes *writes, const struct later_writes_plan *plan,
+                       struct later_writes_cover *cover) {
+    *cover = (struct later_writes_cover){.always = writes->whole};
+    struct reading reading = {
+        .writes = writes, .plan = plan, .cover = cover, .noted_ms = plan->moment->time_ms};
+    struct log_cursor cursor;
+    struct oplog_frame frame;
+    log_cursor_open(&cursor, &(struct log_cursor_plan){.log = plan->files->log,
+                                                       .from = plan->moment->frame,
+                                                       .to = plan->files->log_end,
+                                                       .pace = plan->pace,
+                                                       .report = plan->report});
+    bool is_sound = cursor.position <= plan->moment->frame;
+    if (!is_sound) {
+        buffer_append_string(plan->report, "the log after the moment has just been removed");
+    }
+    while (is_sound && log_cursor_next(&cursor, &frame)) {
+        is_sound = read_frame(&reading, &frame);
+    }
+    add_cover(&reading, &writes->whole);
+    return log_cursor_close(&cursor) && is_sound;
+}

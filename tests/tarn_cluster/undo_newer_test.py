@@ -1,0 +1,203 @@
+"""undo --keep-newer, and pasts that the owner of a slot does not have, with real servers."""
+
+import glob
+import itertools
+import json
+import os
+import unittest
+
+from compat.cluster import wait_until
+from tarn_cluster.node import own_row
+from tarn_cluster.restore import slot_of
+from tarn_cluster.undo_marks import GAP_MS_MAX, Cover, uncovered
+from undo_test import DATA, IN_CLUSTER, Node, Tools
+
+KEEPING = ("--before", "FLUSHALL", "--keep-newer")
+
+
+class Operations(Tools):
+    """Changes a cluster as an operator would."""
+
+    def join(self, primary: Node) -> Node:
+        """Starts a new replica, and waits for its copy."""
+        node = self.start(*IN_CLUSTER)
+        self.tool("add", node, "--as-replica-of", primary, "--yes")
+        self.await_copy(node)
+        return node
+
+    def await_copy(self, node: Node) -> None:
+        wait_until("the node follows, and has a past",
+                   lambda: node.info("master_link_status") == "up" and node.info("tarn_undo_earliest_ms") != "-1")
+
+    def promote(self, node: Node) -> None:
+        """On a slow machine a failover may time out, so it is asked for again."""
+        polls = itertools.count()
+
+        def has_taken_over() -> bool:
+            if next(polls) % 100 == 0:
+                node.ask_each([("CLUSTER", "FAILOVER")])
+            return node.info("role") == "master"
+        wait_until("the replica has taken over", has_taken_over)
+        self.settle()
+
+    def drain(self, node: Node) -> None:
+        self.tool("drain", node, "--yes")
+        self.await_copy(node)
+        self.settle()
+
+    def move(self, slot: int, source: Node, target: Node, *words: str) -> None:
+        self.tool("reshard", "--from", source, "--to", target, "--slot", slot, "--yes", *words)
+        self.settle()
+
+    def restart(self, node: Node) -> None:
+        node.close()
+        node.server.process.kill()
+        node.server.process.wait()
+        node.server.start()
+        self.settle()
+
+
+class KeepNewer(Operations):
+    """Each test is named after what it proves."""
+
+    def test_only_the_damage_is_taken_back(self) -> None:
+        node = self.start()
+        node.ask_in_turn([("MSET", "back", 1, "renewed", 1, "ended", 1, "same", 1, "renamed", 1), ("RPUSH", "queue", "old"),
+                          ("SADD", "set", "old"), ("FLUSHALL",), ("FLUSHALL",), ("RPUSH", "queue", "new"),
+                          ("MSET", "renewed", 2, "ended", 2, "same", 1, "fresh", 2, "{renamed}", 2), ("DEL", "ended"),
+                          ("RENAME", "{renamed}", "renamed"), ("SELECT", 1), ("SET", "back", 2), ("SELECT", 0)])
+        self.assertIn("--keep-newer keeps them", self.tool("undo", "--before", "FLUSHALL", "--dry-run"))
+        found = json.loads(self.tool("diff", *KEEPING, "--json"))
+        self.assertEqual([found[kind] for kind in ("missing", "changed", "added", "kept", "lost")], [2, 0, 0, 2, 4])
+        self.assertIn("4 kept keys stays lost:\n    ended\n    queue\n    renamed\n    renewed\n",
+                      self.tool("undo", *KEEPING, "--dry-run"))
+        said = self.tool("undo", *KEEPING, typed=b"y\n")
+        self.assertEqual(node.ask("MGET", "back", "renewed", "ended", "renamed", "fresh"), [b"1", b"2", None, b"2", b"2"])
+        self.assertEqual(node.ask("LRANGE", "queue", 0, -1), [b"new"])
+
+        # The way back keeps newer keys, too. The writes of an undo make no key newer.
+        node.ask("SET", "fresh", 3)
+        self.follow(said, "To take this undo back")
+        self.assertEqual((node.ask("EXISTS", "back", "set"), node.ask("GET", "fresh")), (0, b"3"))
+        said = self.tool("undo", *KEEPING, "--yes", "--keys", "-", typed=b'back\nset\ntypo\nsame\n"\\x1b"')
+        self.assertEqual(node.ask("EXISTS", "back", "set"), 2)
+        self.assertIn('neither then nor now: 2 named keys.\n    "\\x1b"\n    typo\n', said)
+
+    def test_expiry_and_eviction_make_no_key_newer(self) -> None:
+        node = self.start("--enable-debug-command", "yes")
+        node.ask_in_turn([("DEBUG", "SET-ACTIVE-EXPIRE", 0), ("MSET", "expired", 1, "evicted", 1, "spared", 1),
+                          ("HSET", "hash", "a", 1, "b", 1, "c", 1), ("SELECT", 1), ("SET", "flushed", 1), ("SELECT", 0)])
+        then = self.moment()
+        node.ask_in_turn([("PEXPIRE", "expired", 1), ("EXPIRE", "evicted", 9999), ("SET", "junk", 2),
+                          ("HPEXPIRE", "hash", 1, "FIELDS", 2, "a", "b")])
+        until = self.moment()
+        node.ask("DEBUG", "SET-ACTIVE-EXPIRE", 1)
+        wait_until("all has expired", lambda: (node.info("expired_keys"), node.info("expired_subkeys")) == ("1", "2"))
+        node.ask("CONFIG", "SET", "maxmemory-policy", "volatile-random", "maxmemory", 1)
+        wait_until("the key is evicted", lambda: not node.ask("EXISTS", "evicted"))
+        node.ask_in_turn([("CONFIG", "SET", "maxmemory", 0), ("SET", "spared", 3), ("SELECT", 1), ("FLUSHDB",), ("SELECT", 0)])
+        for words, status, reason in (((then, "--keep-newer"), 64, "needs --until"),
+                                      ((then, "--until", until), 64, "needs --keep-newer"),
+                                      ((until, "--until", then, "--keep-newer"), 69, "is before the moment")):
+            self.assertIn(reason, self.tool("undo", "--yes", "--to", *words, status=status))
+        self.assertNotIn("lost", self.tool("undo", "--to", then, "--until", until, "--keep-newer", "--yes"))
+        self.assertEqual(node.ask("MGET", "expired", "evicted", "spared", "junk"), [b"1", b"1", b"3", None])
+        self.assertEqual((node.ask("HLEN", "hash"), node.info("db1")), (3, ""))
+
+    def test_a_key_that_is_written_while_the_job_runs_stays(self) -> None:
+        node = self.start()
+        node.ask("MSET", "written", 1, "deleted", 1, "back", 1)
+        then_ms = self.moment()[1:].replace(".", "")
+        node.ask("MSET", "written", 2, "deleted", 2, "back", 2)
+        until_ms = self.moment()[1:].replace(".", "")
+        job = node.ask_each([("UNDO", "APPLY", "AT", then_ms, "KEEPNEWER", "UNTIL", until_ms),
+                             ("CLIENT", "PAUSE", 600000, "WRITE")])[0]
+
+        def status(name: bytes) -> bytes:
+            fields = node.ask("UNDO", "STATUS", job)
+            return bytes(fields[fields.index(name) + 1])
+        wait_until("the job has read the log", lambda: status(b"cover"))
+        node.ask_each([("CLIENT", "UNPAUSE"), ("SET", "written", 3), ("DEL", "deleted")])
+        wait_until("the job is done", lambda: status(b"state") == b"done")
+        self.assertEqual(node.data(), {b"written": b"3", b"back": b"1"})
+
+    def test_a_replica_supplies_the_past_that_its_young_primary_lacks(self) -> None:
+        old = self.start()
+        old.ask_in_turn([("MSET", "a", 1, "b", 1, "c", 1), ("FLUSHALL",), ("SET", "b", 2)])
+        self.moment()
+        new = self.start("--replicaof", *map(str, old.address))
+        self.await_copy(new)
+        old.ask("FAILOVER")
+        self.await_copy(old)
+        new.ask("SET", "c", 3)
+        self.assertRegex(self.tool("history"), rf"(?s){new} reaches back .* with the log of {old}.* FLUSHALL")
+        self.tool("undo", *KEEPING, "--yes")
+        self.assertEqual(new.data(), {b"a": b"1", b"b": b"2", b"c": b"3"})
+
+    def test_a_drained_node_keeps_its_past_until_the_window_has_passed(self) -> None:
+        self.create(2)
+        drained = self.nodes[1]
+        drained.ask("SAVE")
+        early, late = sorted(drained.data())[:2]
+        then = self.moment()
+        drained.ask_in_turn([("FLUSHALL",), ("SET", early, "newer")])
+        self.drain(drained)
+        self.restart(drained)
+        self.promote(drained)       # so the node supplies the past to itself
+        drained.ask("SET", late, "newer")
+        self.assertRegex(self.tool("history"), rf"(?s)The shard that {drained} left .* FLUSHALL")
+        self.assertIn("1 kept key stays lost", self.tool("diff", *KEEPING, "--keys", "-", typed=early))
+        self.tool("undo", *KEEPING, "--yes")
+        self.assertEqual(self.data(), {**DATA, early: b"newer", late: b"newer"})
+        self.assertIn("of 2 shards", self.tool("backup", os.path.join(self.folder, "backup"), "--at", then))
+
+        folders = os.path.join(drained.server.directory, "undo", "former-*")
+        self.assertEqual(len(glob.glob(folders)), 1)
+        drained.ask("CONFIG", "SET", "undo-window", 1)
+        wait_until("the former log is removed", lambda: drained.info("tarn_undo_former_logs") == "0")
+        self.assertEqual(glob.glob(folders), [])
+
+    def test_slots_are_left_if_a_node_with_a_part_of_their_past_is_gone(self) -> None:
+        self.create(2)
+        first, gone = self.nodes
+        own, visitor = first.data(), min(first.data())
+        self.flush()
+        self.move(slot_of(visitor), first, gone)
+        gone.ask("SET", visitor, "newer")
+        arrived_ms = gone.now_ms()
+        wait_until("no difference of clocks explains the visit", lambda: gone.now_ms() > arrived_ms + GAP_MS_MAX)
+        self.tool("add", self.start(*IN_CLUSTER), "--yes")
+        self.tool("remove", gone, "--yes")
+        self.nodes.remove(gone)
+        self.settle()
+        said = self.tool("undo", *KEEPING, "--yes", status=1)
+        self.assertIn(f"Not undone: slot {slot_of(visitor)}: their newer keys are not known", said)
+        self.assertRegex(said, r"Not undone: 8,192 slots \S+ no node has their past\.")
+        self.assertEqual(self.data(), {**own, visitor: b"newer"})
+
+    def test_clients_are_told_from_migrate_in_a_half_moved_slot(self) -> None:
+        self.create(2)
+        slot, names = slot_of(b"a"), ["{a}moved", "{a}deleted", "{a}written"]
+        target, source = sorted(self.nodes, key=lambda node: slot in own_row(node).slots)
+        source.ask_in_turn([("SET", name, "good") for name in names])
+        then = self.moment()
+        source.ask_in_turn([("SET", name, "bad") for name in names])
+        until = self.moment()
+        target.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", own_row(source).id)
+        source.ask_in_turn([("CLUSTER", "SETSLOT", slot, "MIGRATING", own_row(target).id), ("DEL", names[1]),
+                            ("MIGRATE", *target.address, "", 0, 60000, "KEYS", *names)])
+        target.ask_in_turn([("ASKING",), ("SET", names[2], "newer")])
+        self.tool("heal", "--yes")
+        self.settle()
+        self.tool("undo", "--to", then, "--until", until, "--keep-newer", "--yes")
+        self.assertEqual(target.ask("MGET", *names), [b"good", None, b"newer"])
+
+    def test_logs_must_cover_a_slot_without_a_gap(self) -> None:
+        covers = [Cover.parse("0 0-4\n5000 0\n", True), Cover.parse("0 \n5900 1\n6100 1-2\n", True),
+                  Cover.parse("4000 3\n", False)]
+        self.assertEqual(uncovered(covers, range(6), 100), {2, 3, 4, 5})
+        self.assertEqual(uncovered(covers, range(3), 7000), set())
+
+
+if __name__ == "__main__":
+    unittest.main()
