@@ -77,6 +77,7 @@ static const struct {
     {"+cluster -cluster|failover -cluster|reset", "CLUSTER OVERRIDE", false},
     {"+cluster|override", "CLUSTER OVERRIDE", true},
     {"+cluster -cluster|setslot -cluster|migration", "CLUSTER REBALANCE", false},
+    {"+cluster -cluster|replicate", "CLUSTER FOLLOW NO ONE", false},
     {"+cluster -cluster|setslot -cluster|migration", "CLUSTER SET-DATABASES 2", false},
 };
 

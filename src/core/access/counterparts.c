@@ -16,6 +16,7 @@ static const struct mighty_command {
     {"clusterscan", "scan keys", false, 0},
     {"commandlog|get", "slowlog|get monitor", false, 0},
     {"commandlog|reset", "slowlog|reset", false, 0},
+    {"cluster|follow", "replicaof cluster|replicate", true, 0},
     {"cluster|override", "cluster|failover cluster|reset", true, 0},
     {"cluster|rebalance", SLOT_MOVERS, true, 0},
     {"cluster|migrateslots", SLOT_MOVERS, true, 0},

@@ -3,6 +3,7 @@
 #include "base/numbers.h"
 #include "core/store/hidden_slots.h"
 #include "node/cluster/cluster_answers.h"
+#include "node/cluster/cluster_follow.h"
 #include "node/cluster/cluster_member.h"
 #include "node/cluster/cluster_plans.h"
 #include "node/cluster/cluster_slot_stats.h"
@@ -78,6 +79,14 @@ static void migration_command(struct session *session) {
         moves_reply_as_redis(session, seat);
     } else if (seat != NULL) {
         cluster_run(session, plan_migration);
+    }
+}
+
+/* CLUSTER FOLLOW. */
+static void follow_command(struct session *session) {
+    struct cluster_seat *seat = seat_of(session);
+    if (seat != NULL) {
+        cluster_follow_run(session, seat);
     }
 }
 
@@ -388,6 +397,14 @@ static const struct command cluster_subcommands[] = {
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
     {CHANGE("flushslots", 2, "", "3.0.0", "Takes all slots from this node."), .flags = CHANGE_FLAGS,
      .session = change_command, .complexity = BY_SLOTS},
+    /* The redis-server may send any type of value, so all nodes must know all of them. */
+    {QUESTION("follow", -4, follow_command,
+              "<args=<host-port=host port>|<no-one=NO ONE>> [TLS] [AUTH username password]",
+              "7.2.4",
+              "Replaces the data of this shard by that of a redis-server, and follows its writes."),
+     .flags =
+         COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_SCRIPT | COMMAND_NO_MULTI | COMMAND_ALL_WORKERS,
+     .features = FEATURES_KNOWN, .complexity = "O(1)"},
     {CHANGE("forget", 3, "node-id", "3.0.0", "Removes a node from the cluster."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {QUESTION("getkeysinslot", 4, getkeysinslot_command, "slot count", "3.0.0",

@@ -143,12 +143,16 @@ static void set_quorum(const struct cluster_role *role, uint32_t quorum) {
     }
 }
 
-/* False: it takes longer. */
+/* Gives the node its role. Returns false if a promotion needs another visit. A primary that hands
+ * over stops following a redis-server, because its log must stand still. */
 static bool carry_out(const struct cluster_role *role, const struct role_visit *visit) {
     struct replica *replica = role->server->replica;
     const struct role *wanted = &visit->role;
     switch (visit->work) {
     case ROLE_KEEPS:
+        if (wanted->is_paused) {
+            replica_import_end(replica);
+        }
         return true;
     case ROLE_WAITS:
         replica_wait(replica);

@@ -112,6 +112,20 @@ static void append_copies(struct buffer *info, const struct replica *replica) {
 
 /* ---- as a primary ---- */
 
+/* The link of CLUSTER FOLLOW, if there is one. With the replica's mutex. */
+static void append_import(struct buffer *info, const struct replica *replica) {
+    if (!replica->is_import) {
+        return;
+    }
+    const bool is_up = replica->state == REPLICA_CONNECTED;
+    const char *otherwise = replica->state == REPLICA_SYNCING ? "sync" : "down";
+    info_text(info, "tarn_follow_host", replica->host);
+    info_unsigned(info, "tarn_follow_port", replica->port);
+    info_text(info, "tarn_follow_status", is_up ? "up" : otherwise);
+    info_unsigned(info, "tarn_follow_offset", is_up ? replica->redis_stand.offset : 0);
+    info_text(info, "tarn_follow_error", is_up ? "" : replica->reason);
+}
+
 static const char *state_of(const struct replication_link *link) {
     if (link->figures.follows) {
         return "online";
@@ -185,6 +199,7 @@ static void append_ids(struct buffer *info, struct server *server, int64_t offse
     memory_free(lineage);
 }
 
+/* The log in the terms of Redis: ids, offset and backlog. */
 static void append_log(struct buffer *info, struct server *server) {
     const struct node_state *state = node_state(&server->node);
     const struct oplog *log = state->log;
@@ -193,7 +208,7 @@ static void append_log(struct buffer *info, struct server *server) {
         oplog_figures_read(state->log, &figures);
     }
     int64_t offset = (int64_t)figures.end;
-    if (state->follows_redis) {
+    if (state->follows_redis && replica_is_on(server->replica)) {
         /* Of the primary's stream, in which its other replicas count, too. */
         mutex_lock(&server->replica->mutex);
         offset = (int64_t)server->replica->redis_stand.offset;
@@ -221,7 +236,7 @@ static void append_digests(struct buffer *info, struct replication *replication,
 
 void info_replication(struct buffer *info, struct server *server) {
     struct replica *replica = server->replica;
-    const bool is_replica = node_is_led(&server->node);
+    const bool is_replica = node_is_led(&server->node) && replica_is_on(replica);
     info_text(info, "role", is_replica ? "slave" : "master");
     if (is_replica) {
         int64_t offset = replica_offset(replica);
@@ -236,6 +251,7 @@ void info_replication(struct buffer *info, struct server *server) {
     append_id(info, "tarn_node_id", server->replication->node_id);
     mutex_unlock(&server->replication->mutex);
     mutex_lock(&replica->mutex);
+    append_import(info, replica);
     append_copies(info, replica);
     uint64_t own_healed = replica->heal.count;
     mutex_unlock(&replica->mutex);

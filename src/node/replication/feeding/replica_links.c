@@ -479,8 +479,9 @@ struct feeding_source replica_links_source(const struct replica_links *links) {
     return (struct feeding_source){
         .has_log = links->log.log != NULL,
         .is_whole = replica_is_whole(links->server->replica),
-        .is_cut_off = node_has_flag(links->node, NODE_IS_CUT_OFF) ||
-                      primary_link_has_left(links->replicator->primary_link),
+        .is_cut_off = (node_has_flag(links->node, NODE_IS_CUT_OFF) ||
+                       primary_link_has_left(links->replicator->primary_link)) &&
+                      replica_is_on(links->server->replica),
     };
 }
 

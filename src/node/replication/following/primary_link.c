@@ -180,7 +180,8 @@ static void check_transport(struct primary_link *link) {
     }
 }
 
-/* Another primary is to be followed, or none. */
+/* Ends the link if another primary is to be followed, or none. An import does not change the
+ * log's history, so the node's own replicas keep their links. */
 static void check_generation(struct primary_link *link) {
     const struct replica *replica = link->replica;
     struct replica_links *links = link->replicator->replica_links;
@@ -188,6 +189,9 @@ static void check_generation(struct primary_link *link) {
         &link->step, replica->generation, replica->state == REPLICA_OFF, link->replicator->now_ms);
     if (turn != FOLLOWING_GOES_ON) {
         drop(link);
+    }
+    if (replica->is_import) {
+        return;
     }
     if (turn == FOLLOWING_LEADS) {
         replica_links_expect(links);

@@ -220,6 +220,8 @@ static void empty_module_record_seen(void *context) {
     ((struct redis_primary *)context)->importer.result.left_out |= LEFT_OUT_MODULE_RECORDS;
 }
 
+/* Begins to load the RDB file. During an import the keys are ordinary writes of a primary: replicas
+ * and snapshots go on. */
 static bool target_file_end(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
     const struct rdb_observer observer = {
@@ -232,8 +234,10 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->report = report;
     redis->loaded_bytes = 0;
     redis->has_flushed = false;
-    redis->replica->copy.is_complete = false;
-    node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
+    if (!redis->replica->is_import) {
+        redis->replica->copy.is_complete = false;
+        node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);
+    }
     log_notice("MASTER <-> REPLICA sync: Loading DB in memory");
     return true;
 }

@@ -4,6 +4,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/protocol/resp_command.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -72,6 +73,7 @@ bool replica_uses_tls(const struct replica *replica) {
 
 void replica_destroy(struct replica *replica) {
     memory_free(replica->slots);
+    buffer_free(&replica->import_login);
     identity_clear(&replica->identity);
     saving_change_clear(&replica->change);
     mutex_destroy(&replica->mutex);
@@ -123,12 +125,16 @@ static void guard_writes(struct replica *replica, bool is_promoted) {
     replica->holds_writes = holds;
 }
 
-/* A primary's data becomes a replica's: what its log holds is its history. */
-static void begin(struct replica *replica) {
+/* Whether the node is a primary for its cluster and its replicas. */
+static bool leads_shard(const struct replica *replica) {
+    return replica->state == REPLICA_OFF || replica->is_import;
+}
+
+/* Appends the workers' last changes to the log, and creates the parts that a link needs. */
+static void prepare_link(struct replica *replica) {
     struct server *server = replica->server;
     struct node *node = &server->node;
     const struct node_state *state = node_state(node);
-    guard_writes(replica, false);
     for (uint32_t i = 0; state->log != NULL && i < node->worker_count; i++) {
         gate_append(node->workers[i]);
     }
@@ -136,6 +142,18 @@ static void begin(struct replica *replica) {
         node_state_writable(node)->applying = applying_new(node, applied_further, server);
         applying_on_kept(state->applying, replica_heal_kept);
     }
+    if (replica->slots == NULL) {
+        replica->slots = memory_alloc_zeroed(sizeof(*replica->slots));
+    }
+}
+
+/* A primary's data becomes a replica's: what its log holds is its history. */
+static void begin(struct replica *replica) {
+    struct server *server = replica->server;
+    struct node *node = &server->node;
+    const struct node_state *state = node_state(node);
+    guard_writes(replica, false);
+    prepare_link(replica);
     node_state_writable(node)->is_replica = true;
     node_state_writable(node)->demotions++;
     quorum_set_primary(&node->quorum, false);
@@ -143,9 +161,6 @@ static void begin(struct replica *replica) {
     replication_set_role(server->replication, REPLICATION_REPLICA);
     applying_forget_images(state->applying);
     applying_begin(state->applying, state->log == NULL ? 0 : oplog_end_position(state->log));
-    if (replica->slots == NULL) {
-        replica->slots = memory_alloc(sizeof(*replica->slots));
-    }
     memset(replica->slots, 0, sizeof(*replica->slots));
     replica_copy_begin(&replica->copy, state->log != NULL);
     configure_workers(node);
@@ -213,6 +228,7 @@ void replica_follow(struct replica *replica, const char *host, uint16_t port) {
 void replica_follow_node(struct replica *replica, const char *host, struct replica_ports ports,
                          const struct raft_id *id) {
     ASSERT(node_is_stopped(&replica->server->node));
+    replica_import_end(replica);
     mutex_lock(&replica->mutex);
     note_former(replica);
     if (is_primary(replica)) {
@@ -225,6 +241,7 @@ void replica_follow_node(struct replica *replica, const char *host, struct repli
 }
 
 void replica_wait(struct replica *replica) {
+    replica_import_end(replica);
     mutex_lock(&replica->mutex);
     if (is_primary(replica)) {
         begin(replica);
@@ -266,8 +283,9 @@ static struct replica_copy_progress progress_of(const struct replica *replica, u
     };
 }
 
+/* Whether the data may be saved and copied. */
 static bool is_whole(const struct replica *replica, uint64_t applied) {
-    if (replica->state == REPLICA_OFF) {
+    if (leads_shard(replica)) {
         return true;
     }
     struct replica_copy_progress progress = progress_of(replica, applied);
@@ -370,11 +388,50 @@ void replica_promote(struct replica *replica, bool has_others) {
     applied_further(replica->server);
 }
 
+/* ---- imports ---- */
+
+/* Turns the import on or off for the workers. */
+static void set_import(struct replica *replica, bool is_import) {
+    ASSERT_HELD(&replica->mutex);
+    struct node *node = &replica->server->node;
+    prepare_link(replica);
+    buffer_free(&replica->import_login);
+    replica->is_import = is_import;
+    node_state_writable(node)->follows_redis = is_import;
+    configure_workers(node);
+    applied_further(replica->server);
+}
+
+void replica_import_begin(struct replica *replica, const struct replica_import *source) {
+    mutex_lock(&replica->mutex);
+    ASSERT(leads_shard(replica));
+    set_import(replica, true);
+    if (source->user.length > 0) {
+        const struct span words[] = {SPAN_LITERAL("AUTH"), source->user, source->password};
+        resp_command_append(&replica->import_login, words, 3);
+    }
+    set_source(replica, source->host, source->ports, &RAFT_ID_NONE);
+    log_notice("This shard follows %s:%u. Clients cannot write.", replica->host, replica->port);
+    mutex_unlock(&replica->mutex);
+}
+
+void replica_import_end(struct replica *replica) {
+    mutex_lock(&replica->mutex);
+    if (replica->is_import) {
+        log_notice("This shard no longer follows %s:%u.", replica->host, replica->port);
+        replica->state = REPLICA_OFF;
+        replica->generation++;
+        node_set_flag(&replica->server->node, NODE_IS_CUT_OFF, false);
+        set_import(replica, false);
+    }
+    mutex_unlock(&replica->mutex);
+}
+
 /* ---- questions ---- */
 
 bool replica_is_on(struct replica *replica) {
     mutex_lock(&replica->mutex);
-    bool is_on = replica->state != REPLICA_OFF;
+    bool is_on = !leads_shard(replica);
     mutex_unlock(&replica->mutex);
     return is_on;
 }
@@ -451,11 +508,12 @@ static void take_base(struct replica *replica, int64_t now_ms) {
     }
 }
 
+/* Lets the writes go that have waited for a snapshot. Under a stop. */
 static void settle_writes(void *context) {
     struct replica *replica = context;
     mutex_lock(&replica->mutex);
     replica->has_writes_visit = false;
-    guard_writes(replica, replica->state == REPLICA_OFF);
+    guard_writes(replica, leads_shard(replica));
     mutex_unlock(&replica->mutex);
 }
 

@@ -3,6 +3,7 @@
  *   REPLICAOF, option -> replica_follow() --- the link comes and goes (primary_link.h) ---
  *   REPLICAOF NO ONE  -> replica_promote(): a new history begins, where the log ends
  *   a cluster         -> replica_wait(): it follows nobody, until it is told whom, or promoted
+ *   CLUSTER FOLLOW    -> replica_import_begin(): the link runs, but the node stays a primary
  *
  * The data is whole once no slot is missing and the log has come to where the last image was taken;
  * until then clients are told LOADING, no snapshot is taken, and nobody copies this node.
@@ -75,6 +76,14 @@ struct replica_attempts {
     int64_t down_ms;     /* the time between lost links and their successors */
 };
 
+/* The redis-server that a primary of a cluster is to follow. */
+struct replica_import {
+    char host[REPLICA_HOST_BYTES];
+    struct replica_ports ports; /* one of the two is 0 */
+    struct span user;           /* empty: no login */
+    struct span password;
+};
+
 struct replica {
     struct server *server;
     struct mutex mutex;
@@ -93,6 +102,9 @@ struct replica {
     bool promotes;                     /* as soon as the log has been changed */
     bool has_others;                   /* who may have the log of the node that is promoted */
     enum replica_hand_over hand_over;
+
+    bool is_import;             /* see replica_import_begin() */
+    struct buffer import_login; /* the import's AUTH request; empty: none */
 
     struct replica_identity identity;
     struct redis_stand redis_stand; /* where the stream of a redis-server stands */
@@ -145,6 +157,15 @@ void replica_promote(struct replica *replica, bool has_others);
  * and "one". False: they are no host and port. Under a stop of all workers. */
 bool replica_set_option(struct server *server, const struct span words[2]);
 
+/* Makes a primary of a cluster follow a redis-server. For its cluster and its replicas the node
+ * stays a primary, with its lease and its history. Clients cannot write, and only the redis-server
+ * expires keys. The link does not use masterauth or tls-replication, which belong to the links
+ * inside the cluster. A restart or another role ends the import. Under a stop. */
+void replica_import_begin(struct replica *replica, const struct replica_import *source);
+/* Ends the import, if there is one. The data stays. Under a stop. */
+void replica_import_end(struct replica *replica);
+
+/* Whether the node is a replica. An import does not count. */
 bool replica_is_on(struct replica *replica);
 /* Who begins a link with that nonce is this node. */
 bool replica_is_itself(struct replica *replica, struct span nonce);

@@ -144,7 +144,7 @@ static void role_command(struct session *session) {
     struct server *server = session_server(session);
     if (session->connection->face != FACE_OWN) {
         server->reply_face_role(session);
-    } else if (node_is_led(session_node(session))) {
+    } else if (replica_is_on(server->replica)) {
         reply_as_replica(session->reply, server->replica);
     } else {
         reply_as_primary(session->reply, server);

@@ -41,6 +41,18 @@ static void say_version(struct primary_link *link) {
     say(link, WORD_VERSION, (const char *[]){"REPLCONF", "version", VALKEY_VERSION_READ, NULL});
 }
 
+/* Sends AUTH if there is a password. An import never sends masterauth to the other cluster. */
+static void log_in(struct primary_link *link) {
+    const struct replica *replica = link->replica;
+    if (replica->import_login.length > 0) {
+        buffer_append_span(&link->stream.out, buffer_span(&replica->import_login));
+        expect(link, WORD_AUTH);
+    } else if (!replica->is_import && replica->identity.password[0] != '\0') {
+        node_dial_send_auth(&link->dial);
+        expect(link, WORD_AUTH);
+    }
+}
+
 /* Sends the whole handshake at once; the answers are read line by line. A node that has proved the
  * cluster's secret does not log in, since that would make it a user with rules. */
 static void introduce(struct primary_link *link, bool has_proved) {
@@ -48,9 +60,8 @@ static void introduce(struct primary_link *link, bool has_proved) {
     char versions[HANDSHAKE_VERSIONS_BYTES];
     char features[sizeof(HANDSHAKE_FEATURES) + 10];
     snprintf(features, sizeof(features), HANDSHAKE_FEATURES "%d", FEATURES_KNOWN);
-    if (words->password[0] != '\0' && !has_proved) {
-        node_dial_send_auth(&link->dial);
-        expect(link, WORD_AUTH);
+    if (!has_proved) {
+        log_in(link);
     }
     say(link, WORD_PING, (const char *[]){"PING", NULL});
     say_address(link, words);
@@ -123,9 +134,13 @@ static bool link_refused(struct primary_link *link, struct span text) {
     return link->is_of_redis;
 }
 
-/* Likewise. */
+/* The primary is a Tarn server: begins its stream. False: the link has failed. */
 static bool link_answered(struct primary_link *link, struct span text) {
     struct handshake_answer answer;
+    if (link->replica->is_import) {
+        primary_link_fail(link, "it is a Tarn server, and CLUSTER FOLLOW needs Redis or Valkey");
+        return false;
+    }
     if (!handshake_read_answer(text, &answer)) {
         primary_link_fail(link, "it speaks no protocol that is known here: %.*s", (int)text.length,
                           text.bytes);

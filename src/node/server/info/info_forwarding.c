@@ -53,6 +53,7 @@ void info_forwarding(struct buffer *info, struct server *server, const struct ta
     info_unsigned(info, "tarn_forward_served_links", all->served_links);
     info_unsigned(info, "tarn_forward_served_tunnels", all->served_tunnels);
     struct pin_waits *pins = &server->node.cluster->pin_waits;
+    info_bool(info, "tarn_forward_has_pins", pins_any(server->node.keyspace->pins));
     info_unsigned(info, "tarn_forward_prepared", atomic_load(&pins->prepared_count));
     info_unsigned(info, "tarn_forward_prepared_age_ms",
                   (uint64_t)atomic_load(&pins->prepared_age_ms));
