@@ -167,6 +167,10 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/local_server.py utils/tarn_cluster/main.py utils/tarn_cluster/members.py \
 	utils/tarn_cluster/move.py utils/tarn_cluster/move_from_redis.py utils/tarn_cluster/node.py \
 	utils/tarn_cluster/plan.py utils/tarn_cluster/rdb.py utils/tarn_cluster/restore.py \
+	utils/tarn_cluster/cluster_fit.py utils/tarn_cluster/cluster_move.py utils/tarn_cluster/comparison.py \
+	utils/tarn_cluster/copier.py utils/tarn_cluster/fence.py utils/tarn_cluster/fingerprint.py \
+	utils/tarn_cluster/follow_copier.py utils/tarn_cluster/key_copier.py utils/tarn_cluster/key_watch.py \
+	utils/tarn_cluster/side.py utils/tarn_cluster/wire.py \
 	utils/tarn_cluster/revocation.py utils/tarn_cluster/sentinel_move.py \
 	utils/tarn_cluster/screen.py utils/tarn_cluster/server_move.py utils/tarn_cluster/tls.py \
 	utils/tarn_cluster/footprint.py utils/tarn_cluster/sizing.py utils/tarn_cluster/verbs.py \

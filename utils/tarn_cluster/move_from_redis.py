@@ -4,19 +4,27 @@ from __future__ import annotations
 
 import argparse
 import signal
-from typing import Optional, Sequence
+from typing import Optional, Sequence, Union
 
 from . import tls
+from .cluster_move import PAUSE_MS, Choices, ClusterMove
 from .command_line import Parser, add_plan_options, agreed, checked, find_access, load_tls, run
+from .follow_copier import FollowCopier
+from .key_copier import KeyCopier
 from .link import Address, Link, NodeError
+from .node import check_port
 from .sentinel_move import Sentinel, SentinelMove
 from .server_move import END_SIGNALS, Server, ServerMove, program_of
+from .side import Side
+
+PAUSE_MS_MAX = 60_000
 
 
 def new_parser() -> Parser:
     """The command line of move-from-redis."""
     parser = Parser(prog="move-from-redis", description="Puts Tarn in the place of a running redis-server: copies its "
-                    "data, has writes wait for a moment, and changes the roles. No write is lost.",
+                    "data, has writes wait for a moment, and changes the roles. No write is lost. If both "
+                    "addresses are nodes of clusters, the whole cluster moves.",
                     epilog="Passwords are read from REDISCLI_AUTH for the redis-server, TARN_AUTH for Tarn and "
                     "SENTINEL_AUTH for a Sentinel, or asked for.")
     parser.add_argument("host", metavar="HOST", help="of the redis-server, or of a Sentinel")
@@ -28,7 +36,11 @@ def new_parser() -> Parser:
     way.add_argument("--sentinel", metavar="NAME",
                      help="HOST PORT is a Sentinel: Tarn becomes the primary of its group NAME, and clients follow")
     parser.add_argument("--end", action="store_true",
-                        help="shuts the old server down; otherwise it becomes a replica of the new one")
+                        help="shuts the old server or cluster down; otherwise it stays, and refuses writes")
+    parser.add_argument("--pause", type=checked(_pause_ms), metavar="MS",
+                        help=f"clusters: how long writes may wait; otherwise {PAUSE_MS}")
+    parser.add_argument("--sample", type=checked(_count), metavar="KEYS",
+                        help="clusters: compares only so many keys of each shard; otherwise all")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"an ACL user of {name}")
     parser.add_version()
@@ -40,6 +52,20 @@ def new_parser() -> Parser:
 
 def _port(text: str) -> int:
     return Address.parse(text).port
+
+
+def _count(text: str) -> int:
+    """A number from 0 on."""
+    if not text.isascii() or not text.isdigit():
+        raise ValueError(f"'{text}' is no whole number")
+    return int(text)
+
+
+def _pause_ms(text: str) -> int:
+    """The value of --pause."""
+    if not 0 < _count(text) <= PAUSE_MS_MAX:
+        raise ValueError(f"a pause has 1 to {PAUSE_MS_MAX} ms")
+    return int(text)
 
 
 def _server(address: Address, user: str, encryption: Optional[tls.Tls], variable: str) -> Server:
@@ -63,7 +89,14 @@ def _say(text: str) -> None:
     print(text, flush=True)
 
 
-def _new_move(args: argparse.Namespace) -> ServerMove:
+def _new_cluster_move(args: argparse.Namespace, redis: Server, tarn: Server) -> ClusterMove:
+    """Connects to all nodes of both clusters."""
+    old, new = Side(redis.address, redis.access), Side(tarn.address, tarn.access)
+    return ClusterMove(KeyCopier(new, old) if args.back else FollowCopier(old, new),
+                       Choices(args.end, args.pause or PAUSE_MS, args.sample), _say)
+
+
+def _new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
     """Connects to the servers. With --sentinel, the Sentinel tells which redis-server is meant."""
     encryption = load_tls(args) if tls.is_wanted(args) else None
     redis_encryption = None if args.plain == "redis" else encryption
@@ -76,6 +109,12 @@ def _new_move(args: argparse.Namespace) -> ServerMove:
     redis = _server(address, args.user, redis_encryption, "REDISCLI_AUTH")
     tarn = _server(args.tarn, args.tarn_user, None if args.plain == "tarn" else encryption, "TARN_AUTH")
     _check_programs(redis, tarn)
+    if redis.info().get("cluster_enabled") == "1":
+        check_port(tarn.link)
+        if tarn.info().get("cluster_enabled") == "1":
+            return _new_cluster_move(args, redis, tarn)
+    elif args.pause is not None or args.sample is not None:
+        raise NodeError(f"--pause and --sample are for clusters, and {redis.address} is a single server")
     if sentinel is not None:
         return SentinelMove(sentinel, redis, tarn, args.end, _say)
     return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say)

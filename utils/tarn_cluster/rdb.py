@@ -7,6 +7,7 @@ import socket
 from typing import IO, Callable, NamedTuple
 
 from .link import CONNECT_SECONDS_MAX, Access, Address, NodeError, Word
+from .wire import encode
 
 MAGIC = b"REDIS"
 CHUNK_BYTES = 1 << 18
@@ -69,7 +70,7 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
                 _order(connection, stream, "AUTH", access.user or "default", access.password)
             _order(connection, stream, "REPLCONF", "capa", "eof")
             _order(connection, stream, "REPLCONF", "rdb-only", 1)
-            connection.sendall(_encode("SYNC"))
+            connection.sendall(encode("SYNC"))
             head = b""
             while not head:
                 head = _line(stream)
@@ -85,13 +86,8 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
         raise NodeError(f"{address} does not send its data: {error}") from None
 
 
-def _encode(*words: Word) -> bytes:
-    texts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
-    return b"*%d\r\n" % len(texts) + b"".join(b"$%d\r\n%s\r\n" % (len(text), text) for text in texts)
-
-
 def _order(connection: socket.socket, stream: IO[bytes], *words: Word) -> None:
-    connection.sendall(_encode(*words))
+    connection.sendall(encode(*words))
     answer = _line(stream)
     if answer != b"+OK":
         raise ValueError(answer.decode(errors="replace").lstrip("-"))

@@ -9,11 +9,12 @@ from __future__ import annotations
 import signal
 import time
 from dataclasses import dataclass
-from typing import Callable, Dict, List
+from typing import Callable, Dict, List, Sequence
 
 from .effort import size_text, time_text
 from .link import LOCAL_HOST, Access, Address, Link, NodeError
 from .node import count_text, parse_info
+from .suggestion import suggest
 
 PAUSE_SECONDS = 10.0            # how long writes wait if this program dies
 CATCH_UP_SECONDS = 4.0          # of a pause, for the last writes to arrive
@@ -25,6 +26,8 @@ LINK_SECONDS_MAX = 60.0         # without a link and without a sync, the copy ha
 ROLE_SECONDS_MAX = 30.0
 END_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 NOWHERE = (LOCAL_HOST, 0)       # a replica of this address is read-only and copies nobody
+# A primary replicates BF.ADD as it came, so a replica creates the filter with its own defaults.
+FILTER_OPTIONS = ("bf-error-rate", "bf-initial-size", "bf-expansion-factor")
 
 
 class HalfDone(NodeError):
@@ -105,6 +108,15 @@ def replicas_of(info: Dict[str, str]) -> List[Dict[str, str]]:
             if name.startswith("slave") and name[5:].isdigit()]
 
 
+def check_same_options(source: Server, target: Server, names: Sequence[str]) -> None:
+    """Refuses numeric options with which the target would make other values of the source's commands."""
+    for name in names:
+        old, new = source.option(name), target.option(name)
+        if old and new and float(old) != float(new):
+            raise NodeError(f"{target.address} needs the {name} of {source.address} to follow it: "
+                            + suggest(target.address, target.access, "redis-cli", "CONFIG", "SET", name, old))
+
+
 class ServerMove:
     """One move, of which each step is told."""
 
@@ -122,13 +134,15 @@ class ServerMove:
             raise NodeError(f"{self.source.address} and {self.target.address} are the same server")
         for server, info in ((self.source, source), (self.target, target)):
             if info.get("cluster_enabled") == "1":
-                raise NodeError(f"{server.address} is a node of a cluster: copy its keys with tarn-cluster backup, "
-                                "and tarn-cluster restore")
+                raise NodeError(f"{server.address} is a node of a cluster, and the other server is not. Give nodes of "
+                                "two clusters, or copy the keys with tarn-cluster backup and tarn-cluster restore")
         if source["role"] != "master":
             raise NodeError(f"{self.source.address} is a replica of {source['master_host']}:"
                             f"{source['master_port']}: move that one")
         self._check_watchers()
-        if _is_local(self.source.address) and not _is_local(self.target.address):
+        if "tarn_version" not in source:
+            check_same_options(self.source, self.target, FILTER_OPTIONS)
+        if is_local(self.source.address) and not is_local(self.target.address):
             raise NodeError(f"{self.target.address} cannot reach the other server as {self.source.address}: name it by "
                             "its address in the network")
         if "tarn_version" in source and "tarn_version" not in target and _major(target) < 7:
@@ -312,7 +326,8 @@ class ServerMove:
         return (named or rows or [{}])[0]
 
 
-def _is_local(address: Address) -> bool:
+def is_local(address: Address) -> bool:
+    """Whether only this machine reaches the address."""
     return address.host in (LOCAL_HOST, "::1", "localhost")
 
 

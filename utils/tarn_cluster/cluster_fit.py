@@ -1,0 +1,59 @@
+"""Checks whether one cluster can take the place of another."""
+
+from __future__ import annotations
+
+from typing import List, Set
+
+from .effort import size_text
+from .link import NodeError
+from .node import Node, printable
+from .server_move import can_follow, program_of
+from .side import Side
+from .suggestion import suggest
+
+
+def check_at_rest(side: Side) -> None:
+    """Refuses a cluster that is too old, or whose slots move or may begin to move."""
+    for node in side.nodes:
+        if not can_follow(node.info):
+            raise NodeError(f"{node.address} is {program_of(node.info)}: a cluster that serves needs 7.0 or later to "
+                            "move. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
+        if node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
+            raise NodeError("The balancer could move slots during the copy. Turn it off until the move has ended: "
+                            + suggest(node.address, side.cluster.access, "redis-cli", "CONFIG", "SET",
+                                      "cluster-rebalance", "off"))
+    if side.cluster.running_jobs:
+        raise NodeError(f"Slots are moving in the cluster of {side.address}: wait until they have arrived")
+    side.check_unchanged()
+
+
+def check_databases(source: Side, target: Side) -> None:
+    """Refuses keys in a database that the target does not spread over its shards."""
+    highest = max((number for found in source.each(source.primaries, source.databases) for number in found), default=0)
+    for node in target.nodes if highest else []:
+        if highest >= (node.spread_databases or int(target.server(node).option("cluster-databases") or 1)):
+            raise NodeError(f"Database {highest} has keys, so {node.address} needs cluster-databases {highest + 1}. "
+                            "Tarn and Valkey 9 have that option")
+
+
+def check_memory(target: Side) -> None:
+    """Refuses a copy that has lost keys to eviction, or would lose some after the switch."""
+    def check(node: Node) -> None:
+        info = {**target.info(node, "memory"), **target.info(node, "stats")}
+        limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
+        if 0 < limit < used or int(info["evicted_keys"]) > node.number("evicted_keys"):
+            raise NodeError(f"The copy does not fit into {node.address}: raise its maxmemory of {size_text(limit)}")
+    target.each(target.primaries, check)
+
+
+def _users(side: Side) -> List[Set[bytes]]:
+    """Returns the names of the users of each node that tells them."""
+    replies = side.each(side.nodes, lambda node: side.link(node).ask_each([("ACL", "USERS")])[0])
+    return [set(names) for names in replies if isinstance(names, list)]
+
+
+def missing_users(source: Side, target: Side) -> List[str]:
+    """Returns the users of the source that some node of the target lacks."""
+    present = _users(target)
+    return sorted({printable(name) for names in _users(source) for name in names
+                   if any(name not in others for others in present)})

@@ -1,0 +1,269 @@
+"""Puts one cluster in the place of another while clients write. fence.py explains the stages.
+
+    step                                        source    target
+    1. copy and compare                         OPEN      COPYING
+    2. pause, catch up, compare the rest        OPEN
+    3. fence the source                         CLOSED    READY
+    4. confirm that no write is missing
+    5. commit                                   MOVED
+    6. open the target, end the pause                     OPEN
+
+No acknowledged write is lost: step 4 comes after the fence, and includes the target's replicas. The pause only spares
+clients errors, so nothing depends on its length. The move is committed once one node is MOVED. A failure before that
+opens the source again. After that, this run or a later one only finishes steps 5 and 6.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import time
+from typing import Callable, Iterator, List, NamedTuple, Optional
+
+from .cluster_fit import check_at_rest, check_databases, check_memory, missing_users
+from .comparison import Comparison
+from .copier import Copier, TryAgain
+from .effort import size_text, time_text
+from .fence import Stage
+from .link import NodeError
+from .node import Node, count_text
+from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, program_of
+from .side import Side, Tick
+
+PAUSE_MS = 900
+USABLE_PART = 0.8       # of a pause, for steps 2 to 4
+WATCH_SECONDS = 1.0
+REST_SECONDS = 1.0      # between two pauses
+APPROACHES_MAX = 10
+TARGET_STAGES = {Stage.COPYING, Stage.READY}
+
+
+class Choices(NamedTuple):
+    """The options of the command line."""
+
+    ends_source: bool = False
+    pause_ms: int = PAUSE_MS
+    sample: Optional[int] = None
+
+
+@contextlib.contextmanager
+def _uninterrupted() -> Iterator[None]:
+    """Delays Ctrl-C and its like until the end of the block. A signal mask would not cover the other threads."""
+    caught: List[int] = []
+    handlers = [signal.signal(number, lambda got, _: caught.append(got)) for number in END_SIGNALS]
+    try:
+        yield
+    finally:
+        for number, handler in zip(END_SIGNALS, handlers):
+            signal.signal(number, handler)
+    if caught:
+        raise KeyboardInterrupt
+
+
+class ClusterMove:
+    """One run: check(), plan_text(), run()."""
+
+    def __init__(self, copier: Copier, choices: Choices, say: Callable[[str], None]) -> None:
+        self.source, self.target = copier.source, copier.target
+        self.copier = copier
+        self.choices = choices
+        self.say = say
+        self._comparison = Comparison(copier, choices.sample)
+        self._is_committed = Stage.MOVED in self.source.stages
+
+    # ---- before anything changes ----
+
+    def check(self) -> None:
+        """Refuses a move that could not end well, or that would replace newer data by older."""
+        if self.source.stages & TARGET_STAGES:
+            raise NodeError(f"The cluster of {self.source.address} is the target of a move that has not ended. Run "
+                            "that move again")
+        if self._is_committed:
+            is_unused = self.target.stages == {Stage.OPEN} and not any(node.keys for node in self.target.nodes)
+            if is_unused or not self.target.stages <= {Stage.READY, Stage.OPEN}:
+                raise NodeError(f"The cluster of {self.source.address} has moved to another cluster already")
+            return
+        if not self.source.primaries:
+            raise NodeError(f"The cluster of {self.source.address} serves no slots")
+        check_at_rest(self.source)
+        check_at_rest(self.target)
+        check_databases(self.source, self.target)
+        self.copier.check()
+
+    def plan_text(self) -> str:
+        """What the run will do."""
+        if self._is_committed:
+            return (f"The cluster of {self.source.address} has moved already. This run copies NOTHING. It only "
+                    f"finishes the switch: the old cluster {self._end_text()}.")
+        old, new = (f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
+        keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
+        memory = size_text(sum(node.number("used_memory") for node in self.source.primaries))
+        text = "\n  ".join([
+            f"The cluster of {new} takes the place of the cluster of {old}:", *self.copier.plan_lines(),
+            f"It copies {count_text(keys, 'key')}, {memory} of memory, and compares. Clients go on meanwhile.",
+            f"Writes wait for at most {self.choices.pause_ms} ms while all shards switch.",
+            f"Then the old cluster {self._end_text()}."])
+        users = missing_users(self.source, self.target)
+        if users:
+            text += f"\nUsers are not copied, and nodes of the new cluster lack: {', '.join(users)}."
+        return text + (f"\n{count_text(doomed, 'key')} of the new cluster will be DELETED." if doomed else "")
+
+    def _end_text(self) -> str:
+        """What becomes of the source."""
+        return "is shut down" if self.choices.ends_source else "refuses writes, and keeps the data of the switch"
+
+    # ---- the move ----
+
+    def run(self) -> None:
+        """Ends with the target taking the writes, or with the source still taking them."""
+        try:
+            if self._is_committed:
+                self._commit()
+                self._retire()
+            else:
+                self._copy()
+                self._switch()
+        except BaseException:
+            with _uninterrupted():
+                self._give_up()
+            raise
+
+    def _watching(self, progress: Callable[[], str]) -> Tick:
+        """Returns a tick that ends the run if a cluster changes, and that tells the progress now and then."""
+        watched = told = time.monotonic()
+
+        def tick() -> None:
+            nonlocal watched, told
+            if time.monotonic() - watched > WATCH_SECONDS:
+                self._check_clusters()
+                watched = time.monotonic()
+            if watched - told > TELL_SECONDS:
+                told = watched
+                self.say(f"  {progress()}")
+        return tick
+
+    def _check_clusters(self) -> None:
+        """Raises NodeError if the move cannot end well any more."""
+        self.source.check_unchanged()
+        self.target.check_unchanged()
+        check_databases(self.source, self.target)
+        check_memory(self.target)
+
+    def _copy(self) -> None:
+        """Step 1. A killed run may have left the source closed."""
+        began = time.monotonic()
+        self.source.set_stage(Stage.OPEN)
+        self.target.set_stage(Stage.COPYING)
+        self.copier.copy(self._watching(lambda: f"{count_text(sum(self.target.ask_primaries('DBSIZE')), 'key')} copied"))
+        self.say(f"Copied in {time_text(time.monotonic() - began)}.")
+        self._check_clusters()
+        self._comparison.compare_serving(self._watching(lambda: f"{count_text(self._comparison.count, 'key')} compared"))
+
+    def _switch(self) -> None:
+        """Steps 2 to 6, with several attempts."""
+        for left in reversed(range(PAUSES_MAX)):
+            self._approach()
+            with _uninterrupted():
+                try:
+                    self._switch_in_pause()
+                    self._retire()
+                    return
+                except TryAgain as reason:
+                    if not left:
+                        raise NodeError(str(reason)) from None
+                    self._reopen_source()
+                    self.target.set_stage(Stage.COPYING)
+                    self.say(f"  {reason}. Clients go on, and it tries again.")
+            time.sleep(REST_SECONDS)
+
+    def _approach(self) -> None:
+        """Catches up until little is left for the pause."""
+        tick = self._watching(lambda: "the new cluster and its replicas catch up")
+        self._check_clusters()
+        for _ in range(APPROACHES_MAX):
+            began = time.monotonic()
+            self.copier.catch_up(tick)
+            self.target.wait_for_replicas(tick)
+            if (time.monotonic() - began) * 1000 < self.choices.pause_ms / 10:
+                return
+
+    def _switch_in_pause(self) -> None:
+        """One attempt."""
+        began = time.monotonic()
+
+        def tick() -> None:
+            if (time.monotonic() - began) * 1000 > self.choices.pause_ms * USABLE_PART:
+                raise TryAgain(f"The last writes did not arrive within --pause {self.choices.pause_ms}")
+        self.copier.pause(self.choices.pause_ms, tick)
+        self.copier.catch_up(tick)
+        self._comparison.compare_paused(tick)
+        tick()
+        self.target.set_stage(Stage.READY)
+        self.source.set_stage(Stage.CLOSED)
+        self.copier.confirm(tick)
+        self.target.wait_for_replicas(tick)
+        self._check_clusters()
+        self.copier.end()
+        self._commit()
+        self.say(f"Writes waited for {(time.monotonic() - began) * 1000:.0f} ms.")
+        self.say(self._comparison.result_text())
+
+    def _commit(self) -> None:
+        """Steps 5 and 6. A node of the source that fails now must not keep the target closed."""
+        self._is_committed = True
+        try:
+            self.source.set_stage(Stage.MOVED)
+        except NodeError:
+            if Stage.MOVED not in self.source.stages:
+                raise
+        self.target.set_stage(Stage.OPEN)
+        with contextlib.suppress(NodeError):
+            self.source.ask_primaries("CLIENT", "UNPAUSE")
+
+    def _reopen_source(self) -> None:
+        """Lets the source's clients write again, at all nodes that answer."""
+        try:
+            self.source.set_stage(Stage.OPEN)
+        finally:
+            self.source.ask_primaries("CLIENT", "UNPAUSE")
+
+    def _give_up(self) -> None:
+        """Undoes an uncommitted move as far as the nodes answer, and tells where the clients belong."""
+        if self._is_committed:
+            self.say(f"The data belongs to the cluster of {self.target.address} now. If a node there refuses writes, "
+                     "run this command again: it finishes the switch.")
+            return
+        for step in (self._reopen_source, self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
+            with contextlib.suppress(NodeError):
+                step()
+        if Stage.CLOSED in self.source.stages:
+            self.say("A node of the old cluster does not answer, and may refuse writes until the next run.")
+        self.say(f"Clients stay at the cluster of {self.source.address}. The other cluster has an incomplete copy, and "
+                 "refuses writes. Run this command again to begin anew.")
+
+    # ---- afterwards ----
+
+    def _retire(self) -> None:
+        """Stores the stages, and sends the source's clients away."""
+        _store_options(self.target)
+        forgetful = _store_options(self.source)
+        self.source.each(self.source.nodes, self._dismiss)
+        if forgetful:
+            self.say("These nodes cannot write a configuration file. After a restart they would take writes again, "
+                     f"with old data: {', '.join(forgetful)}")
+        self.say(f"The old cluster {self._end_text()}. Clients must use "
+                 f"{', '.join(str(node.address) for node in self.target.primaries)} now.")
+
+    def _dismiss(self, node: Node) -> None:
+        """Shuts a node down, or closes its clients: blocked ones and subscribers would wait there for ever."""
+        link = self.source.link(node)
+        with contextlib.suppress(NodeError):        # SHUTDOWN closes the connection.
+            link.ask_each([("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub")])
+            if self.choices.ends_source:
+                self.say(f"{node.address} does not end: {link.ask_each([('SHUTDOWN', 'NOW')])[0]}")
+
+
+def _store_options(side: Side) -> List[str]:
+    """Has all nodes rewrite their configuration files. Returns the addresses of the nodes that cannot."""
+    kept = side.each(side.nodes, lambda node: side.server(node).keep_role())
+    return [str(node.address) for node, is_kept in zip(side.nodes, kept) if not is_kept]
