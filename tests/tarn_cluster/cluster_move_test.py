@@ -8,6 +8,7 @@ import subprocess
 import threading
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Callable, Dict, List, Sequence
 from unittest import mock
 
@@ -107,20 +108,6 @@ class Writer(threading.Thread):
         wait_until("writes are acknowledged", lambda: len(self.acknowledged) > count + LISTS)
 
 
-class Straggler(threading.Thread):
-    """A client that never left the old cluster. It repeats one write until that is acknowledged."""
-
-    def __init__(self, node: Node) -> None:
-        super().__init__(daemon=True)
-        self.node = node
-        self.start()
-
-    def run(self) -> None:
-        link = Link(address_of(self.node), Access())
-        while isinstance(link.ask_each([("INCR", "{text}straggler")])[0], Refusal):
-            pass
-
-
 class TwoClusters(unittest.TestCase):
     """A cluster of Redis and one of Tarn."""
 
@@ -217,11 +204,8 @@ class OverAndBack(TwoClusters):
         self.assertEqual(sorted(node.slots() for node in self.tarn), [0, 0, 0, 3000, 4384, 9000])
         self.assertIn("copies NOTHING", self.tool())
 
-        straggler = Straggler(owner(self.redis, "text"))
         self.assertIn("Compared 30 keys: no difference", self.tool("--back"))
         self.check_writes(writer, self.redis)
-        straggler.join()
-        self.assertEqual(ask(straggler.node, "GET", "{text}straggler"), b"1")
         self.assertFalse(takes_writes(self.tarn))
         self.assertEqual(ask(self.redis[1], "FCALL", "answer", 0), 42)
         self.assertEqual(ask(owner(self.redis, "text"), "PEXPIRETIME", "text"), FAR_MS)
@@ -401,6 +385,36 @@ class Faults(TwoClusters):
         ask(self.redis[0], "ACL", "SETUSER", "default", "-psync")
         with self.assertRaisesRegex(NodeError, "NOPERM"), mock.patch.object(follow_copier, "DOWN_SECONDS_MAX", 0):
             self.new_move().run()
+
+
+class ThroughTheFence(unittest.TestCase):
+    """The tool's writes to a fenced server."""
+
+    def write_slowly(self, program: str) -> None:
+        """Sends a pipeline in parts. Another client tries to write behind each part."""
+        server = Server(program, ["--min-replicas-to-write", "9"])
+        self.addCleanup(server.kill)
+        address = Address("127.0.0.1", server.port)
+        wire, other = Wire(address, Access()), Link(address, Access())
+        self.addCleanup(wire.close)
+        real = getattr(wire, "_socket")
+
+        def trickle(request: bytes) -> None:
+            for at in range(0, len(request), 100):
+                real.sendall(request[at:at + 100])
+                other.ask_each([("INCR", "stray")])
+        slow = mock.Mock(sendall=lambda request: senders.submit(trickle, request))
+        with ThreadPoolExecutor(1) as senders, mock.patch.object(wire, "_socket", slow):
+            replies = write_through(wire, Link(address, Access()), [("INCR", "own")] * 300)
+        self.assertEqual(replies, list(range(1, 301)))
+        self.assertIsNone(other.ask("GET", "stray"))
+        self.assertIn("NOREPLICAS", str(other.ask_each([("INCR", "stray")])))
+
+    def test_other_clients_stay_fenced_on_a_slow_network(self) -> None:
+        """With each kind of server."""
+        for program in [REDIS_SERVER, *LATER_SERVERS]:
+            with self.subTest(program):
+                self.write_slowly(program)
 
 
 class Secured(WithCertificates):
