@@ -22,7 +22,8 @@ ADDED_IN_7_2 = {
 }
 GROUP_TITLES = {"string": "strings", "bitmap": "bitmaps", "hash": "hashes", "generic": "keys",
                 "list": "lists", "set": "sets", "sorted-set": "sorted sets", "stream": "streams",
-                "geo": "geo", "hyperloglog": "HyperLogLog", "bf": "Bloom filters", "transactions": "transactions",
+                "geo": "geo", "hyperloglog": "HyperLogLog", "json": "JSON", "bf": "Bloom filters",
+                "transactions": "transactions",
                 "pubsub": "pub/sub", "connection": "connection", "server": "server",
                 "scripting": "scripts and functions", "cluster": "cluster", "sentinel": "sentinel"}
 GROUP_ORDER = list(GROUP_TITLES)

@@ -13,4 +13,13 @@ static inline void hex_write(char *text, const unsigned char *bytes, size_t coun
     }
 }
 
+/* The value of a digit in either case, or -1. */
+static inline int hex_digit(char byte) {
+    if (byte >= '0' && byte <= '9') {
+        return byte - '0';
+    }
+    char lower = (char)(byte | 0x20);
+    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+}
+
 #endif

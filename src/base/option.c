@@ -1,5 +1,6 @@
 #include "base/option.h"
 
+#include "base/hex.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 
@@ -542,14 +543,6 @@ void option_table_clear(const struct option_table *table, void *options) {
 }
 
 /* Lines of a config file. */
-
-static int hex_digit(char byte) {
-    if (byte >= '0' && byte <= '9') {
-        return byte - '0';
-    }
-    char lower = (char)(byte | 0x20);
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
 
 /* The byte that stands for what follows a backslash at line[*place], and moves behind it. */
 static char unescape(struct span line, size_t *place) {

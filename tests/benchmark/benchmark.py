@@ -16,6 +16,7 @@ import tempfile
 import access
 import cluster
 import cpu
+import documents
 import elements
 import forwarding
 import memory
@@ -47,7 +48,7 @@ LOAD_CORE = 1
 LOAD_SECONDS_MAX = 600
 PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "collections": elements.run, "pauses": pauses.run, "reshard": reshard.reshard_run,
-    "access": access.run, "moves": moves.run, "leases": read_leases.run,
+    "access": access.run, "moves": moves.run, "leases": read_leases.run, "json": documents.run,
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,

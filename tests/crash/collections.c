@@ -318,6 +318,36 @@ static struct answer sorted_pop(struct model_value *value, const struct step *st
     return answer;
 }
 
+/* ---- JSON documents: the first item is the "[" with which JSON.RESP begins an array ---- */
+
+static struct answer json_create(struct model_value *value) {
+    if (value->kind == MODEL_JSON) {
+        return (struct answer){.kind = ANSWER_NIL};
+    }
+    value->kind = MODEL_JSON;
+    items_insert(value, 0, model_text_copy("[", 1));
+    return (struct answer){.kind = ANSWER_OK};
+}
+
+static struct answer json_append(struct model_value *value, const struct step *step) {
+    if (value->kind == MODEL_NONE) {
+        return (struct answer){.kind = ANSWER_ERROR};
+    }
+    for (uint32_t i = 0; i < step_items(step); i++) {
+        items_insert(value, value->count, step_item(step, i));
+    }
+    return answer_integer(value->count - 1);
+}
+
+/* Deletes elements behind the array's first one. */
+static struct answer json_delete(struct model_value *value, const struct step *step) {
+    uint32_t deleted = 0;
+    for (; value->count > 2 && deleted < step_count(step); deleted++) {
+        items_remove(value, 2);
+    }
+    return answer_integer(deleted);
+}
+
 /* ---- streams: all ids are of one millisecond, and the last entry always stays ---- */
 
 static struct answer stream_add(struct model_value *value, const struct step *step) {
@@ -344,10 +374,11 @@ static struct answer stream_trim(struct model_value *value, const struct step *s
 /* ---- all of them ---- */
 
 static enum model_kind kind_of(enum step_kind kind) {
-    return kind <= STEP_LIST_MOVE    ? MODEL_LIST
-           : kind <= STEP_SET_MOVE   ? MODEL_SET
-           : kind <= STEP_SORTED_POP ? MODEL_SORTED
-                                     : MODEL_STREAM;
+    return kind <= STEP_LIST_MOVE     ? MODEL_LIST
+           : kind <= STEP_SET_MOVE    ? MODEL_SET
+           : kind <= STEP_SORTED_POP  ? MODEL_SORTED
+           : kind <= STEP_JSON_DELETE ? MODEL_JSON
+                                      : MODEL_STREAM;
 }
 
 static bool is_other_kind(const struct model_value *value, const struct step *step) {
@@ -392,6 +423,12 @@ struct answer collection_apply(struct model_value *value, struct model_value *ot
         return sorted_remove_ranks(value, step);
     case STEP_SORTED_POP:
         return sorted_pop(value, step);
+    case STEP_JSON_CREATE:
+        return json_create(value);
+    case STEP_JSON_APPEND:
+        return json_append(value, step);
+    case STEP_JSON_DELETE:
+        return json_delete(value, step);
     case STEP_STREAM_ADD:
         return stream_add(value, step);
     case STEP_STREAM_TRIM:

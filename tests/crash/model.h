@@ -25,6 +25,7 @@ enum model_kind {
     MODEL_SET,
     MODEL_SORTED,
     MODEL_STREAM,
+    MODEL_JSON,
     MODEL_KINDS,
 };
 

@@ -170,6 +170,29 @@ static void add_items(struct step_command *command, const struct step *step) {
     }
 }
 
+/* A JSON document is an array of strings inside an object. */
+static void add_rest_of_document(struct step_command *command, const struct step *step) {
+    if (step->kind == STEP_JSON_CREATE) {
+        add_word(command, "$");
+        add_word(command, "{\"items\":[]}");
+        add_word(command, "NX");
+    } else if (step->kind == STEP_JSON_DELETE) {
+        char path[MODEL_NAME_BYTES];
+        snprintf(path, sizeof(path), "$.items[1:%u]", 1 + step_count(step));
+        add_word(command, path);
+    } else {
+        add_word(command, ".items");
+        for (uint32_t i = 0; i < step_items(step); i++) {
+            const struct model_text item = step_item(step, i);
+            const struct model_text quoted = {.bytes = malloc(item.length + 3),
+                                              .length = item.length + 2};
+            snprintf(quoted.bytes, quoted.length + 1, "\"%s\"", item.bytes);
+            add_text(command, quoted);
+            free(item.bytes);
+        }
+    }
+}
+
 static const char *const step_names[STEP_KINDS] = {
     [STEP_SET] = "SET",
     [STEP_INCREMENT] = "INCR",
@@ -194,6 +217,9 @@ static const char *const step_names[STEP_KINDS] = {
     [STEP_SORTED_REMOVE] = "ZREM",
     [STEP_SORTED_REMOVE_RANKS] = "ZREMRANGEBYRANK",
     [STEP_SORTED_POP] = "ZPOPMIN",
+    [STEP_JSON_CREATE] = "JSON.SET",
+    [STEP_JSON_APPEND] = "JSON.ARRAPPEND",
+    [STEP_JSON_DELETE] = "JSON.DEL",
     [STEP_STREAM_ADD] = "XADD",
     [STEP_STREAM_TRIM] = "XTRIM",
     [STEP_DELETE] = "DEL",
@@ -243,6 +269,11 @@ static void add_rest_of_collection(struct step_command *command, const struct st
     case STEP_SORTED_REMOVE_RANKS:
         add_number(command, step_place(step));
         add_number(command, step_place(step) + (int32_t)step_count(step));
+        break;
+    case STEP_JSON_CREATE:
+    case STEP_JSON_APPEND:
+    case STEP_JSON_DELETE:
+        add_rest_of_document(command, step);
         break;
     case STEP_STREAM_ADD:
         add_word(command, "1-*");
@@ -348,6 +379,7 @@ enum use {
     USE_LIST,
     USE_SET,
     USE_SORTED,
+    USE_JSON,
     USE_STREAM,
     USES
 };
@@ -379,6 +411,9 @@ static const struct {
     [STEP_SORTED_REMOVE] = {60, USE_SORTED},
     [STEP_SORTED_REMOVE_RANKS] = {20, USE_SORTED},
     [STEP_SORTED_POP] = {20, USE_SORTED},
+    [STEP_JSON_CREATE] = {60, USE_JSON},
+    [STEP_JSON_APPEND] = {150, USE_JSON},
+    [STEP_JSON_DELETE] = {60, USE_JSON},
     [STEP_STREAM_ADD] = {300, USE_STREAM},
     [STEP_STREAM_TRIM] = {10, USE_STREAM},
     [STEP_DELETE] = {60, USE_ANY},

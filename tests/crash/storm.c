@@ -534,6 +534,7 @@ static const struct {
     [MODEL_SET] = {"set", "SMEMBERS %s"},
     [MODEL_SORTED] = {"zset", "ZRANGE %s 0 -1 WITHSCORES"},
     [MODEL_STREAM] = {"stream", "XRANGE %s - +"},
+    [MODEL_JSON] = {"ReJSON-RL", "JSON.RESP %s .items"},
 };
 
 static bool found_element(struct model_value *value, enum model_kind kind,

@@ -38,7 +38,7 @@ struct trial {
 
 static const char *const types[] = {"string", "list",   "set",         "sorted-set",
                                     "hash",   "stream", "hyperloglog", "geo",
-                                    "bitmap", "bf",     "absent"};
+                                    "bitmap", "bf",     "json",        "absent"};
 
 static void fill(redisContext *admin, const char *prefix, const char *content) {
     static const char script[] =
@@ -51,6 +51,7 @@ static void fill(redisContext *admin, const char *prefix, const char *content) {
         "redis.call('PFCOUNT', p .. 'hyperloglog') redis.call('GEOADD', p .. 'geo', 1, 1, c, 1, 1, "
         "1) "
         "redis.call('BF.ADD', p .. 'bf', c) "
+        "redis.call('JSON.SET', p .. 'json', '$', cjson.encode{['1'] = {c}}) "
         "if p ~= 'ro:' then for _, g in ipairs{1, 'streams'} do "
         "redis.call('XGROUP', 'CREATE', p .. 'stream', g, 0) end end";
     redisReply *reply = redisCommand(admin, "EVAL %s 0 %s %s", script, prefix, content);

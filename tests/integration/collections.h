@@ -72,4 +72,20 @@ static inline void collections_fill(redisContext *client) {
     }
 }
 
+#define DOCUMENT_KEYS "{t}json {t}large-json"
+
+/* Adds a small JSON document, and one with an array, an object and a string of several pieces each.
+ * They are apart from the rest, because a redis-server without modules cannot take them. */
+static inline void collections_fill_documents(redisContext *client) {
+    expect_soon(client, "+OK", "JSON.SET {t}json $ {\"n\":1,\"list\":[1.5,null,\"\\n\"]}");
+    EXPECT(client, "+OK", "JSON.SET {t}large-json $ {\"rows\":[],\"in\":{\"text\":\"\"},\"n\":1}");
+    EXPECT(client, ":1", "PEXPIREAT {t}large-json 4000000000000");
+    for (int i = 0; i < COLLECTION_ELEMENTS / 10; i++) {
+        redisAppendCommand(client, "JSON.ARRINSERT {t}large-json rows %d [\"%0300d\"]", i / 2, i);
+        redisAppendCommand(client, "JSON.SET {t}large-json in.name%0300d %d", i, i);
+        redisAppendCommand(client, "JSON.STRAPPEND {t}large-json in.text \"%0300d\\t\"", i);
+    }
+    collections_expect_done(client, 3 * (COLLECTION_ELEMENTS / 10));
+}
+
 #endif

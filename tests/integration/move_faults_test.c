@@ -133,7 +133,8 @@ static void start_shards(void) {
 /* The digests of the collections, which nobody changes, at the primary of the shard. */
 static struct reply_text digests_at(size_t shard) {
     const bool is_first = has(&nodes[2 * shard], "INFO replication", "role:master");
-    return node_ask(&nodes[2 * shard + !is_first], "DEBUG DIGEST-VALUE " COLLECTION_KEYS);
+    return node_ask(&nodes[2 * shard + !is_first],
+                    "DEBUG DIGEST-VALUE " COLLECTION_KEYS " " DOCUMENT_KEYS);
 }
 
 static void run_faults(const struct fault *faults, size_t count) {
@@ -142,6 +143,7 @@ static void run_faults(const struct fault *faults, size_t count) {
     node_expect_soon(&nodes[0], "+OK", "SET {t}there 1");
     redisContext *client = server_connect(&nodes[0]);
     collections_fill(client);
+    collections_fill_documents(client);
     redisFree(client);
     const struct reply_text digests = digests_at(0);
     ck_assert_msg(digests.bytes[0] == '[', "%s", digests.bytes);

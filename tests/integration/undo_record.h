@@ -101,6 +101,7 @@ static const struct record_reading {
     {"hash",
      {"HGETALL %s", "HPEXPIRETIME %s FIELDS 2 " RECORD_BRIEF_FIELD " " RECORD_LASTING_FIELD}},
     {"stream", {"XINFO STREAM %s FULL COUNT 0"}},
+    {"ReJSON-RL", {"JSON.GET %s"}},
     {"none", {NULL}},
 };
 

@@ -71,6 +71,11 @@ static const struct workload_row {
     {"stream", "XADD K * field V"},
     {"stream", "XADD K MAXLEN 3 * field V other L"},
     {"stream", "XGROUP CREATE K group 0 MKSTREAM ; XREADGROUP GROUP group N COUNT 1 STREAMS K >"},
+    {"json", "JSON.SET K $ {\"n\":0.5,\"rows\":[]} NX ; JSON.NUMINCRBY K $.n N"},
+    {"json",
+     "JSON.MERGE K $ {\"rows\":[]} ; JSON.ARRAPPEND K $.rows P ; JSON.ARRINSERT K $.rows N P"},
+    {"json", "JSON.SET K $.rows[*] {\"text\":\"enough-for-several-pieces\"} XX"},
+    {"json", "JSON.ARRPOP K $.rows N"},
     {NULL, "DEL K"},
     {NULL, "RENAME K O"},
     {NULL, "COPY K O REPLACE"},
@@ -82,7 +87,8 @@ static const struct workload_row {
     {NULL, "COPY K O DB D REPLACE"},
 };
 
-static const char *const workload_types[] = {"text", "hash", "list", "set", "scores", "stream"};
+static const char *const workload_types[] = {"text",   "hash",   "list", "set",
+                                             "scores", "stream", "json"};
 
 struct workload {
     struct fleet *fleet;

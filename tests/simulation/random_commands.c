@@ -42,9 +42,9 @@ static void add_key(const struct maker *maker, char kind) {
     add(maker, text);
 }
 
-/* Strings, hashes, lists, sets, sorted sets, streams. */
+/* JSON documents, strings, hashes, lists, sets, sorted sets, streams. */
 static void add_any_key(const struct maker *maker) {
-    static const char kinds[] = "shlezx";
+    static const char kinds[] = "jshlezx";
     add_key(maker, kinds[below(maker, sizeof(kinds) - 1)]);
 }
 
@@ -261,6 +261,41 @@ static void make_set(const struct maker *maker) {
         for (uint64_t i = elements_count(maker, 120); i > 0; i--) {
             add_member(maker);
         }
+    }
+}
+
+/* A JSON string, now and then one of several pieces. */
+static void add_json_string(const struct maker *maker) {
+    const size_t length = 2 + below(maker, one_in(maker, 8) ? VALUE_BYTES_MAX / 4 : 200);
+    char *text = memset(memory_alloc(length), 'a' + (int)below(maker, 26), length);
+    text[0] = text[length - 1] = '"';
+    dataset_command_add(maker->command, span_of(text, length));
+    memory_free(text);
+}
+
+/* Each kind of edit. A row without a last argument gets a random string. */
+static void make_json(const struct maker *maker) {
+    static const char *const rows[][4] = {
+        {"json.set", "$", "{\"n\":1,\"rows\":[\"\"]}", "nx"},
+        {"json.set", "$", "{\"rows\":[{\"n\":0.5}]}", "nx"},
+        {"json.merge", "$", NULL, "{\"text\":null,\"inner\":{\"n\":2}}"},
+        {"json.set", "$.text"},
+        {"json.arrappend", "$.rows"},
+        {"json.arrinsert", "$.rows", "0"},
+        {"json.strappend", "$.rows[0]"},
+        {"json.numincrby", "$..n", NULL, "7"},
+        {"json.arrpop", "$.rows", NULL, "1"},
+    };
+    const char *const *row = rows[below(maker, sizeof(rows) / sizeof(rows[0]))];
+    add(maker, row[0]);
+    add_busy_key(maker, 'j');
+    for (size_t i = 1; i < 4; i++) {
+        if (row[i] != NULL) {
+            add(maker, row[i]);
+        }
+    }
+    if (row[3] == NULL) {
+        add_json_string(maker);
     }
 }
 
@@ -482,8 +517,10 @@ void random_command_make(struct dataset_command *command, struct random *random,
         make_hash(&maker);
     } else if (kind < 52) {
         make_list(&maker);
-    } else if (kind < 62) {
+    } else if (kind < 60) {
         make_set(&maker);
+    } else if (kind < 65) {
+        make_json(&maker);
     } else if (kind < 72) {
         make_sorted_set(&maker);
     } else if (kind < 80) {

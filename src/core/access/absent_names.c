@@ -22,10 +22,6 @@ static const struct family {
     {"cluster|", "flushslot syncslots"},
     {"module|", "load loadex unload"},
     {"script|", "show"},
-    /* JSON */
-    {"json.", "arrappend arrindex arrinsert arrlen arrpop arrtrim clear debug debug|* del forget "
-              "get merge mget mset numincrby nummultby numpowby objkeys objlen resp set strappend "
-              "strlen toggle type"},
     /* Probabilistic types */
     {"cf.", "add addnx compact count debug del exists info insert insertnx loadchunk mexists "
             "reserve scandump"},

@@ -4,6 +4,7 @@
 #include "core/commands/bloom/bloom_effects.h"
 #include "core/commands/collection_effects.h"
 #include "core/commands/effect_codec.h"
+#include "core/commands/json/json_effects.h"
 #include "core/commands/log_export.h"
 #include "core/commands/stream/stream_effects.h"
 #include "core/store/features.h"
@@ -166,6 +167,11 @@ static enum effect_replay_status check_move(const struct place *place,
 }
 
 /* ---- rows ---- */
+
+#define JSON_ROW(more_parts)                                                                       \
+    .features = FEATURES_DOCUMENTS, .parts = EFFECT_PART_KEY | EFFECT_PART_FIELD | (more_parts),   \
+    .types = 1 << VALUE_JSON, .check = json_effect_check, .apply = json_effect_apply,              \
+    .write_commands = json_effect_commands, .write_text = json_effect_text
 
 static const struct effect_kind_row kind_rows[] = {
     [EFFECT_VALUE_PUT] = {.name = "value_put",
@@ -511,6 +517,15 @@ static const struct effect_kind_row kind_rows[] = {
                               .apply = bloom_effect_element,
                               .write_commands = bloom_effect_element_commands,
                               .write_text = bloom_effect_text},
+    [EFFECT_JSON_PUT] = {.name = "json_put",
+                         JSON_ROW(EFFECT_PART_VALUE),
+                         .loads_type = VALUE_JSON,
+                         .place_element = json_effect_place_element},
+    [EFFECT_JSON_APPEND] = {.name = "json_append", JSON_ROW(EFFECT_PART_VALUE)},
+    [EFFECT_JSON_INSERT] = {.name = "json_insert",
+                            JSON_ROW(EFFECT_PART_VALUE | EFFECT_PART_NUMBER)},
+    [EFFECT_JSON_MERGE] = {.name = "json_merge", JSON_ROW(EFFECT_PART_VALUE)},
+    [EFFECT_JSON_REMOVE] = {.name = "json_remove", JSON_ROW(EFFECT_PART_NUMBER)},
 };
 _Static_assert(sizeof(kind_rows) / sizeof(kind_rows[0]) == EFFECT_KINDS, "every kind has a row");
 _Static_assert(EFFECT_KINDS <= UINT8_MAX + 1, "a kind fits its byte in the log");
@@ -633,6 +648,7 @@ static void first_element_visit(struct span name, struct span value, void *conte
     }
 }
 
+/* Adds the first element again with one bit flipped, unless the type refuses such an element. */
 static bool flip_in_collection(struct place *place, uint64_t bit) {
     const struct entry *entry = table_cell_element(*place->cell);
     struct first_element first = {.name = BUFFER_EMPTY, .value = BUFFER_EMPTY};
@@ -641,6 +657,10 @@ static bool flip_in_collection(struct place *place, uint64_t bit) {
     bool has_bytes = bytes->length != 0;
     if (has_bytes) {
         flip(bytes, bit);
+        has_bytes = type_of(entry)->is_element == NULL ||
+                    type_of(entry)->is_element(buffer_span(&first.name), buffer_span(&first.value));
+    }
+    if (has_bytes) {
         cut_before_change(place->store, place->database, place->slot, place->hash);
         type_of(entry)->add(place->store, place->cell, buffer_span(&first.name),
                             buffer_span(&first.value));

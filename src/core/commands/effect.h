@@ -72,6 +72,11 @@
  *   50      bloom_grow       key -        layer  -         -
  *   51      bloom_add        key item     -      -         -
  *   52      bloom_element    key name     value  -         -
+ *   53      json_put         key location pack   -         -       json/json_effects.h
+ *   54      json_append      key location pack   -         -
+ *   55      json_insert      key location pack   index     -
+ *   56      json_merge       key location pack   -         -
+ *   57      json_remove      key location -      how many  -
  */
 #ifndef TARN_COMMANDS_EFFECT_H
 #define TARN_COMMANDS_EFFECT_H
@@ -134,6 +139,11 @@ enum effect_kind {
     EFFECT_BLOOM_GROW = 50,
     EFFECT_BLOOM_ADD = 51,
     EFFECT_BLOOM_ELEMENT = 52,
+    EFFECT_JSON_PUT = 53,
+    EFFECT_JSON_APPEND = 54,
+    EFFECT_JSON_INSERT = 55,
+    EFFECT_JSON_MERGE = 56,
+    EFFECT_JSON_REMOVE = 57,
     EFFECT_KINDS,
 };
 

@@ -108,7 +108,21 @@ enum event_class {
     ROW(66, OVERWRITTEN, "overwritten", EVENT_OVERWRITTEN)                                         \
     ROW(67, TYPE_CHANGED, "type_changed", EVENT_TYPE_CHANGED)                                      \
     ROW(68, BLOOM_ADD, "bloom.add", EVENT_GENERIC)                                                 \
-    ROW(69, BLOOM_RESERVE, "bloom.reserve", EVENT_GENERIC)
+    ROW(69, BLOOM_RESERVE, "bloom.reserve", EVENT_GENERIC)                                         \
+    ROW(70, JSON_SET, "json.set", EVENT_MODULE)                                                    \
+    ROW(71, JSON_MSET, "json.mset", EVENT_MODULE)                                                  \
+    ROW(72, JSON_MERGE, "json.merge", EVENT_MODULE)                                                \
+    ROW(73, JSON_DEL, "json.del", EVENT_MODULE)                                                    \
+    ROW(74, JSON_CLEAR, "json.clear", EVENT_MODULE)                                                \
+    ROW(75, JSON_NUMINCRBY, "json.numincrby", EVENT_MODULE)                                        \
+    ROW(76, JSON_NUMMULTBY, "json.nummultby", EVENT_MODULE)                                        \
+    ROW(77, JSON_NUMPOWBY, "json.numpowby", EVENT_MODULE)                                          \
+    ROW(78, JSON_TOGGLE, "json.toggle", EVENT_MODULE)                                              \
+    ROW(79, JSON_STRAPPEND, "json.strappend", EVENT_MODULE)                                        \
+    ROW(80, JSON_ARRAPPEND, "json.arrappend", EVENT_MODULE)                                        \
+    ROW(81, JSON_ARRINSERT, "json.arrinsert", EVENT_MODULE)                                        \
+    ROW(82, JSON_ARRPOP, "json.arrpop", EVENT_MODULE)                                              \
+    ROW(83, JSON_ARRTRIM, "json.arrtrim", EVENT_MODULE)
 
 enum event {
     EVENT_NONE = 0,

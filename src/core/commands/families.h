@@ -8,6 +8,7 @@
 #include "core/commands/geo/geo.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/hyperloglog/hyperloglog.h"
+#include "core/commands/json/json.h"
 #include "core/commands/keyspace/dump.h"
 #include "core/commands/keyspace/expire.h"
 #include "core/commands/keyspace/generic.h"
@@ -34,7 +35,8 @@
         stream_range_commands, stream_read_commands, stream_group_commands, stream_claim_commands, \
         stream_info_commands, stream_idempotence_commands, stream_release_commands,                \
         hyperloglog_commands, hyperloglog_debug_commands, geo_commands, geo_search_commands,       \
-        bloom_commands, bloom_info_commands, bloom_transfer_commands
+        json_get_commands, json_inspect_commands, json_set_commands, json_scalar_commands,         \
+        json_array_commands, bloom_commands, bloom_info_commands, bloom_transfer_commands
 
 extern const struct command *const data_command_families[];
 extern const size_t data_command_families_count;

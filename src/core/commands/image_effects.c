@@ -107,6 +107,19 @@ static struct effect effect_of_element(enum effect_kind kind, struct span name, 
     return effect;
 }
 
+/* Emits the effect that adds an element, after the effect's row has found the element's place. */
+static enum effect_replay_status emit_element(struct call *call, const struct image_record *record,
+                                              struct effect effect) {
+    const struct effect_kind_row *row = effect_kind_find(effect.kind);
+    struct buffer room = BUFFER_EMPTY;
+    const bool has_place =
+        row->place_element == NULL || row->place_element(entry_of(call, record), &effect, &room);
+    const enum effect_replay_status status =
+        has_place ? emit(call, record, &effect) : EFFECT_REPLAY_DAMAGED_VALUE;
+    buffer_free(&room);
+    return status;
+}
+
 /* A stream's numbers come before its entries, but a redis-server that follows the log accepts them
  * only afterwards. So they are written again once the stream has all entries. */
 static enum effect_replay_status repeat_stream_numbers(struct call *call,
@@ -127,6 +140,7 @@ static bool ends_entries(const struct stream_value *stream, struct span name) {
             stream_id_compare(last, stream->last_id) == 0);
 }
 
+/* Adds the record's elements one by one. A key's first record also sets the expiry. */
 static enum effect_replay_status load_elements(struct call *call,
                                                const struct image_record *record) {
     enum effect_replay_status status = EFFECT_REPLAY_DONE;
@@ -135,8 +149,7 @@ static enum effect_replay_status load_elements(struct call *call,
     struct span name;
     struct span value;
     while (status == EFFECT_REPLAY_DONE && image_next_element(&elements, &name, &value)) {
-        const struct effect effect = effect_of_element(kind, name, value);
-        status = emit(call, record, &effect);
+        status = emit_element(call, record, effect_of_element(kind, name, value));
         if (status == EFFECT_REPLAY_DONE && record->key.type == VALUE_STREAM &&
             ends_entries(stream_of(entry_of(call, record)), name)) {
             status = repeat_stream_numbers(call, record);

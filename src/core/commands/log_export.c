@@ -219,7 +219,7 @@ void log_export_commands(struct log_export *export, const struct effect_record *
 
 /* ---- text ---- */
 
-static void part(struct buffer *text, const char *name, struct span bytes) {
+void log_export_part(struct buffer *text, const char *name, struct span bytes) {
     size_t shown = bytes.length < LINE_PART_BYTES_MAX ? bytes.length : LINE_PART_BYTES_MAX;
     buffer_format(text, " %s=", name);
     option_quote(span_of(bytes.bytes, shown), text);
@@ -231,14 +231,14 @@ static void part(struct buffer *text, const char *name, struct span bytes) {
 static void write_parts(const struct effect_record *record, unsigned parts, struct buffer *text) {
     const struct effect *effect = &record->effect;
     if ((parts & EFFECT_PART_FIELD) != 0) {
-        part(text, "field", effect->field);
+        log_export_part(text, "field", effect->field);
     }
     if (effect->kind == EFFECT_SORTED_PUT) {
         char score[NUMBER_DOUBLE_TEXT_BYTES_MAX];
         size_t length = number_format_double(score, score_read(effect->value));
         buffer_format(text, " score=%.*s", (int)length, score);
     } else if ((parts & EFFECT_PART_VALUE) != 0) {
-        part(text, "value", effect->value);
+        log_export_part(text, "value", effect->value);
     }
     if ((parts & EFFECT_PART_NUMBER) != 0) {
         buffer_format(text, " number=%lld", (long long)effect->number);
@@ -270,7 +270,7 @@ void log_export_line(const struct effect_record *record, struct buffer *text) {
     }
     if ((row->parts & EFFECT_PART_KEY) != 0) {
         buffer_format(text, " database=%u slot=%u", record->database, record->slot);
-        part(text, "key", record->key);
+        log_export_part(text, "key", record->key);
     }
     if (row->write_text != NULL) {
         row->write_text(record, text);

@@ -38,6 +38,8 @@ void log_export_message(const struct effect_record *record, struct buffer *comma
 /* Appends one line: kind, place, and the parts that the kind has; of a long value only the
  * beginning. */
 void log_export_line(const struct effect_record *record, struct buffer *text);
+/* For write_text of a row: appends name="bytes", quoted and shortened. */
+void log_export_part(struct buffer *text, const char *name, struct span bytes);
 /* For the rows of record_put and record_delete: appends the record's fields, or its bytes if it has
  * no form of core/transactions/promise.h. */
 void log_export_record_text(const struct effect_record *record, struct buffer *text);

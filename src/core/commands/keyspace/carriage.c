@@ -66,6 +66,8 @@ static void write_stub(struct buffer *out, const struct place *place, const stru
         stream_effect_group(&numbers, (struct stream_id){0}, 0); /* A group makes its stream. */
         write_element(out, place, EFFECT_STREAM_GROUP_CREATE, none, buffer_span(&numbers));
         buffer_free(&numbers);
+    } else if (type == VALUE_JSON) {
+        write_element(out, place, EFFECT_JSON_PUT, none, type_of(entry)->empty);
     } else if (type == VALUE_STRING || type == VALUE_HASH || type == VALUE_EXPIRING_HASH) {
         write_element(out, place, type == VALUE_STRING ? EFFECT_VALUE_PUT : EFFECT_HASH_PUT, none,
                       none);

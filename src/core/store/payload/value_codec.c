@@ -9,6 +9,7 @@
 #include "core/store/hash/hash_decoding.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"
+#include "core/store/json/json_type.h"
 #include "core/store/list/list_codec.h"
 #include "core/store/payload/module_form.h"
 #include "core/store/payload/payload_translation.h"
@@ -111,6 +112,9 @@ static const struct module_type {
     uint64_t last_id;
     struct rdb_type row;
 } module_types[] = {
+    {JSON_MODULE_ID,
+     JSON_MODULE_ID,
+     {"JSON document", VALUE_JSON, MODULE_ITEMS, .begin = json_codec_begin}},
     {BLOOM_REDIS_ID - BLOOM_REDIS_ID % MODULE_VERSIONS,
      BLOOM_REDIS_ID,
      {"Bloom filter", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_redis}},
