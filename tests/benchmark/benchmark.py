@@ -14,6 +14,7 @@ import sys
 import tempfile
 
 import access
+import bloom
 import cluster
 import cpu
 import documents
@@ -52,7 +53,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
-    "shipped": shipped.run}
+    "shipped": shipped.run, "bloom": bloom.run}
 
 
 class Bench:

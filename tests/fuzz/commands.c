@@ -12,6 +12,7 @@
 #include "base/assertion.h"
 #include "base/memory.h"
 #include "core/commands/bitmap/bitmap.h"
+#include "core/commands/bloom/bloom.h"
 #include "core/commands/geo/geo.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/hyperloglog/hyperloglog.h"
@@ -41,6 +42,9 @@ static const struct command *const families[] = {string_commands,
                                                  string_part_commands,
                                                  string_number_commands,
                                                  string_lcs_commands,
+                                                 bloom_commands,
+                                                 bloom_info_commands,
+                                                 bloom_transfer_commands,
                                                  string_bounds_commands,
                                                  string_compare_commands,
                                                  bitmap_commands,
@@ -199,6 +203,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     call_harness_open(&harness, families, (bytes[0] & 1) != 0 ? 3 : 1);
     harness.protocol = (bytes[0] & 2) != 0 ? 3 : 2;
     harness.options.proto_max_bulk_len = STRING_BYTES_MAX;
+    harness.options.bloom_bytes_max = STRING_BYTES_MAX;
     harness.options.hash_max_listpack_entries = 8;
     struct span rest = span_of(bytes + 1, length - 1);
     while (rest.length != 0) {

@@ -41,6 +41,22 @@ static inline void collections_expect_done(redisContext *client, int replies) {
     }
 }
 
+#define FILTER_KEYS "{t}filter {t}large-filter {t}valkey-filter"
+
+/* Adds Bloom filters: one that has grown, one of many pages, and one in Valkey's form. A
+ * redis-server without modules cannot take them. */
+static inline void collections_fill_filters(redisContext *client) {
+    enum { ITEMS = 150 };
+    EXPECT(client, "+OK", "BF.RESERVE {t}large-filter 0.01 200000");
+    EXPECT(client, ":1", "PEXPIREAT {t}large-filter 4000000000000");
+    for (int i = 0; i < ITEMS; i++) {
+        redisAppendCommand(client, "BF.ADD {t}filter %d", i);
+        redisAppendCommand(client, "BF.ADD {t}large-filter %d", i % 10);
+        redisAppendCommand(client, "BF.INSERT {t}valkey-filter TIGHTENING 0.3 ITEMS %d", i);
+    }
+    collections_expect_done(client, 3 * ITEMS);
+}
+
 static inline void collections_fill(redisContext *client) {
     static const char *const lines[] = {
         "RPUSH {t}list 1 -1 two 12345678901 1.5 01",

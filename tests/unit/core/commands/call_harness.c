@@ -87,6 +87,11 @@ static const struct store_options options_default = {
     .list_max_listpack_size = -2,
     .stream_idmp_duration = 100,
     .stream_idmp_maxsize = 100,
+    .bloom_capacity = 100,
+    .bloom_expansion = 2,
+    .bloom_error = 0.01,
+    .bloom_tightening = 0.5,
+    .bloom_bytes_max = INT64_C(4) << 30,
 };
 
 void call_harness_open(struct call_harness *harness, const struct command *const *families,
