@@ -255,7 +255,8 @@ static bool find_successor(struct diverged_servers *servers) {
         return true;
     }
     return servers->is_cluster &&
-           fail(servers, "No primary of the cluster can tell what was written since the fork");
+           fail(servers, "No primary of the cluster can tell what was written since the fork. "
+                         "`tarn-log diverged export-aof` gives the writes as commands");
 }
 
 /* ---- begin and end ---- */

@@ -323,6 +323,7 @@ START_TEST(keys_of_a_slot_that_is_lost_are_kept_in_a_file) {
     set_slot(move.target, "NODE", &move.target_id);
     expect_soon(move.source, ":1", "DBSIZE");
     server_expect_log(&move.nodes[0], "3 of them are kept in divergence/slot-" SLOT);
+    node_expect_soon(&move.nodes[0], "tarn_divergences:1\r\n", "INFO replication");
     EXPECT(move.target, "nil", "GET {t}a");
     say_file(&move.nodes[0], &move.nodes[1]);
     EXPECT(move.target, "[1 2]", "MGET {t}a {t}b");

@@ -50,6 +50,8 @@ HEALTHY = {
     "tarn_divergences_total": "1+0",
     "tarn_digest_differences_total": "5+0",
     "redis_cluster_state": "1+0",
+    "redis_cluster_known_nodes": "1+0",
+    "redis_cluster_slots_assigned": "16000+0",
     'tarn_cluster_weaknesses{kind="single_copy"}': "0+0",
     'tarn_cluster_weaknesses{kind="users_differ"}': "1+0",     # of another node
     "tarn_cluster_config_differs": "0+0",

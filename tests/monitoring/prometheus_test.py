@@ -56,6 +56,16 @@ def get(port: int, path: str) -> str:
         connection.close()
 
 
+def run_prometheus(folder: str, port: int, config: Dict[str, Any]) -> "subprocess.Popen[bytes]":
+    """Starts Prometheus in the folder. Its config file is JSON, which is YAML, too."""
+    with open(f"{folder}/prometheus.yml", "w", encoding="utf-8") as file:
+        json.dump(config, file)
+    # pylint: disable-next=subprocess-popen-preexec-fn
+    return subprocess.Popen(["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
+                             f"--web.listen-address=127.0.0.1:{port}", "--log.level=error"],
+                            cwd=folder, preexec_fn=die_with_parent)
+
+
 def names_in(text: str) -> Set[str]:
     """The names of metrics, without the endings of histograms."""
     return set(re.findall(r"(?<![\w{,])((?:redis|tarn)_\w+?)(?:_bucket|_sum|_count)?\b", text))
@@ -150,7 +160,7 @@ class Scraped(unittest.TestCase):
 
     @classmethod
     def start_prometheus(cls) -> None:
-        """Its config file is JSON, which is YAML, too."""
+        """Starts a Prometheus that logs in at both nodes."""
         login = {"basic_auth": {"username": "watcher", "password": "eyes"}}
         config = {
             "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
@@ -162,12 +172,7 @@ class Scraped(unittest.TestCase):
                 {"job_name": "replica", **login, "static_configs": [{"targets": [f"127.0.0.1:{cls.nodes[1].port}"]}]},
             ],
         }
-        with open(f"{cls.folder}/prometheus.yml", "w", encoding="utf-8") as file:
-            json.dump(config, file)
-        # pylint: disable-next=consider-using-with,subprocess-popen-preexec-fn
-        process = subprocess.Popen(["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
-                                    f"--web.listen-address=127.0.0.1:{cls.prometheus_port}", "--log.level=error"],
-                                   cwd=cls.folder, preexec_fn=die_with_parent)
+        process = run_prometheus(cls.folder, cls.prometheus_port, config)
         cls.addClassCleanup(process.wait)
         cls.addClassCleanup(process.kill)
 

@@ -156,7 +156,7 @@ groups:
           summary: "A replica's data differed from its primary's."
           description: "On {{ $labels.instance }}. See TarnCopiesDiffer in docs/operations.md."
       - alert: TarnClusterDown
-        expr: "redis_cluster_state == 0"
+        expr: "redis_cluster_state == 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
         for: 1m
         labels:
           severity: critical
@@ -164,7 +164,7 @@ groups:
           summary: "The cluster is down, as this node sees it."
           description: "On {{ $labels.instance }}. See TarnClusterDown in docs/operations.md."
       - alert: TarnClusterWeakness
-        expr: "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0"
+        expr: "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0 unless on (job, instance) (redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
         for: 10m
         labels:
           severity: warning

@@ -332,6 +332,9 @@ static void settle_lost_slot(struct cluster_seat *seat, uint16_t slot) {
     slot_set_remove(&seat->owned, slot);
     slot_set_remove(&seat->grace.slots, slot);
     if (has_leftovers) {
+        struct node_counters *counters = &seat->server->node.counters;
+        atomic_fetch_add(&counters->leftover_files, 1);
+        atomic_fetch_add(&counters->leftover_keys, cluster_slot_keys(seat->server, slot));
         migrate_keep_leftovers(seat->server->migrate, slot);
     }
 }

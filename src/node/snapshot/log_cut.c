@@ -71,7 +71,7 @@ int log_cut(const struct log_cut_plan *plan, struct log_cut *done) {
     }
     bool has_base = base == NO_BASE ? is_whole : start <= base;
     error = -ENOENT;
-    if (primary->mode == PLAN_CUT && (has_base || plan->is_memory)) {
+    if (primary->mode == PLAN_CUT && !plan->removes_log && (has_base || plan->is_memory)) {
         error = divergence_cut(plan->log, &primary->history, primary->position);
     }
     if (error == -ENOENT) {

@@ -23,7 +23,8 @@ struct log_cut_plan {
     const struct disk *home; /* of the snapshot */
     const char *snapshot;    /* its name; it may not be there */
     const struct disk *log;
-    bool is_memory; /* the log is on no disk, and needs no base */
+    bool is_memory;   /* the log is on no disk, and needs no base */
+    bool removes_log; /* no file is cut short, since the files may have second names in undo/ */
 };
 
 struct log_cut {

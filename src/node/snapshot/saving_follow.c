@@ -382,6 +382,15 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
     return false;
 }
 
+/* Whether log is cut off that belongs to no data any more. A drained node may have been a replica of
+ * its new shard before. But a single server may be empty because of writes that its successor
+ * lacks, such as a FLUSHALL. */
+static bool has_nothing_to_lose(const struct saving *saving, const struct lineage *own,
+                                const struct saving_change *change) {
+    return change->is_empty && part_from(saving, own, change->plan) < saving->end &&
+           (saving->server->node.cluster != NULL || is_unrelated(saving, own, change->plan));
+}
+
 /* Keeps the writes that no other node has in divergence files. False: the log must not be cut. */
 static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
                               struct saving_change *change) {
@@ -389,8 +398,11 @@ static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
         log_notice("The former primary has all of this log, so no copy of it is kept.");
         return true;
     }
-    if (primary_has_all(saving, own, change) ||
-        (change->is_empty && is_unrelated(saving, own, change->plan))) {
+    if (primary_has_all(saving, own, change)) {
+        return true;
+    }
+    if (has_nothing_to_lose(saving, own, change)) {
+        slot_set_fill(&change->touched);
         return true;
     }
     return save_loss(saving, change, part_from(saving, own, change->plan));
@@ -431,7 +443,9 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
     bool is_ready = open_folder(saving, &change->report) && save_what_is_lost(saving, own, change);
     struct log_cut cut = {.needs_base = false};
     int status = 0;
-    if (is_ready && had_log && is_unrelated(saving, own, plan)) {
+    const bool leaves_log =
+        is_unrelated(saving, own, plan) || has_nothing_to_lose(saving, own, change);
+    if (is_ready && had_log && leaves_log) {
         saving_undo_keep_former(saving);
     }
     if (is_ready) {
@@ -439,6 +453,7 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
                                                 .home = &saving->home,
                                                 .snapshot = saving->start_name,
                                                 .log = saving->log_folder,
+                                                .removes_log = leaves_log,
                                                 .is_memory = saving->log_kind == SAVING_LOG_MEMORY},
                          &cut);
         change->needs_base = cut.needs_base;

@@ -133,9 +133,6 @@ void migrate_leftovers(struct migrate_job *job) {
         close_file(&leftovers);
     }
     if (leftovers.keys > 0) {
-        struct node_counters *counters = &job->migrate->node->counters;
-        atomic_fetch_add(&counters->leftover_files, 1);
-        atomic_fetch_add(&counters->leftover_keys, leftovers.keys);
         log_warning("Slot %u went to another node while keys were here: %llu of them are kept "
                     "in " SAVING_DIVERGENCE "/%s.",
                     job->slot, (unsigned long long)leftovers.keys, leftovers.name);

@@ -25,6 +25,10 @@
 #define PANEL(text, grafana_unit) .panel = {.title = (text), .unit = (grafana_unit)}
 #define CRITICAL "critical"
 #define WARNING "warning"
+/* A node that waits to be added, or has been removed, is no cluster in trouble. */
+#define UNLESS_SPARE                                                                               \
+    " unless on (job, instance) "                                                                  \
+    "(redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
 
 const struct metric metric_table[] = {
     {SECTION("Server")},
@@ -412,7 +416,7 @@ const struct metric metric_table[] = {
                "Replicas do not confirm writes in time."},
      PANEL("Timeouts of quorums", "ops")},
     {COUNTER("tarn_divergences_total",
-             "Times that this node, as a former primary, had writes that its successor lacks."),
+             "Times that this node had writes that the new owner of their slots lacks."),
      .field = "tarn_divergences",
      .alert = {"TarnDivergence",
                "increase(tarn_divergences_total[1h]) > 0 or (tarn_divergences_total > 0 and "
@@ -430,7 +434,7 @@ const struct metric metric_table[] = {
     {GAUGE("redis_cluster_enabled", "1 on a node of a cluster."), .field = "cluster_enabled"},
     {GAUGE("redis_cluster_state", "1 while the node serves as a part of its cluster."),
      .field = "cluster_state",
-     .alert = {"TarnClusterDown", "redis_cluster_state == 0", "1m", CRITICAL,
+     .alert = {"TarnClusterDown", "redis_cluster_state == 0" UNLESS_SPARE, "1m", CRITICAL,
                "The cluster is down, as this node sees it."}},
     {GAUGE("redis_cluster_slots_assigned", "Slots that have an owner."),
      .field = "cluster_slots_assigned"},
@@ -454,8 +458,9 @@ const struct metric metric_table[] = {
     {GAUGE("tarn_cluster_weaknesses",
            "Shards or nodes of the whole cluster that have each kind of weakness."),
      .labels = {{"kind", NULL}}, .write = source_weaknesses,
-     .alert = {"TarnClusterWeakness", "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0", "10m",
-               WARNING, "The cluster has the weakness {{ $labels.kind }}."},
+     .alert = {"TarnClusterWeakness",
+               "tarn_cluster_weaknesses{kind!~\".*_differ\"} > 0" UNLESS_SPARE, "10m", WARNING,
+               "The cluster has the weakness {{ $labels.kind }}."},
      .panel = {"Weaknesses", "short", "tarn_cluster_weaknesses{} > 0"}},
     {GAUGE("tarn_cluster_config_differs",
            "1 if this node has other users or vital options than most nodes."),
