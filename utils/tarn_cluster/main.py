@@ -56,12 +56,13 @@ def _percent(text: str) -> float:
 
 def new_parser() -> Parser:
     """All verbs and options."""
-    common = Parser(add_help=False)
-    common.add_argument("--node", type=checked(Address.parse_loosely), metavar="HOST:PORT",
+    server = Parser(add_help=False)
+    server.add_argument("--node", type=checked(Address.parse_loosely), metavar="HOST:PORT",
                         default=os.environ.get("TARN_NODE", "127.0.0.1:6379"),
                         help="any node of the cluster, or its host or port alone; otherwise TARN_NODE, or "
                         "127.0.0.1:6379")
-    common.add_argument("--user", default="", help="the name of an ACL user")
+    server.add_argument("--user", default="", help="the name of an ACL user")
+    common = Parser(add_help=False, parents=[server])
     tls.add_options(common)
     changes = Parser(add_help=False, parents=[common])
     add_plan_options(changes)
@@ -134,7 +135,8 @@ def new_parser() -> Parser:
                          help="overwrites keys that the cluster has; otherwise they stay, and are listed")
     restore.add_argument("--server", metavar="PROGRAM",
                          help="the tarn-server or redis-server that loads the files on this machine")
-    undo_options.add_history_options(verb("history", "lists large changes, and how far back each shard reaches", common))
+    undo_options.add_history_options(verb("history", "lists large changes and how far back each shard reaches, "
+                                          "or the changes of some keys", server))
     diff = verb("diff", "tells which keys are different from an earlier moment", common)
     undo_options.add_choice_options(diff)
     diff.add_argument("--json", action="store_true", help="for programs")

@@ -28,14 +28,15 @@ class Tls(NamedTuple):
         return secure
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
-    """Adds --tls and the options for its files."""
+def add_options(parser: argparse.ArgumentParser, has_key: bool = True) -> None:
+    """Adds --tls and the options for its files. Without `has_key`, the caller adds an option --key of its own."""
     group = parser.add_argument_group("TLS")
     group.add_argument("--tls", action="store_true", help="speaks TLS; each of the next options implies it")
     group.add_argument("--cacert", metavar="FILE", help="the authorities to trust; otherwise those of the system")
     group.add_argument("--cacertdir", metavar="FOLDER", help="a folder of them, prepared by openssl rehash")
     group.add_argument("--cert", metavar="FILE", help="the certificate to show to servers")
-    group.add_argument("--key", metavar="FILE", help="its private key")
+    if has_key:
+        group.add_argument("--key", metavar="FILE", help="its private key")
     group.add_argument("--sni", metavar="NAME", help="the name that servers' certificates must have")
 
 

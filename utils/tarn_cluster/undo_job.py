@@ -130,6 +130,15 @@ class UndoJobs:
             job.wait()
         return job
 
+    def finish_newer(self, address: Address, purpose: str, *words: Word) -> UndoJob:
+        """The same with words that earlier versions do not know."""
+        try:
+            return self.finish(address, *words)
+        except RefusedError as refusal:
+            if "syntax error" in str(refusal):
+                raise FinalError(f"{address} runs an older Tarn that cannot {purpose}: upgrade it first") from None
+            raise
+
     def each(self, work: Callable[[Item], Result], items: Sequence[Item]) -> List[Union[Result, NodeError]]:
         """Does the work for all items at once, and answers each result or failure. Ctrl-C cancels the jobs."""
         def attempt(item: Item) -> Union[Result, NodeError]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Dict, List, NamedTuple, Optional, Sequence, Tuple
+from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from .link import NodeError, Word
 from .node import Node, count_text, printable
@@ -13,6 +13,7 @@ from .undo_logs import EARLIEST, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
+LARGE_KEYS_MIN = 1000           # a request that changes more keys of a shard leaves a note
 FLUSH_CLOSE_MS = 60000          # people flush by hand, one node after the other
 EARLIER_MS = 300000             # the plan mentions notes of the same command that are so much older
 FIRST_STRETCH_MS = 480000
@@ -41,8 +42,8 @@ class Note(NamedTuple):
 
     @property
     def has_changed(self) -> bool:
-        """The command has changed keys. The note of an undo precedes its writes, and cannot count them."""
-        return self.keys > 0 or self.command == "UNDO"
+        """The command has changed keys or functions. The note of an undo precedes its writes, and cannot count them."""
+        return self.keys > 0 or self.command in ("UNDO", "FUNCTION")
 
 
 class Minute(NamedTuple):
@@ -63,12 +64,17 @@ class History(NamedTuple):
     minutes: List[Minute]
 
 
+def notes_of(status: Dict[str, Any]) -> List[Note]:
+    """The notes in the status of a job."""
+    return [Note._make(printable(value) if isinstance(value, bytes) else value for value in row[:len(Note._fields)])
+            for row in status["notes"]]
+
+
 def read_history(jobs: UndoJobs, node: Node, since_ms: int) -> History:
     """The history of a node since a time."""
     status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0), *log_words(node)).status
-    notes = [Note._make(printable(value) if isinstance(value, bytes) else value for value in row[:len(Note._fields)])
-             for row in status["notes"]]
-    return History(notes, status["notes_dropped"], [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]])
+    return History(notes_of(status), status["notes_dropped"],
+                   [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]])
 
 
 def read_shard_history(jobs: UndoJobs, logs: Sequence[Node], since_ms: int) -> History:
@@ -137,7 +143,10 @@ class Sought(NamedTuple):
     database: Optional[int] = None
 
     def fits(self, note: Note) -> bool:
-        """The arguments of FLUSHDB end with its database, unless that is 0."""
+        """The arguments of FLUSHDB end with its database, unless that is 0. A large request over shards is noted
+        under its own name, and counts as EXEC, too."""
+        if self.command == "EXEC" and note.command not in (*FLUSHES, "SWAPDB") and note.keys > LARGE_KEYS_MIN:
+            return note.command == "EXEC" or note.arguments.endswith("(in EXEC)")
         if note.command != self.command or self.command != "FLUSHDB" or self.database is None:
             return note.command == self.command
         found = re.search(r"\(db (\d+)\)$", note.arguments)

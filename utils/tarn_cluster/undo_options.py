@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import os
 from typing import Any, Optional
 
+from . import tls
 from .command_line import Parser, checked
 from .times import parse_time
 
@@ -38,6 +40,22 @@ def add_history_options(parser: Parser) -> None:
                         help="otherwise as far back as each shard reaches")
     parser.add_argument("--shard", action=_Once, metavar="NODE", help="only the shard of this node")
     parser.add_argument("--json", action="store_true", help="for programs")
+    keys = parser.add_argument_group("changes of keys", "Each of these options lists when keys have changed, and how.")
+    keys.add_argument("--key", dest="names", action="append", default=[], metavar="NAME",
+                      help="this key; may be repeated. With --cert, a --key that names a file is the private key")
+    keys.add_argument("--keys", action=_Once, metavar="FILE", help="these keys, one in each line; - is the standard input")
+    keys.add_argument("--match", action=_Once, metavar="PATTERN", help="keys that match, as with SCAN")
+    keys.add_argument("--db", action=_Once, type=checked(_database), metavar="N", help="keys of this database")
+    keys.add_argument("--event", action=_Once, metavar="NAME", help="only this keyspace event: del, expired, hset, ...")
+    keys.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME", help="no later changes")
+    tls.add_options(parser, has_key=False)
+
+
+def _take_private_key(args: argparse.Namespace) -> None:
+    """For `history`, --key names keys of the data. It also names the private key of --cert, as for all verbs."""
+    files = [name for name in args.names if args.cert and os.path.exists(name) and not os.path.isdir(name)]
+    args.key = files[-1] if files else None
+    args.names = [name for name in args.names if name != args.key]
 
 
 def add_choice_options(parser: Parser) -> None:
@@ -57,12 +75,22 @@ def add_choice_options(parser: Parser) -> None:
                         help="only these keys, one in each line; - is the standard input")
     parser.add_argument("--db", action=_Once, type=checked(_database), metavar="N", help="only keys of this database")
     parser.add_argument("--shard", action=_Once, metavar="NODE", help="only keys of the shard of this node")
+    parser.add_argument("--functions", action="store_true", help="also the libraries of functions")
+    parser.add_argument("--only-functions", action="store_true",
+                        help="these libraries, and no keys; --before FUNCTION implies it")
 
 
 def check_options(parser: Parser, args: argparse.Namespace) -> None:
-    """Refuses an option of `diff` and `undo` that lacks another one."""
+    """Refuses options that do not fit together, and sets the options that others imply."""
+    if args.verb == "history":
+        _take_private_key(args)
     if args.verb not in ("diff", "undo"):
         return
+    has_keys = args.match or args.keys or args.db is not None
+    if args.only_functions and has_keys:
+        parser.error("--only-functions takes no --match, --keys or --db")
+    args.only_functions |= args.before == "FUNCTION" and not has_keys
+    args.functions |= args.only_functions or args.before == "FUNCTION"
     if args.until and not args.keep_newer:
         parser.error("--until needs --keep-newer")
     if args.keep_newer and args.at and not args.until:

@@ -12,6 +12,7 @@ from typing import Dict, FrozenSet, Iterable, List, Sequence, Tuple
 
 from rich.console import Console
 
+from . import key_history
 from .backup import Stopped
 from .backup_moment import MomentBackup
 from .command_line import NOT_FINISHED, Declined, agreed
@@ -24,6 +25,7 @@ from .restore import slot_of
 from .screen import watch
 from .suggestion import suggest
 from .times import When, moment_text
+from .undo_functions import Functions
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, FormerLog, has_past
 from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_shard_history
@@ -70,6 +72,9 @@ class UndoRun:
             raise NodeError(why_unfit(nodes[0]) or no_past_text(nodes[0]))
         now_ms = self._read_clocks(able)
         since_ms = _resolve(self.args.since, now_ms) if self.args.since else 0
+        if key_history.is_wanted(self.args):
+            until_ms = self._read_time(self.args.until, able) if self.args.until else None
+            return key_history.KeyHistory(self.jobs, self.args, since_ms, until_ms).show(shards, self.console.is_terminal)
 
         def read(logs: Sequence[Node]) -> History:
             if not has_past(logs[0]):
@@ -91,37 +96,45 @@ class UndoRun:
     def diff(self) -> int:
         """Tells which keys differ from their past."""
         choice, goal = self._read_wish()
+        functions = self._read_functions(goal)
+        if self.args.only_functions:
+            return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
         if not self.args.json:
             self.say(f"Comparing {self._choice_text(choice)} with {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *self._warnings)
         self._compare(compared)
         if self.args.json:
-            print(json.dumps(diff_json(goal, compared, self._warnings), indent=2))
+            libraries = {"libraries": functions.rows()} if self.args.functions else {}
+            print(json.dumps({**diff_json(goal, compared, self._warnings), **libraries}, indent=2))
         else:
             self._show_difference(compared)
             count = compared.count(*DIFFERENT)
             self.say(f"Different now: {count_text(count, 'key')}." if count else "No key is different now.",
-                     *self._remarks(compared), *left_lines(compared.left, "Not compared:"))
+                     *self._remarks(compared), *left_lines(compared.left, "Not compared:"), *functions.lines())
         return NOT_FINISHED if compared.left else 0
 
     def undo(self) -> int:
         """Plans, shows, asks, and writes the old values back."""
         choice, goal = self._read_wish()
+        functions = self._read_functions(goal)
+        if self.args.only_functions:
+            return self._undo_functions(functions, goal)
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
         self.say(f"This takes {self._choice_text(choice)} back to {_goal_text(goal)}.",
-                 *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: this leaves"))
+                 *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: this leaves"),
+                 *functions.lines())
         if not asks:
             if not goal.keeps_newer:
                 self.say(NEWER_WARNING.format(_keep_options(goal)))
-            return self._apply(first, goal, choice)
+            return self._apply(first, goal, choice, functions)
         known = set(first.left)
         self._compare(first)
         self._show_difference(first)
         self.say(*self._remarks(first), *left_lines({slot: reason for slot, reason in first.left.items() if slot not in known},
                                                "Warning: not compared:"))
-        if not first.count(*DIFFERENT, "no_room"):
+        if not first.count(*DIFFERENT, "no_room") and not functions.are_different:
             self.say(f"There is nothing to undo{' in the other slots' if first.left else ''}.")
             return NOT_FINISHED if first.left else 0
         self._show_consequences(first, goal)
@@ -132,7 +145,16 @@ class UndoRun:
             return 0
         # The question may have stood for long.
         self.shards.read_again()
-        return self._apply(Pass("APPLY", self.jobs, self.shards, goal, choice), goal, choice)
+        return self._apply(Pass("APPLY", self.jobs, self.shards, goal, choice), goal, choice, functions)
+
+    def _undo_functions(self, functions: Functions, goal: Goal) -> int:
+        """The same for the libraries of functions alone."""
+        self.say(f"This takes the functions back to {_goal_text(goal)}. All keys stay as they are.",
+                 *plan_lines(goal, functions.steps), *self._warnings, *functions.lines())
+        if not functions.are_different or not agreed(self.args):
+            return 0
+        self.shards.read_again()
+        return 0 if self._apply_functions(functions) else NOT_FINISHED
 
     def backup(self) -> int:
         """Fetches RDB files of one moment."""
@@ -152,8 +174,15 @@ class UndoRun:
 
     # ---- what the user asks for ----
 
+    def _shard_slots(self) -> FrozenSet[int]:
+        return frozenset(self.shards.primary_of(self.args.shard).slots if self.args.shard else range(SLOTS))
+
+    def _read_functions(self, goal: Goal) -> Functions:
+        return Functions(self.jobs, self.shards, goal, self._shard_slots() if self.args.functions else frozenset())
+
     def _read_wish(self) -> Tuple[Choice, Goal]:
-        slots: FrozenSet[int] = frozenset(self.shards.primary_of(self.args.shard).slots if self.args.shard else range(SLOTS))
+        """The keys and the moment that the options name."""
+        slots = self._shard_slots()
         cluster = self.shards.cluster
         first_whole = None if self.shards.is_single else cluster.spread_databases
         if self.args.db and not self.shards.is_single and first_whole is None:
@@ -237,7 +266,7 @@ class UndoRun:
             living = [node.address for node in self.shards.owners(choice.slots) if not node.failed]
             if living:
                 options.update(node=living[0], shard=living[0] if self.args.shard else None)
-        words = ["undo", *moment]
+        words = ["undo", *moment, *["--functions"] * self.args.functions]
         for name in REPEATED:
             given = options[name]
             if given not in (None, ""):
@@ -289,7 +318,14 @@ class UndoRun:
                       *name_lines([key_text(key) for key in unknown], count, is_short)]
         return lines + kept_lines(work, is_short) + transaction_lines(work.transactions)
 
-    def _apply(self, work: Pass, goal: Goal, choice: Choice) -> int:
+    def _apply_functions(self, functions: Functions) -> bool:
+        """Writes the old libraries back, and tells how to get the present ones again. False: a shard has failed."""
+        began = moment_text(fence_ms(self.jobs, self.shards.owners(self._shard_slots())))
+        words = ["undo", "--to", began, "--only-functions", *(["--shard", self.args.shard] if self.args.shard else [])]
+        self.say(f"To get the present functions again: {suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
+        return functions.apply()
+
+    def _apply(self, work: Pass, goal: Goal, choice: Choice, functions: Functions) -> int:
         """Runs the undo, and tells how it ended and how to take it back."""
         began_ms = fence_ms(self.jobs, self.shards.owners(choice.slots))
         self.jobs.client_name = RUN_NAME.format(began_ms)
@@ -298,6 +334,7 @@ class UndoRun:
             keeping = ("--keep-newer", "--until", moment_text(began_ms)) if goal.keeps_newer else ()
             self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms), *keeping)}")
         say_way_back()
+        lacks_functions = functions.are_different and not self._apply_functions(functions)
         seconds = self._watch(work, "The jobs are being cancelled.")
         if work.count(*KINDS):
             self.say(*tally_lines(work.tallies, self.args.yes))
@@ -307,11 +344,11 @@ class UndoRun:
         if not work.is_counted:
             self.say("These numbers lack what a node did just before its connection was lost.")
         self.say(*self._remarks(work), *left_lines(work.left, "Not undone:"))
-        is_half = work.stop.is_set() or work.count("no_room") > 0 \
+        is_half = lacks_functions or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
         if is_half:
             self.say(f"The undo is half done. To finish it: {self._command_text(choice, *_moment_options(goal))}")
-        if is_half or work.count(*DIFFERENT) or not work.is_counted:
+        if is_half or work.count(*DIFFERENT) or not work.is_counted or functions.are_different:
             say_way_back()
         else:
             self.say(f"There was nothing to undo{' in the other slots' if work.left else ''}.")

@@ -178,6 +178,25 @@ START_TEST(newest_notes_and_minutes_are_kept) {
 }
 END_TEST
 
+START_TEST(notes_of_small_changes_neither_hide_a_flush_nor_count_for_it) {
+    struct fixture fixture;
+    fixture_open(&fixture);
+    add(&fixture, "", (struct effect){.kind = EFFECT_DATABASE_FLUSH});
+    note(&fixture, "DEL", 1);
+    fixture.is_joined = true;
+    note(&fixture, "FLUSHALL", 70);
+    for (int i = 0; i < CHANGES_NOTES_MAX; i++) {
+        note(&fixture, "DEL", 1);
+    }
+    end_frame(&fixture, 1);
+    ck_assert(read_since(&fixture, 0, (struct past_pace){0}));
+    ck_assert_uint_eq(fixture.changes.notes_dropped, 2);
+    ck_assert(span_is(fixture.changes.notes[0].change.command, "flushall"));
+    expect_minute(&fixture, 0, (struct changes_minute){.removed = 70});
+    fixture_close(&fixture);
+}
+END_TEST
+
 static bool trim(void *oplog) {
     oplog_trim(oplog, oplog_end_position(oplog) - 1);
     return true;
@@ -222,6 +241,7 @@ int main(void) {
         note_names_the_start_of_its_group_and_only_a_flush_adds_its_keys,
         minutes_stay_in_order_when_the_clock_goes_back,
         newest_notes_and_minutes_are_kept,
+        notes_of_small_changes_neither_hide_a_flush_nor_count_for_it,
         reading_ends_when_it_is_given_up_and_goes_on_behind_a_trim,
         frame_without_effects_is_an_error,
     };
