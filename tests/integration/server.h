@@ -285,9 +285,10 @@ static inline bool server_has(const struct server *server, const char *name) {
 /* What a server is known to leave behind: temporary files only if it was killed. */
 static inline void server_remove_folder(const char *folder) {
     static const char *const patterns[] = {
-        "log/*",         "log",      "log.old/*",   "log.old",      "server.log", "socket",
-        "dump.snapshot", "dump.rdb", "dump.rdb.id", "divergence/*", "divergence", "cluster/*",
-        "cluster",       "temp-*",   "undo/*",      "undo"};
+        "log/*",           "log",           "log.old/*", "log.old",     "server.log",
+        "socket",          "dump.snapshot", "dump.rdb",  "dump.rdb.id", "divergence/*",
+        "divergence",      "cluster/*",     "cluster",   "temp-*",      "undo/former-*/*/*",
+        "undo/former-*/*", "undo/*",        "undo"};
     char path[128];
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", folder, patterns[i]);
