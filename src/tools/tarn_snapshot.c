@@ -4,6 +4,7 @@
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
 #include "tools/file_place.h"
+#include "tools/rdb_batches.h"
 #include "tools/snapshot_conversion.h"
 #include "tools/snapshot_records.h"
 #include "tools/snapshot_summary.h"
@@ -20,6 +21,7 @@ static const char usage[] = "usage: tarn-snapshot verify FILE\n"
                             "       tarn-snapshot records FILE\n"
                             "       tarn-snapshot import FILE SNAPSHOT [--databases COUNT]\n"
                             "       tarn-snapshot export SNAPSHOT FILE\n"
+                            "       tarn-snapshot batches FILE [--replace | --count]\n"
                             "       tarn-snapshot --help | --version\n";
 
 static const char help[] =
@@ -33,6 +35,7 @@ static const char help[] =
     "  import      makes a snapshot of a dump.rdb of Redis, of the manifest of its append\n"
     "              only file, or of the one file that it was before 7.0\n"
     "  export      makes an RDB file, which redis-server 7 loads, of a snapshot\n"
+    "  batches     prints the keys of an RDB file as commands, for `tarn-cluster restore`\n"
     "\n"
     "Exit codes: 0 done, 64 wrong arguments, 65 the file is damaged or incomplete,\n"
     "66 there is no such file, 73 no file can be made there, or one is there already,\n"
@@ -179,8 +182,9 @@ int main(int argc, char **argv) {
         printf("tarn-snapshot %s\n", PACKAGE_VERSION);
         return EX_OK;
     }
-    if (argc > 1 && snapshot_conversion_is(argv[1])) {
-        int code = snapshot_conversion_run(argc, argv);
+    const bool is_batches = argc > 1 && strcmp(argv[1], "batches") == 0;
+    if (is_batches || (argc > 1 && snapshot_conversion_is(argv[1]))) {
+        int code = is_batches ? rdb_batches_run(argc, argv) : snapshot_conversion_run(argc, argv);
         if (code == EX_USAGE) {
             fprintf(stderr, "%s", usage);
         }

@@ -27,6 +27,7 @@ import persistence
 import read_leases
 import replication
 import reshard
+import restore
 import scripts
 import shipped
 import streams
@@ -53,7 +54,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
-    "shipped": shipped.run, "bloom": bloom.run}
+    "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run}
 
 
 class Bench:

@@ -70,7 +70,7 @@ class Databases(undo_test.Tools):
             self.assertIn("120 keys restored", self.tool("restore", folder, "--yes"))
             self.assertEqual(self.all_data(), DATA)
         self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 0)
-        self.assertIn(f"key:7 (db {WHOLE})", self.tool("restore", now, "--yes"))
+        self.assertIn(f"key:7 (db {WHOLE})", self.tool("restore", now, "--yes", "--list-kept"))
 
     def test_drain_takes_the_whole_databases_and_undo_follows_each_database(self) -> None:
         other, holder = self.begin()

@@ -46,7 +46,7 @@ def sources(cluster: Cluster) -> List[Source]:
     opened = {slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)}
     if free or opened:
         raise NodeError(f"slots without an owner, or moved in part: {slot_ranges({*free, *opened})}. First: "
-                        "tarn-cluster heal")
+                        + cluster.suggest("heal"))
     found = []
     for primary, *copies in cluster.shards:
         if not primary.slots:

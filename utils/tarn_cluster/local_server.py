@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from typing import Optional
 
 from .link import Access, Address, DatabaseLink, Link, NodeError
 
@@ -17,14 +18,24 @@ LOG_LINES = 3
 POLL_SECONDS = 0.05
 
 
-def find_program(version: str) -> str:
-    """The server to load a file of this version with: the same kind, if it is installed."""
+def _program_folders() -> str:
+    """Where programs are looked for, in the form of PATH."""
     here = os.path.dirname(os.path.realpath(__file__))
     # Of `make install`, the parts of tarn-cluster are in share/tarn/tarn_cluster.
-    folders = os.pathsep.join([os.environ.get("PATH", os.defpath), os.path.join(here, BUILT),
-                               os.path.join(here, "../../../bin")])
+    return os.pathsep.join([os.environ.get("PATH", os.defpath), os.path.join(here, BUILT),
+                            os.path.join(here, "../../../bin")])
+
+
+def find_snapshot_tool() -> Optional[str]:
+    """Returns tarn-snapshot, if it is installed. The one beside TARN_SERVER comes first."""
+    beside = os.path.dirname(os.environ.get("TARN_SERVER", ""))
+    return shutil.which("tarn-snapshot", path=os.pathsep.join(filter(None, [beside, _program_folders()])))
+
+
+def find_program(version: str) -> str:
+    """The server to load a file of this version with: the same kind, if it is installed."""
     named = os.environ.get("TARN_SERVER", "")
-    found = {"tarn-server": named or shutil.which("tarn-server", path=folders),
+    found = {"tarn-server": named or shutil.which("tarn-server", path=_program_folders()),
              "redis-server": shutil.which("redis-server")}
     for name in sorted(PROGRAMS, key=lambda name: name.startswith("redis") != version.startswith("Redis")):
         program = found[name]

@@ -132,9 +132,10 @@ def new_parser() -> Parser:
     restore = verb("restore", "brings the keys of a backup into a cluster of any size")
     restore.add_argument("folder", metavar="FOLDER", help="of `backup`, or one RDB file")
     restore.add_argument("--replace", action="store_true",
-                         help="overwrites keys that the cluster has; otherwise they stay, and are listed")
+                         help="overwrites keys that the cluster has; otherwise they stay")
+    restore.add_argument("--list-kept", action="store_true", help="names all keys that stay, not only a few")
     restore.add_argument("--server", metavar="PROGRAM",
-                         help="the tarn-server or redis-server that loads the files on this machine")
+                         help="loads the files into this tarn-server or redis-server first, which is slower")
     undo_options.add_history_options(verb("history", "lists large changes and how far back each shard reaches, "
                                           "or the changes of some keys", server))
     diff = verb("diff", "tells which keys are different from an earlier moment", common)

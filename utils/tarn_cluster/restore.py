@@ -1,29 +1,19 @@
-"""Brings the keys of RDB files into a cluster. A local server loads one file after the other, and MIGRATE
-sends its keys to the owners of their slots. MIGRATE tells the time that a key has left, so a key would expire later
-by as long as it was on its way. Keys with an expiry therefore go by DUMP and RESTORE, with the moment, unless
-MIGRATE goes from Tarn to Tarn and tells the moment itself."""
+"""What both ways of a restore share: the owners of the slots, databases, functions, and the counts of keys."""
 
 from __future__ import annotations
 
 import binascii
 import threading
-import time
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import closing
-from typing import Collection, Dict, Iterable, List, Mapping, Optional, Sequence, Set, Tuple
+from typing import List, NamedTuple, Optional, Sequence, Set, Tuple
 
-from .backup import Shard, verify
+from .backup import Shard
 from .cluster import Cluster
 from .effort import Amount
-from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError, Word
-from .local_server import LocalServer
-from .node import count_text, database_keys, owners_of, parse_info, read_nodes
+from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
+from .node import count_text, owners_of, read_nodes
 from .plan import ANCHOR, SLOTS
 
-LANES = 4                       # batches that are sent at once
-LISTED_KEYS = 1000              # in one batch
-MIGRATED_KEYS = 100             # in one command
-MIGRATE_TIMEOUT_MS = 60000
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
 RETRY_SECONDS = 0.5
 
@@ -37,214 +27,96 @@ def slot_of(key: bytes) -> int:
     return binascii.crc_hqx(key, 0) % SLOTS
 
 
-class Restore:
-    """Restores files in turn. Another thread may read what is done, and set `stop`."""
+class Wishes(NamedTuple):
+    """What happens to keys that the cluster has already."""
 
-    def __init__(self, cluster: Cluster, shards: Sequence[Shard], program: str, replaces: bool) -> None:
+    replaces: bool
+    kept_names_max: Optional[int]   # how many of them are listed; None: all
+
+
+class Restore:
+    """Brings the keys of RDB files into a cluster. Another thread may read what is done, and set `stop`."""
+
+    def __init__(self, cluster: Cluster, shards: Sequence[Shard], program: str, wishes: Wishes) -> None:
         self.done = Amount()
         self.restored = 0               # keys
-        self.kept: Set[Tuple[int, bytes]] = set()   # with their databases: keys that exist in the cluster, and were left alone
+        self.kept_count = 0             # keys that exist in the cluster, and were left alone
+        self.kept: Set[Tuple[int, bytes]] = set()   # their databases and names; at least as many as are listed
         self.notes: List[str] = []      # what else was not restored
         self.stop = threading.Event()   # ends after the batches under way
         self._shards = shards
         self._program = program
-        self._replaces = replaces
+        self._wishes = wishes
         self._access = cluster.access
         self._addresses = {node.id: node.address for node in cluster.nodes.values() if not node.failed}
         self._owners = cluster.owners
         self._spread_databases = cluster.spread_databases
         self._used_databases = cluster.used_databases
-        self._database = 0              # that is being sent
         self._has_functions = False
-        self._key_bytes = 0.0           # of the file under way ...
-        self._carries_expiries = False  # ... and whether its keys with an expiry must do without MIGRATE
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
         self._lock = threading.Lock()
 
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
-        for shard in self._shards:
-            verify(shard)
-        for shard in self._shards:
-            if self.stop.is_set():
-                return
-            with LocalServer(self._program, shard.path, max(shard.used_databases, self._used_databases)) as server:
-                while not server.is_ready():
-                    if self.stop.is_set():
-                        return
-                with closing(server.link()) as link:
-                    self._send_functions(link)
-                    sizes = database_keys(parse_info(link.text("INFO", "keyspace")))
-                self._key_bytes = shard.size_bytes / max(sum(sizes.values()), 1)
-                for database in sorted(sizes):
-                    self._database = database
-                    self._restore_database(server, shard, sizes[database])
+        raise NotImplementedError
 
-    def _restore_database(self, server: LocalServer, shard: Shard, size: int) -> None:
-        """Sends the loaded file's keys of the database under way, or notes why the cluster cannot take them."""
-        slots = set(shard.slots or range(SLOTS))
-        if shard.spread_databases and self._database >= shard.spread_databases:
-            slots = set(range(SLOTS)) if ANCHOR in slots else set()
-        if not slots or self.stop.is_set():
-            return
-        if refusal := self._why_no_database():
-            self.notes.append(f"{count_text(size, 'key')} of database {self._database} in {shard.path} not restored: "
-                              + refusal)
-            return
-        with closing(server.link(database=self._database)) as link:
-            self._carries_expiries = self._must_carry_expiries(link)
-            try:
-                self._send(server, link, slots)
-            finally:
-                # A key may be listed twice; those that were kept or left out are still here.
-                self.restored += size - int(link.ask("DBSIZE"))
+    def _count_done(self, keys: int, key_bytes: float) -> None:
+        """Advances the progress bar by keys of that average size."""
+        with self._lock:
+            self.done = Amount(0, self.done.keys + keys, self.done.bytes + keys * key_bytes)
 
     @property
-    def _is_whole(self) -> bool:
-        """Whether the cluster keeps the database under way on the anchor's shard."""
-        return self._spread_databases is not None and self._database >= self._spread_databases
+    def _wants_kept_names(self) -> bool:
+        """Whether the list of kept keys has room."""
+        return self._wishes.kept_names_max is None or len(self.kept) < self._wishes.kept_names_max
 
-    def _link(self, address: Address) -> Link:
-        """A connection to a node, in the database under way."""
-        return DatabaseLink(address, self._access, self._database, MIGRATE_TIMEOUT_MS / 1000)
+    def _name_kept(self, database: int, key: bytes) -> None:
+        """Adds a key to that list, if the list has room."""
+        with self._lock:
+            if self._wants_kept_names:
+                self.kept.add((database, key))
 
-    def _why_no_database(self) -> str:
-        """The cluster's refusal of the database under way; empty if the cluster has that database."""
-        if not self._database:
+    def _is_whole(self, database: int) -> bool:
+        """Whether the cluster keeps the database on the anchor's shard."""
+        return self._spread_databases is not None and database >= self._spread_databases
+
+    def _owner_of(self, database: int, slot: int) -> Address:
+        """The primary for keys of that database and slot."""
+        owner = self._owners[ANCHOR if self._is_whole(database) else slot]
+        return self._addresses[owner]
+
+    def _link(self, address: Address, database: int) -> Link:
+        """A connection to a node, in that database."""
+        return DatabaseLink(address, self._access, database, PATIENCE_SECONDS)
+
+    def _why_no_database(self, database: int) -> str:
+        """The cluster's refusal of a database; empty if the cluster has that database."""
+        if not database:
             return ""
-        with closing(self._link(self._addresses[self._owners[ANCHOR]])) as link:
+        with closing(self._link(self._owner_of(database, ANCHOR), database)) as link:
             try:
                 link.ask("PING")
             except RefusedError as error:
                 return str(error)
         return ""
 
-    def _must_carry_expiries(self, link: Link) -> bool:
-        """Whether the database has keys that expire, and MIGRATE would not keep their moments. Tarn keeps them
-        since the version that has atomic moves."""
-        info = parse_info(link.text("INFO"))
-        is_exact = self._is_tarn and not self._carries_all and "tarn_version" in info \
-            and link.ask("COMMAND", "INFO", "cluster|migration") != [None]
-        return not is_exact and ",expires=0," not in info.get(f"db{self._database}", "")
+    def _note_left_out(self, shard: Shard, database: int, count: int, refusal: str) -> None:
+        """Reports keys of a database that the cluster lacks."""
+        self.notes.append(f"{count_text(count, 'key')} of database {database} in {shard.path} not restored: {refusal}")
 
-    @property
-    def _carries_all(self) -> bool:
-        """Whether MIGRATE cannot be used. The local server has no certificate, and may not select a whole
-        database at the cluster's port."""
-        return bool(self._access.tls) or self._is_whole
-
-    def _send_functions(self, link: Link) -> None:
-        """Sends the functions of the loaded file to all primaries."""
-        library = link.ask_each([("FUNCTION", "DUMP")])[0]
-        if self._has_functions or not isinstance(library, bytes) or not link.ask_each([("FUNCTION", "LIST")])[0]:
-            return
-        self._has_functions = True      # each shard has the same
-        policy = ["REPLACE"] if self._replaces else []
+    def _restore_functions(self, payload: bytes) -> None:
+        """Sends functions to all primaries. Only the first call counts, because each shard has the same ones."""
+        with self._lock:
+            if self._has_functions:
+                return
+            self._has_functions = True
+        policy = ["REPLACE"] if self._wishes.replaces else []
+        self._look_again()
         for owner in sorted(set(self._owners)):
-            node = Link(self._addresses[owner], self._access)
-            answer = node.ask_each([("FUNCTION", "RESTORE", library, *policy)])[0]
-            node.close()
+            with closing(Link(self._addresses[owner], self._access)) as node:
+                answer = node.ask_each([("FUNCTION", "RESTORE", payload, *policy)])[0]
             if isinstance(answer, Refusal):
                 self.notes.append(f"functions not restored at {node.address}: {answer}")
-
-    def _send(self, server: LocalServer, link: Link, slots: Set[int]) -> None:
-        """Lists all keys, and has a few batches under way. Keys of other slots than the shard's are left out.
-        Before and after an atomic move a node has such copies, and the owner's file has the true values."""
-        cursor, jobs = b"", set()       # type: Tuple[bytes, Set[Future[None]]]
-        with ThreadPoolExecutor(LANES) as lanes:
-            try:
-                while cursor != b"0" and not self.stop.is_set():
-                    cursor, keys = link.ask("SCAN", cursor or b"0", "COUNT", LISTED_KEYS)
-                    jobs.add(lanes.submit(self._send_batch, server, [key for key in keys if slot_of(key) in slots]))
-                    if len(jobs) > LANES:
-                        done, jobs = wait(jobs, return_when=FIRST_COMPLETED)
-                        for job in done:
-                            job.result()
-                for job in jobs:
-                    job.result()
-            except BaseException:
-                self.stop.set()
-                raise
-
-    def _send_batch(self, server: LocalServer, keys: List[bytes]) -> None:
-        """Sends keys until none is left, but for those that the cluster has."""
-        link = server.link(2 * MIGRATE_TIMEOUT_MS / 1000, self._database)
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while keys:
-            left, failure = self._try(link, keys)
-            with self._lock:
-                count = len(keys) - len(left)
-                self.done = Amount(0, self.done.keys + count, self.done.bytes + count * self._key_bytes)
-            has_progress = len(left) < len(keys)
-            keys = left
-            if has_progress:
-                deadline = time.monotonic() + PATIENCE_SECONDS
-            elif keys:
-                if time.monotonic() > deadline or self.stop.is_set():
-                    raise NodeError(f"the cluster does not take {count_text(len(keys), 'key')}: {failure}")
-                time.sleep(RETRY_SECONDS)
-                self._look_again()
-        link.close()
-
-    def _try(self, link: Link, keys: Sequence[bytes]) -> Tuple[List[bytes], str]:
-        """Sends keys. Answers those that are still to be sent, and a reason."""
-        expiries = _expiries(link, keys) if self._carries_expiries else {}
-        migrated = self._parts(key for key in keys if not self._carries_all and key not in expiries)
-        carried = self._parts(key for key in keys if self._carries_all or key in expiries)
-        answers = [*link.ask_each([self._migrate(*part) for part in migrated]),
-                   *(self._carry(link, *part, expiries) for part in carried)]
-        left: List[bytes] = []
-        failure = ""
-        for (address, part), answer in zip([*migrated, *carried], answers):
-            if not isinstance(answer, Refusal):
-                continue
-            # Some of them may have arrived.
-            there = _existing(link, part)
-            if "BUSYKEY" in str(answer):
-                owner = self._link(address)
-                busy = _existing(owner, there)
-                owner.close()
-                with self._lock:
-                    self.kept |= {(self._database, key) for key in busy}
-                there -= busy
-            if there:
-                failure = str(answer)
-                left += there
-        return left, failure
-
-    def _parts(self, keys: Iterable[bytes]) -> List[Tuple[Address, List[bytes]]]:
-        """The keys by their owners, as many together as one command takes."""
-        groups: Dict[Address, List[bytes]] = {}
-        for key in keys:
-            owner = self._owners[ANCHOR if self._is_whole else slot_of(key)]
-            groups.setdefault(self._addresses[owner], []).append(key)
-        return [(address, group[first:first + MIGRATED_KEYS]) for address, group in groups.items()
-                for first in range(0, len(group), MIGRATED_KEYS)]
-
-    def _migrate(self, address: Address, keys: Sequence[bytes]) -> List[Word]:
-        words: List[Word] = ["MIGRATE", address.host, address.port, "", self._database, MIGRATE_TIMEOUT_MS]
-        if self._replaces:
-            words.append("REPLACE")
-        if self._access.password:
-            words += ["AUTH2", self._access.user or "default", self._access.password]
-        return [*words, "KEYS", *keys]
-
-    def _carry(self, link: Link, address: Address, keys: Sequence[bytes],
-               expiries: Mapping[bytes, int]) -> Optional[Refusal]:
-        """Does what MIGRATE would, with exact expiries."""
-        found = [(key, expiries.get(key, 0), payload, "ABSTTL")
-                 for key, payload in zip(keys, link.ask_each([("DUMP", key) for key in keys])) if payload is not None]
-        owner = self._link(address)
-        try:
-            answers = owner.ask_each([("RESTORE", *words, *["REPLACE"] * self._replaces) for words in found])
-        except NodeError as error:
-            return Refusal(str(error))
-        finally:
-            owner.close()
-        arrived = [words[0] for words, answer in zip(found, answers) if not isinstance(answer, Refusal)]
-        if arrived:
-            link.ask("DEL", *arrived)
-        return next((answer for answer in answers if isinstance(answer, Refusal)), None)
 
     def _look_again(self) -> None:
         """Asks any node who owns the slots now."""
@@ -264,23 +136,8 @@ class Restore:
                 return
 
 
-def _expiries(link: Link, keys: Sequence[bytes]) -> Dict[bytes, int]:
-    """The moments at which keys expire, in ms since 1970. A server before Redis 7 tells only the time left."""
-    moments = link.ask_each([("PEXPIRETIME", key) for key in keys])
-    if isinstance(moments[0], Refusal):
-        now_ms = int(time.time() * 1000)
-        moments = [now_ms + left_ms if left_ms >= 0 else left_ms
-                   for left_ms in link.ask_each([("PTTL", key) for key in keys])]
-    return {key: moment for key, moment in zip(keys, moments) if moment > 0}
-
-
-def _existing(link: Link, keys: Collection[bytes]) -> Set[bytes]:
-    answers = link.ask_each([("EXISTS", key) for key in keys])
-    return {key for key, answer in zip(keys, answers) if answer == 1}
-
-
 def check_target(cluster: Cluster) -> None:
     """A cluster takes keys only if all of its slots are served."""
     lost = [node for node in cluster.nodes.values() if node.slots and node.failed]
     if "" in cluster.owners or lost:
-        raise NodeError("the cluster does not serve all slots: see tarn-cluster check")
+        raise NodeError(f"the cluster does not serve all slots: see {cluster.suggest('check')}")

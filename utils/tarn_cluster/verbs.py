@@ -12,7 +12,7 @@ from rich.console import Console
 
 from . import heal, plan
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
-from .backup import Backup, Stopped, read_backup
+from .backup import Backup, Shard, Stopped, read_backup
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
 from .command_line import NOT_FINISHED, Declined, agreed
 from .effort import Amount, amount_of, measure_echo, plan_text, size_text
@@ -21,10 +21,13 @@ from .forwarding import NO_PORTS, port_lines
 from .layout import Place, shards_of
 from .link import Access, Link, NodeError, PasswordError
 from .members import Newcomer, create, forget, is_begun, join, new_nodes, replicate, settle, shard_for
-from .local_server import find_program
+from .local_server import find_program, find_snapshot_tool
 from .move import Mover
 from .node import Node, count_text, own_row, printable, slot_ranges
-from .restore import Restore, check_target
+from .rdb_batches import count_keys
+from .restore import Restore, Wishes, check_target
+from .restore_by_batches import BatchRestore
+from .restore_by_server import ServerRestore
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .settings_change import Alignment, find_newcomer_access
@@ -34,7 +37,7 @@ NOT_WELL = 1                    # the exit code of `check` with findings
 REFRESH_SECONDS = 2
 GLANCE_SECONDS = 1             # for the load that `status` shows
 LOAD_SECONDS = 10              # for that which `rebalance` evens out
-LISTED_KEYS_MAX = 20            # on a terminal
+LISTED_KEYS_MAX = 20
 
 
 class Run:
@@ -330,27 +333,43 @@ class Run:
         when, shards = read_backup(self.args.folder)
         cluster = self.read()
         check_target(cluster)
-        program = self.args.server or find_program(shards[0].version)
+        wishes = Wishes(self.args.replace, None if self.args.list_kept else LISTED_KEYS_MAX)
+        job, shards = self._prepare_restore(cluster, shards, wishes)
         total = Amount(0, sum(shard.keys for shard in shards), sum(shard.size_bytes for shard in shards))
-        owner = next(node for node in cluster.nodes.values() if node.slots)
-        self.say(f"{count_text(len(shards), 'file')} of {when}: {plan_text(total, _echo_seconds(cluster, owner.id))}")
+        echo_seconds = _echo_seconds(cluster, cluster.owners[0])
+        self.say(f"{count_text(len(shards), 'file')} of {when}: "
+                 + plan_text(total, echo_seconds, is_atomic=isinstance(job, BatchRestore)))
         self.say(f"The cluster has {count_text(sum(cluster.keys), 'key')}. Those that are in the backup, too, "
                  + ("are overwritten." if self.args.replace else "stay as they are; --replace overwrites them."))
         if not agreed(self.args):
             return 0
-        job = Restore(cluster, shards, program, self.args.replace)
         seconds = watch(self.console, job, total, "This ends after the keys under way.")
         self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.")
         for note in job.notes:
             self.say(note)
-        if job.kept:
-            self.say(f"{count_text(len(job.kept), 'key')} in the cluster already, and kept:")
-            shown = sorted(job.kept)[:LISTED_KEYS_MAX if self.console.is_terminal else None]
+        if job.kept_count:
+            self.say(f"{count_text(job.kept_count, 'key')} in the cluster already, and kept:")
+            shown = sorted(job.kept)[:wishes.kept_names_max]
             for database, key in shown:
                 self.say("    " + printable(key) + (f" (db {database})" if database else ""))
-            if len(shown) < len(job.kept):
-                self.say(f"    and {len(job.kept) - len(shown):,} more; a pipe or a file gets all of them")
+            if len(shown) < job.kept_count:
+                self.say(f"    and {job.kept_count - len(shown):,} more; a restore with --list-kept names all")
         return NOT_FINISHED if job.stop.is_set() else 0
+
+    def _prepare_restore(self, cluster: Cluster, shards: List[Shard], wishes: Wishes) -> Tuple[Restore, List[Shard]]:
+        """Chooses the way of a restore. A file that is no part of a backup of Tarn is read once beforehand, so
+        that damage or an unknown type is found before any key is sent. Returns the files with their counts, too."""
+        tool = find_snapshot_tool()
+        if not self.args.server and all(node.is_tarn for node in cluster.nodes.values() if node.slots):
+            try:
+                if not tool:
+                    raise NodeError("tarn-snapshot is not installed here")
+                shards = [shard if shard.version.startswith("Tarn") else
+                          shard._replace(keys=count_keys(tool, shard.path)) for shard in shards]
+                return BatchRestore(cluster, shards, tool, wishes), shards
+            except NodeError as error:
+                self.say(f"{error}. A local server will try to load the files, which is slower.")
+        return ServerRestore(cluster, shards, self.args.server or find_program(shards[0].version), wishes), shards
 
     # ---- what the verbs share ----
 

@@ -1,0 +1,220 @@
+#include "tools/rdb_batches.h"
+
+#include "base/hash/crc64.h"
+#include "base/io/clock.h"
+#include "base/memory.h"
+#include "base/numbers.h"
+#include "base/protocol/resp_command.h"
+#include "core/snapshot/rdb_reader.h"
+#include "core/store/libraries.h"
+#include "core/store/payload/dump_footer.h"
+#include "core/store/slot.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sysexits.h>
+
+/* A batch ends with the command that reaches this size. */
+#define BATCH_BYTES ((size_t)256 * 1024)
+#define READ_BYTES ((size_t)128 * 1024)
+
+struct batch {
+    struct buffer bytes;
+    size_t count;
+};
+
+struct batches {
+    bool replaces;
+    bool only_counts;
+    int64_t now_ms;
+    uint64_t keys_count;
+    uint32_t database; /* of all unprinted keys */
+    size_t groups_count;
+    uint16_t group_of_slot[SLOTS];
+    struct batch groups[SLOTS];
+    struct batch functions;
+    struct buffer report;
+};
+
+/* ---- output ---- */
+
+static void print_group(struct batches *batches, size_t group) {
+    struct batch *batch = &batches->groups[group];
+    if (batch->count == 0) {
+        return;
+    }
+    printf("keys %" PRIu32 " %zu %zu %zu\n", batches->database, group, batch->count,
+           batch->bytes.length);
+    fwrite(batch->bytes.bytes, 1, batch->bytes.length, stdout);
+    batch->count = 0;
+    if (batch->bytes.length > 2 * BATCH_BYTES) {
+        buffer_free(&batch->bytes);
+    }
+    buffer_clear(&batch->bytes);
+}
+
+static void print_groups(struct batches *batches) {
+    for (size_t group = 0; group < batches->groups_count; group++) {
+        print_group(batches, group);
+    }
+}
+
+static void print_functions(struct batch *functions) {
+    if (functions->count > 0) {
+        dump_footer_append(&functions->bytes, RDB_VERSION_7_0);
+        printf("functions 0 0 %zu %zu\n", functions->count, functions->bytes.length);
+        fwrite(functions->bytes.bytes, 1, functions->bytes.length, stdout);
+    }
+}
+
+/* Appends RESTORE for the key. An expiry is sent as a moment, so the way does not delay it. */
+static void append_restore(struct buffer *commands, const struct rdb_key *key, bool replaces) {
+    const bool expires = key->expiry_ms != ENTRY_NO_EXPIRY;
+    char expiry[NUMBER_TEXT_BYTES_MAX];
+    char footer[DUMP_FOOTER_BYTES];
+    dump_footer_write(footer, value_payload_version(key->payload),
+                      crc64_add(CRC64_EMPTY, key->payload));
+    resp_command_begin(commands, (size_t)4 + expires + replaces);
+    resp_command_argument(commands, span_of_string("RESTORE"));
+    resp_command_argument(commands, key->key);
+    resp_command_argument(commands,
+                          span_of(expiry, number_format(expiry, expires ? key->expiry_ms : 0)));
+    resp_command_argument_head(commands, key->payload.length + sizeof(footer));
+    buffer_append_span(commands, key->payload);
+    buffer_append(commands, footer, sizeof(footer));
+    buffer_append(commands, "\r\n", 2);
+    if (expires) {
+        resp_command_argument(commands, span_of_string("ABSTTL"));
+    }
+    if (replaces) {
+        resp_command_argument(commands, span_of_string("REPLACE"));
+    }
+}
+
+/* ---- input ---- */
+
+/* Old versions of Redis could save a collection with the count 0. RESTORE refuses such a value. */
+static bool is_empty_collection(struct span payload) {
+    return payload.length == 2 && payload.bytes[0] != RDB_TYPE_STRING && payload.bytes[1] == 0;
+}
+
+static bool take_key(void *context, const struct rdb_key *key) {
+    struct batches *batches = context;
+    if ((key->expiry_ms != ENTRY_NO_EXPIRY && key->expiry_ms < batches->now_ms) ||
+        is_empty_collection(key->payload)) {
+        return true;
+    }
+    batches->keys_count++;
+    if (batches->only_counts) {
+        return true;
+    }
+    if (key->database != batches->database) {
+        print_groups(batches);
+        batches->database = key->database;
+    }
+    const size_t group = batches->group_of_slot[slot_of_key(key->key)];
+    struct batch *batch = &batches->groups[group];
+    append_restore(&batch->bytes, key, batches->replaces);
+    batch->count++;
+    if (batch->bytes.length >= BATCH_BYTES) {
+        print_group(batches, group);
+    }
+    return true;
+}
+
+static void take_library(void *context, struct span source) {
+    struct batches *batches = context;
+    library_dump_append(&batches->functions.bytes, source);
+    batches->functions.count++;
+}
+
+static bool read_groups(struct batches *batches) {
+    for (size_t slot = 0; slot < SLOTS; slot++) {
+        char line[NUMBER_TEXT_BYTES_MAX];
+        uint64_t group;
+        if (fgets(line, sizeof(line), stdin) == NULL ||
+            !number_parse_unsigned(span_of(line, strcspn(line, "\r\n")), &group) ||
+            group >= SLOTS) {
+            buffer_format(&batches->report,
+                          "line %zu of the input must be the group of slot %zu, from 0 to %d",
+                          slot + 1, slot, SLOTS - 1);
+            return false;
+        }
+        batches->group_of_slot[slot] = (uint16_t)group;
+        if (group >= batches->groups_count) {
+            batches->groups_count = group + 1;
+        }
+    }
+    return true;
+}
+
+static enum rdb_read_status read_file(struct batches *batches, FILE *file, const char *path) {
+    const struct rdb_observer observer = {
+        .context = batches, .key = take_key, .functions = take_library};
+    struct rdb_reader *reader = rdb_reader_new(path, &observer, &batches->report);
+    char *bytes = memory_alloc(READ_BYTES);
+    enum rdb_read_status status = RDB_READ_MORE;
+    while (status == RDB_READ_MORE) {
+        struct span piece = span_of(bytes, fread(bytes, 1, READ_BYTES, file));
+        if (ferror(file)) {
+            buffer_format(&batches->report, "cannot read \"%s\": %s", path, strerror(errno));
+            status = RDB_READ_FAILED;
+        } else {
+            status = piece.length == 0 ? rdb_reader_end(reader) : rdb_reader_feed(reader, &piece);
+        }
+    }
+    memory_free(bytes);
+    rdb_reader_free(reader);
+    return status;
+}
+
+/* Returns the exit code. The report has the reason of a failure. */
+static int convert(struct batches *batches, const char *path) {
+    FILE *file = fopen(path, "rbe");
+    if (file == NULL) {
+        buffer_format(&batches->report, "cannot open \"%s\": %s", path, strerror(errno));
+        return EX_NOINPUT;
+    }
+    const enum rdb_read_status status = read_file(batches, file, path);
+    fclose(file);
+    if (status != RDB_READ_DONE) {
+        return status == RDB_READ_FAILED ? EX_IOERR : EX_DATAERR;
+    }
+    if (batches->only_counts) {
+        printf("%" PRIu64 "\n", batches->keys_count);
+    } else {
+        print_groups(batches);
+        print_functions(&batches->functions);
+    }
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        buffer_format(&batches->report, "cannot write: %s", strerror(errno));
+        return EX_IOERR;
+    }
+    return EX_OK;
+}
+
+int rdb_batches_run(int argc, char **argv) {
+    const bool replaces = argc == 4 && strcmp(argv[3], "--replace") == 0;
+    const bool only_counts = argc == 4 && strcmp(argv[3], "--count") == 0;
+    if (argc != 3 && !replaces && !only_counts) {
+        return EX_USAGE;
+    }
+    struct batches *batches = memory_alloc(sizeof(*batches));
+    memset(batches, 0, sizeof(*batches));
+    batches->replaces = replaces;
+    batches->only_counts = only_counts;
+    batches->now_ms = clock_wall_ms();
+    const int code = only_counts || read_groups(batches) ? convert(batches, argv[2]) : EX_DATAERR;
+    if (code != EX_OK) {
+        fprintf(stderr, "tarn-snapshot: %.*s\n", (int)batches->report.length,
+                batches->report.bytes);
+    }
+    for (size_t group = 0; group < batches->groups_count; group++) {
+        buffer_free(&batches->groups[group].bytes);
+    }
+    buffer_free(&batches->functions.bytes);
+    buffer_free(&batches->report);
+    memory_free(batches);
+    return code;
+}

@@ -1,0 +1,113 @@
+"""The fast way of `tarn-cluster restore`: many batches, keys that exist, bad files, moves and failovers."""
+
+import os
+import struct
+import subprocess
+import threading
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Callable, Dict, Iterator, Optional
+from unittest import mock
+
+from compat.cluster import wait_until
+from tarn_cluster.node import own_row
+from tarn_cluster.rdb_batches import Batch, BatchReader
+from undo_test import DATA, TARN_SERVER, Tools
+
+# Enough for several batches. Names and values look like RESP.
+MANY = {b"many\r\n$%d" % i: b"\r\n+OK\r\n%050d" % i for i in range(6000)}
+LIBRARY = b"#!lua name=a\nredis.register_function('f',function()return 7 end)"
+EXPIRED = b"\xfc" + struct.pack("<q", 1000) + b"\x00\x05key:1\x03old"
+EMPTY_SET = b"\x02\x05empty\x00"
+ABSENT_DATABASE = b"\xfe\x3f\x00\x01a\x01b"
+REFUSED = 69
+
+
+def rdb_string(text: bytes) -> bytes:
+    """A string in the form of RDB files."""
+    return b"\x80" + struct.pack(">I", len(text)) + text
+
+
+def rdb_file(strings: Dict[bytes, bytes], more: bytes = b"") -> bytes:
+    """An RDB file without a checksum."""
+    keys = b"".join(b"\x00" + rdb_string(key) + rdb_string(value) for key, value in strings.items())
+    return b"REDIS0010" + keys + more + b"\xff" + bytes(8)
+
+
+@contextmanager
+def before_the_first_batch(event: Callable[[], None]) -> Iterator[None]:
+    """The event happens when the tool has grouped the slots by their owners."""
+    take, events, lock = BatchReader.take, [event], threading.Lock()
+
+    def take_later(reader: BatchReader) -> Optional[Batch]:
+        with lock:
+            if events:
+                events.pop()()
+        return take(reader)
+    with mock.patch.object(BatchReader, "take", take_later):
+        yield
+    assert not events
+
+
+class Restoring(Tools):
+    """Each test takes its cluster through several cases."""
+
+    def restore(self, content: bytes, *words: str, status: int = 0) -> str:
+        """Restores one RDB file, and returns what the tool prints."""
+        path = Path(self.folder, "dump.rdb")
+        path.write_bytes(content)
+        return self.tool("restore", path, "--yes", *words, status=status)
+
+    def test_keys_are_restored_kept_or_refused_and_the_output_is_short(self) -> None:
+        self.create(1)
+        node = self.nodes[0]
+        self.assertIn("to the end of the file", self.restore(rdb_file(MANY)[:-20], status=REFUSED))
+        self.assertEqual(self.data(), DATA)
+
+        said = self.restore(rdb_file(MANY, EXPIRED + EMPTY_SET + b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE),
+                            "--replace")
+        self.assertRegex(said, "6,000 keys restored.*\n1 key of database 63 ")
+        self.assertEqual(self.data(), {**DATA, **MANY})
+        self.assertEqual(node.ask("FCALL", "f", 0), 7)
+
+        again = rdb_file({**MANY, b"key:1": b"other", b"new": b"1"})
+        self.assertRegex(self.restore(again),
+                         r"\n1 key restored.*\n6,001 keys in the cluster already.*\n(    .*\n){20}    and 5,981 more")
+        self.assertEqual(node.ask("GET", "key:1"), b"1")
+        self.assertEqual(self.restore(rdb_file(DATA), "--list-kept").count("\n    key:"), len(DATA))
+
+        node.ask("CONFIG", "SET", "maxmemory", 1)
+        with mock.patch("tarn_cluster.restore_by_batches.PATIENCE_SECONDS", 0):
+            self.assertIn("does not take 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
+        node.ask("ACL", "SETUSER", "default", "resetkeys", "~key:*")
+        self.assertIn("refuses the key secret: NOPERM", self.restore(rdb_file({b"secret": b"1"}), status=REFUSED))
+
+    def test_a_restore_follows_a_move_and_a_failover(self) -> None:
+        self.create(4, replicas=1)
+        first, second = self.primaries()
+        heir = next(node for node in self.nodes if node.info("master_port") == str(first.address.port))
+
+        def move_and_fail_over() -> None:
+            slots = own_row(first).slots[:200]
+            second.ask("CLUSTER", "MIGRATION", "IMPORT", slots[0], slots[-1])
+            wait_until("the slots have moved", lambda: set(slots) <= set(own_row(second).slots))
+            self.settle()
+
+            def has_taken_over() -> bool:
+                heir.ask_each([("CLUSTER", "FAILOVER")])
+                return heir.info("role") == "master"
+            wait_until("the replica has taken over", has_taken_over)
+            self.settle()
+        with before_the_first_batch(move_and_fail_over):
+            self.assertIn("6,000 keys restored", self.restore(rdb_file(MANY)))
+        self.assertEqual(self.data(), {**DATA, **MANY})
+
+    def test_tarn_snapshot_names_wrong_input(self) -> None:
+        program = os.path.join(os.path.dirname(TARN_SERVER), "tarn-snapshot")
+        for words, groups, code, part in (([self.folder], "0\n16384\n", 65, "line 2 of the input"),
+                                          ([self.folder], "0\r\n" * 16384, 74, "Is a directory"),
+                                          ([f"{self.folder}/none", "--count"], "", 66, "No such file"),
+                                          ([self.folder, "--other"], "", 64, "usage:")):
+            done = subprocess.run([program, "batches", *words], input=groups, capture_output=True, text=True, check=False)
+            self.assertEqual((done.returncode, done.stdout), (code, ""))
+            self.assertIn(part, done.stderr)

@@ -1,0 +1,98 @@
+"""The keys of an RDB file as pipelines of RESTORE. tarn-snapshot makes them: src/tools/rdb_batches.h has the form."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import io
+import subprocess
+import threading
+from typing import List, NamedTuple, Optional, Sequence
+
+from .link import NodeError
+
+PIPE_BYTES = 1 << 20
+
+
+class Batch(NamedTuple):
+    """Commands for keys of one database and one group of slots, or the payload of the file's functions."""
+
+    has_functions: bool
+    database: int
+    group: int
+    size: int                   # how many commands
+    content: bytes
+
+
+class Command(NamedTuple):
+    """One RESTORE."""
+
+    key: bytes
+    request: bytes
+
+
+def commands_of(pipeline: bytes) -> List[Command]:
+    """Splits a pipeline. This is slow, and only needed for keys that a node has refused."""
+    stream = io.BytesIO(pipeline)
+    commands = []
+    while (start := stream.tell()) < len(pipeline):
+        words = [stream.read(int(stream.readline()[1:]) + 2) for _ in range(int(stream.readline()[1:]))]
+        commands.append(Command(words[1][:-2], pipeline[start:stream.tell()]))
+    return commands
+
+
+def count_keys(program: str, path: str) -> int:
+    """Reads the whole file, and returns the number of its keys. Raises NodeError if Tarn cannot read the file."""
+    done = subprocess.run([program, "batches", path, "--count"], stdin=subprocess.DEVNULL, capture_output=True,
+                          check=False)
+    if done.returncode:
+        raise _failure(program, done.returncode, done.stderr)
+    return int(done.stdout)
+
+
+def _failure(program: str, exit_code: int, said: bytes) -> NodeError:
+    """The error for a run of tarn-snapshot that has failed."""
+    if said.startswith(b"usage:"):
+        return NodeError(f"{program} is older than tarn-cluster: upgrade it, or name a server with --server")
+    return NodeError(said.decode(errors="replace").strip() or f"{program} has ended with code {exit_code}")
+
+
+class BatchReader:
+    """One run of tarn-snapshot. Several threads may take batches."""
+
+    def __init__(self, program: str, path: str, group_of_slot: Sequence[int], replaces: bool) -> None:
+        self._program = program
+        self._lock = threading.Lock()
+        self._has_ended = False
+        # Ctrl-C is for us. If we are killed, the program ends at its next write.
+        self._process = subprocess.Popen(  # pylint: disable=consider-using-with
+            [program, "batches", path, *["--replace"] * replaces], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE, start_new_session=True)
+        assert self._process.stdin and self._process.stdout and self._process.stderr
+        self._output, self._errors = self._process.stdout, self._process.stderr
+        with contextlib.suppress(OSError, AttributeError):
+            fcntl.fcntl(self._output, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+        with contextlib.suppress(BrokenPipeError), self._process.stdin as groups:
+            groups.write("".join([f"{group}\n" for group in group_of_slot]).encode())
+
+    def take(self) -> Optional[Batch]:
+        """Returns the next batch, or None at the end. One caller gets a NodeError if the file was not read whole."""
+        with self._lock:
+            if self._has_ended:
+                return None
+            line = self._output.readline()
+            if line.endswith(b"\n"):
+                database, group, size, size_bytes = map(int, line.split()[1:])
+                content = self._output.read(size_bytes)
+                if len(content) == size_bytes:
+                    return Batch(line.startswith(b"functions"), database, group, size, content)
+            self._has_ended = True
+            said = self._errors.read()
+            if self._process.wait():
+                raise _failure(self._program, self._process.returncode, said)
+            return None
+
+    def close(self) -> None:
+        """Ends the program."""
+        with self._process:
+            self._process.kill()

@@ -1,0 +1,184 @@
+"""The fast way of a restore. tarn-snapshot turns each file into pipelines, and this module passes them to the
+primaries as they are. Python looks at single keys only when a node refuses some, for example after a move."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
+
+from .backup import Shard, verify
+from .link import Address, NodeError
+from .node import count_text, printable
+from .plan import ANCHOR, SLOTS
+from .rdb_batches import Batch, BatchReader, Command, commands_of
+from .restore import PATIENCE_SECONDS, RETRY_SECONDS, Restore, slot_of
+from .wire import READ_BYTES, Wire
+
+FILES_MAX = 4                   # that are read at once
+LANES = 4                       # batches of one file that are under way
+DONE = b"+OK"
+EXISTS = b"-BUSYKEY"
+# Sending a key again does not help after these errors.
+FINAL_ERRORS = (b"-NOPERM", b"-ERR Bad data", b"-ERR DUMP", b"-ERR Protocol", b"-ERR unknown")
+
+
+class BatchWire(Wire):
+    """A connection that parses neither commands nor replies."""
+
+    def exchange(self, batch: Batch) -> bytes:
+        """Sends a batch, and returns the replies. Each is one line."""
+        self.select(batch.database)
+        pieces, missing = [], batch.size
+        with self._naming_the_node():
+            self._socket.sendall(batch.content)
+            while missing > 0:
+                pieces.append(self._stream.read1(READ_BYTES))
+                if not pieces[-1]:
+                    raise ValueError("the connection ended")
+                missing -= pieces[-1].count(b"\n")
+        return b"".join(pieces)
+
+
+Wires = Dict[Address, BatchWire]
+
+
+class Group(NamedTuple):
+    """Slots whose keys share batches."""
+
+    owner: str                  # when the reading of the file began
+    is_of_shard: bool           # else the file has only copies, of a move that was under way
+
+
+class Source(NamedTuple):
+    """A file that is being read."""
+
+    shard: Shard
+    reader: BatchReader
+    groups: List[Tuple[Group, int]]     # each with one of its slots
+    refusals: Dict[int, str]            # by database; empty if the cluster has the database
+    left_out: Counter[int]              # keys by database
+
+
+class BatchRestore(Restore):
+    """The program is tarn-snapshot."""
+
+    def run(self) -> None:
+        """Returns when all keys have been sent, or after `stop`."""
+        self._run_all([partial(verify, shard) for shard in self._shards], FILES_MAX)
+        self._run_all([partial(self._restore_file, shard) for shard in self._shards], FILES_MAX)
+
+    def _run_all(self, tasks: Sequence[Callable[[], None]], threads: int) -> None:
+        """Runs tasks side by side. A failure stops the others."""
+        def run(task: Callable[[], None]) -> None:
+            try:
+                if not self.stop.is_set():
+                    task()
+            except BaseException:
+                self.stop.set()
+                raise
+        with ThreadPoolExecutor(threads) as pool:
+            list(pool.map(run, tasks))
+
+    def _restore_file(self, shard: Shard) -> None:
+        """Sends the keys and functions of one file."""
+        owned = set(shard.slots or range(SLOTS))
+        groups = [Group(owner, slot in owned) for slot, owner in enumerate(self._owners)]
+        examples = dict(zip(groups, range(SLOTS)))
+        numbers = {group: number for number, group in enumerate(examples)}
+        reader = BatchReader(self._program, shard.path, [numbers[group] for group in groups], self._wishes.replaces)
+        source = Source(shard, reader, list(examples.items()), {}, Counter())
+        with closing(reader):
+            self._run_all([partial(self._run_lane, source)] * LANES, LANES)
+        for database, count in sorted(source.left_out.items()):
+            self._note_left_out(shard, database, count, source.refusals[database])
+
+    def _run_lane(self, source: Source) -> None:
+        """Sends one batch after the other, over connections of its own."""
+        wires: Wires = {}
+        try:
+            while not self.stop.is_set() and (batch := source.reader.take()):
+                if batch.has_functions:
+                    self._restore_functions(batch.content)
+                    continue
+                if address := self._destination(source, batch):
+                    self._send(wires, address, batch)
+                self._count_done(batch.size, source.shard.size_bytes / max(source.shard.keys, batch.size))
+        finally:
+            for wire in wires.values():
+                wire.close()
+
+    def _destination(self, source: Source, batch: Batch) -> Optional[Address]:
+        """Returns the node for a batch, or None if its keys are left out."""
+        group, slot = source.groups[batch.group]
+        shard = source.shard
+        was_whole = shard.spread_databases and batch.database >= shard.spread_databases
+        if not (ANCHOR in shard.slots if was_whole else group.is_of_shard):
+            return None
+        with self._lock:
+            if batch.database not in source.refusals:
+                source.refusals[batch.database] = self._why_no_database(batch.database)
+            if source.refusals[batch.database]:
+                source.left_out[batch.database] += batch.size
+                return None
+        return self._owner_of(batch.database, slot)
+
+    def _send(self, wires: Wires, address: Address, batch: Batch) -> None:
+        """Sends a batch. Keys that the node does not take are sent again, to the owners of their slots."""
+        left, failure = self._try(wires, address, batch)
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while left:
+            parts: Dict[Address, List[bytes]] = defaultdict(list)
+            for command in left:
+                parts[self._owner_of(batch.database, slot_of(command.key))].append(command.request)
+            count, left = len(left), []
+            for owner, requests in parts.items():
+                refused, reason = self._try(wires, owner, batch._replace(size=len(requests), content=b"".join(requests)))
+                left += refused
+                failure = reason or failure
+            if len(left) < count:
+                deadline = time.monotonic() + PATIENCE_SECONDS
+            elif time.monotonic() > deadline:
+                raise NodeError(f"the cluster does not take {count_text(count, 'key')}: {failure}")
+            elif self.stop.wait(RETRY_SECONDS):
+                return
+            else:
+                self._look_again()
+
+    def _try(self, wires: Wires, address: Address, batch: Batch) -> Tuple[List[Command], str]:
+        """Sends a batch once. Returns the commands that must be sent again, and a reason."""
+        try:
+            if address not in wires:
+                wires[address] = BatchWire(address, self._access)
+            replies = wires[address].exchange(batch)
+        except NodeError as error:
+            if address in wires:
+                wires.pop(address).close()
+            return commands_of(batch.content), str(error)
+        if replies == (DONE + b"\r\n") * batch.size:
+            with self._lock:
+                self.restored += batch.size
+            return [], ""
+        return self._sort_replies(address, batch, replies)
+
+    def _sort_replies(self, address: Address, batch: Batch, replies: bytes) -> Tuple[List[Command], str]:
+        """Counts the keys that were restored or kept. Returns the commands of the others, and a reason."""
+        restored, kept = ((b"\n" + replies).count(b"\n" + start) for start in (DONE, EXISTS))
+        with self._lock:
+            self.restored += restored
+            self.kept_count += kept
+        if restored + kept == batch.size and not self._wants_kept_names:
+            return [], ""
+        left, failure = [], ""
+        for command, reply in zip(commands_of(batch.content), replies.split(b"\r\n")):
+            if reply.startswith(FINAL_ERRORS):
+                raise NodeError(f"{address} refuses the key {printable(command.key)}: {printable(reply[1:])}")
+            if reply.startswith(EXISTS):
+                self._name_kept(batch.database, command.key)
+            elif reply != DONE:
+                left.append(command)
+                failure = failure or printable(reply[1:])
+        return left, failure
