@@ -11,6 +11,7 @@
 #include "core/store/image/cut.h"
 #include "core/store/json/json_type.h"
 #include "core/store/list/list_codec.h"
+#include "core/store/payload/json_translation.h"
 #include "core/store/payload/module_form.h"
 #include "core/store/payload/payload_translation.h"
 #include "core/store/set/set_codec.h"
@@ -115,6 +116,15 @@ static const struct module_type {
     {JSON_MODULE_ID,
      JSON_MODULE_ID,
      {"JSON document", VALUE_JSON, MODULE_ITEMS, .begin = json_codec_begin}},
+    {JSON_ID_OF_VERSION(0),
+     JSON_ID_OF_VERSION(0),
+     {"JSON document as a tree", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
+    {JSON_ID_OF_VERSION(2),
+     JSON_ID_OF_VERSION(2),
+     {"JSON document of version 2", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
+    {JSON_ID_OF_VERSION(4),
+     JSON_ID_OF_VERSION(4),
+     {"JSON document as CBOR", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
     {BLOOM_REDIS_ID - BLOOM_REDIS_ID % MODULE_VERSIONS,
      BLOOM_REDIS_ID,
      {"Bloom filter", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_redis}},
