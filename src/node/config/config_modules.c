@@ -87,8 +87,9 @@ bool loading_module(struct loading *loading, const struct span *arguments, size_
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
-    loading_note(loading, "The module", span_of_string(module),
-                 "is not loaded: this server has no modules");
+    loading_note(
+        loading, "The module", span_of_string(module),
+        "is not loaded: this server loads no modules. JSON and Bloom filters are built in");
     return true;
 }
 

@@ -7,6 +7,7 @@
 #include "node/server/commands/server_commands.h"
 #include "node/server/shutdown.h"
 #include "node/worker/blocking.h"
+#include "node/worker/session/modules.h"
 
 /* As in Redis since 7.2, time stands still within EXEC and within a script: all that runs there
  * gets the answer of the first TIME. */
@@ -151,8 +152,9 @@ static void shutdown_command(struct session *session) {
 
 /* ---- MODULE ---- */
 
+/* MODULE LIST: names the modules of Redis whose types are built in. */
 static void module_list_command(struct session *session) {
-    reply_array(session->reply, 0);
+    modules_reply(session->reply);
 }
 
 static const char *const nondeterministic_tips[] = {"nondeterministic_output", NULL};
@@ -172,7 +174,7 @@ static const struct command module_subcommands[] = {
         .group = "server",
         .since = "4.0.0",
         .complexity = "O(1)",
-        .summary = "Lists the modules: there are none.",
+        .summary = "Lists the modules of Redis whose types are built in.",
         .syntax = "",
         .tips = COMMAND_TIPS("nondeterministic_output_order"),
     },

@@ -6,6 +6,7 @@
 #include "node/server/commands/command_info.h"
 #include "node/server/commands/server_commands.h"
 #include "node/worker/access/sentinel_face.h"
+#include "node/worker/session/modules.h"
 
 #define KEYS_SHOWN_MAX 65536
 
@@ -88,13 +89,14 @@ static void count_command(struct session *session) {
 
 enum list_filter { FILTER_NONE, FILTER_MODULE, FILTER_CATEGORY, FILTER_PATTERN };
 
+/* Tells whether COMMAND LIST FILTERBY shows the command. */
 static bool passes(const struct command_entry *slot, enum list_filter filter,
                    struct span argument) {
     switch (filter) {
     case FILTER_NONE:
         return true;
     case FILTER_MODULE:
-        return false; /* There are no modules. */
+        return module_has_group(argument, slot->command->group);
     case FILTER_CATEGORY:
         return (categories_of(slot->command) & category_named(argument)) != 0;
     case FILTER_PATTERN:

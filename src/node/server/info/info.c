@@ -6,6 +6,7 @@
 
 #include "node/cluster/face_answers.h"
 #include "node/replication/replication_info.h"
+#include "node/worker/session/modules.h"
 
 enum section_use {
     DEFAULT = 1 << 0,  /* INFO without arguments has it */
@@ -22,9 +23,10 @@ struct section {
     unsigned uses;  /* enum section_use */
 };
 
+/* Appends a line for each module of Redis whose types are built in. */
 static void info_modules(struct buffer *info, struct server *server) {
-    (void)info;
     (void)server;
+    modules_append_info(info);
 }
 
 static const struct section sections[] = {

@@ -11,6 +11,7 @@
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/session/client_commands.h"
+#include "node/worker/session/modules.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/tracking/trackers.h"
 
@@ -168,7 +169,7 @@ static const char *mode_of(const struct session *session) {
     return sees_cluster ? "cluster" : "standalone";
 }
 
-/* Writes the reply of HELLO. A Sentinel has no role. */
+/* Writes the reply of HELLO. A Sentinel has no role and no modules. */
 static void hello_reply(struct session *session) {
     struct reply *reply = session->reply;
     const struct connection *connection = session->connection;
@@ -191,7 +192,11 @@ static void hello_reply(struct session *session) {
         reply_bulk_string(reply, is_replica ? "replica" : "master");
     }
     reply_bulk_string(reply, "modules");
-    reply_array(reply, 0);
+    if (connection->face == FACE_SENTINEL) {
+        reply_array(reply, 0);
+    } else {
+        modules_reply(reply);
+    }
 }
 
 static void hello_command(struct session *session) {
