@@ -6,6 +6,7 @@ import json
 import os
 import random
 import re
+import string
 import time
 import unittest
 from typing import List, Sequence, Tuple
@@ -35,6 +36,10 @@ DATA_SETS = (
     (8, Key("set", 24, 16, 2000, 0, False)),
     (1000, Key("zset", 24, 16, 10, 0, False)),
     (8, Key("zset", 24, 16, 2000, 0, False)),
+    (300, Key("json", 24, 1000, 0, 0, False)),
+    (4, Key("json", 24, 100000, 0, 0, False)),
+    (100, Key("bloom", 24, 0, 100, 0, False)),
+    (2, Key("bloom", 24, 0, 5000, 0, False, 0.0001)),
 )
 
 
@@ -60,6 +65,15 @@ def command_for(key: Key, tag: str, chance: random.Random) -> List[object]:
     name = b"{%s}" % tag.encode() + chance.randbytes(key.name_bytes - 3)
     if key.type == "string":
         return ["SET", name, chance.randbytes(key.value_bytes), *(["EX", 100000] if key.has_expiry else [])]
+    if key.type == "json":
+        def word() -> str:
+            return "".join(chance.choices(string.ascii_letters, k=7))
+        rows = [{word(): word(), word(): word() + word(), word(): chance.randrange(10**6)}
+                for _ in range(key.value_bytes // 66)]
+        return ["JSON.SET", name, "$", json.dumps(rows, separators=(",", ":"))]
+    if key.type == "bloom":
+        return ["BF.INSERT", name, "CAPACITY", key.elements, "ERROR", key.error_rate, "ITEMS",
+                *(chance.randbytes(8) for _ in range(key.elements))]
     words = [{"hash": "HSET", "list": "RPUSH", "set": "SADD", "zset": "ZADD"}[key.type], name]
     for index in range(key.elements):
         before = {"hash": [f"f{index}".ljust(key.field_bytes, "-")], "zset": [10**12 + chance.getrandbits(36)]}
@@ -110,7 +124,7 @@ class Sizing(unittest.TestCase):
             figures = link.ask("CLUSTER", "SLOT-STATS", "SLOTSRANGE", slot, slot)[0][1]
             self.expect_near(count * footprint.memory_bytes(key), figures[figures.index(b"memory-bytes") + 1],
                              f"memory of {key}")
-            if key.type == "string":
+            if key.type in ("string", "json"):
                 self.expect_near(count * footprint.write_bytes(key), field(link, "tarn_log_position") - position,
                                  f"log of {key}")
             link.ask("SAVE")
@@ -142,6 +156,8 @@ class Sizing(unittest.TestCase):
                             ("--keys 1M --value 1 --type hash", "needs --elements"),
                             ("--keys 1M --value 1 --elements 5", "needs a --type"),
                             ("--keys 1M --value 1 --field 5", "needs --type hash"),
+                            ("--keys 1M --value 1 --error-rate 0.1", "needs --type bloom"),
+                            ("--keys 1M --type bloom --elements 5 --error-rate 1", "no rate between"),
                             ("--keys 1M --value 1 --shards 600 --replicas 1", "1024 nodes"),
                             ("--keys 1M --value 1M --writes 1K", "--disk-speed")):
             code, text = plan(*words.split())

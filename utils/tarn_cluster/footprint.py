@@ -6,9 +6,10 @@ tests/tarn_cluster/sizing_test.py compares the results with a real server.
 
 from __future__ import annotations
 
+import math
 from typing import NamedTuple
 
-TYPES = ("string", "hash", "list", "set", "zset")
+TYPES = ("string", "hash", "list", "set", "zset", "json", "bloom")
 
 # The heap's size classes: up to which size, and how far apart. Beyond them jemalloc has four for each doubling.
 HEAP_CLASSES = ((32, 1), (256, 4), (512, 8), (2048, 64))
@@ -33,10 +34,18 @@ SHAPE_ADDRESS_BYTES = 6
 SHAPE_FIELDS_MAX = 128
 STORED_EXPIRY_BYTES = 8
 EFFECT_HEAD_BYTES = 5
+JSON_PACK_PART = 0.8            # of a document's compact text: a pack has no quotes, commas or colons
+JSON_PACK_BYTES_MAX = 4096
+JSON_TREE_PART = 0.9            # the same for a large document, with its nodes
+MODULE_FRAME_BYTES = 11         # the id and the opcodes in an RDB file
+FILTER_HEAD_BYTES = 130
+FILTER_STORED_HEAD_BYTES = 60
+FILTER_ERROR_RATE = 0.01        # bf-error-rate
 
 
 class Key(NamedTuple):
-    """The average key. The value's bytes are those of a string, or of one element of a collection."""
+    """The average key. The value's bytes are those of a string, of a document's text, or of one element of a
+    collection. The elements of a Bloom filter are its capacity."""
 
     type: str
     name_bytes: int
@@ -44,6 +53,7 @@ class Key(NamedTuple):
     elements: int
     field_bytes: int
     has_expiry: bool
+    error_rate: float = FILTER_ERROR_RATE
 
 
 def _allocated(size: float) -> int:
@@ -89,12 +99,34 @@ def _entry_bytes(key: Key, content_bytes: int) -> int:
     return _allocated(head + expiry + key.name_bytes + content_bytes) + TABLE_ELEMENT_BYTES
 
 
+def _filter_bytes(key: Key) -> int:
+    """The bits of a Bloom filter. A filter that can grow begins with half of its error rate."""
+    return math.ceil(key.elements * -math.log(key.error_rate / 2) / math.log(2) ** 2 / 64) * 8
+
+
+def _document_bytes(key: Key) -> float:
+    """The memory of a JSON document with short names and values."""
+    pack_bytes = math.ceil(key.value_bytes * JSON_PACK_PART)
+    if pack_bytes <= JSON_PACK_BYTES_MAX:
+        return _entry_bytes(key, pack_bytes)
+    return _entry_bytes(key, ADDRESS_BYTES) + LARGE_HEAD_BYTES + key.value_bytes * JSON_TREE_PART
+
+
 def memory_bytes(key: Key) -> float:
     """The key's part of used_memory. Hashes are taken to have the same names of fields."""
+    if key.type == "json":
+        return _document_bytes(key)
+    if key.type == "bloom":
+        return _entry_bytes(key, ADDRESS_BYTES) + FILTER_HEAD_BYTES + _filter_bytes(key)
     if key.type == "string":
         if key.value_bytes < BLOCK_BYTES_MIN:
             return _entry_bytes(key, key.value_bytes)
         return _entry_bytes(key, ADDRESS_BYTES) + _allocated(BLOCK_HEAD_BYTES + key.value_bytes)
+    return _collection_bytes(key)
+
+
+def _collection_bytes(key: Key) -> float:
+    """The memory of a hash, list, set or sorted set."""
     if _is_pack(key):
         if key.type == "hash" and key.elements <= SHAPE_FIELDS_MAX:
             return _entry_bytes(key, SHAPE_ADDRESS_BYTES + key.elements * (_packed(key.value_bytes) - 1))
@@ -113,12 +145,18 @@ def file_bytes(key: Key) -> int:
     head = 1 + _counted(key.name_bytes) + (STORED_EXPIRY_BYTES if key.has_expiry else 0)
     if key.type == "string":
         return head + _counted(key.value_bytes)
+    if key.type == "json":
+        return head + MODULE_FRAME_BYTES + _counted(key.value_bytes)
+    if key.type == "bloom":
+        return head + FILTER_STORED_HEAD_BYTES + _filter_bytes(key)
     return head + (_counted(_pack_bytes(key)) if _is_pack(key) else key.elements * _element_bytes(key))
 
 
 def write_bytes(key: Key) -> int:
-    """What the log takes for the write of a string, or of one element of a collection."""
+    """What the log takes for the write of a string, of a whole document, or of one element or item."""
     head = EFFECT_HEAD_BYTES + _counted(key.name_bytes)
     if key.type == "string":
         return head + _counted(key.value_bytes) + (STORED_EXPIRY_BYTES if key.has_expiry else 0)
+    if key.type == "json":
+        return head + _counted(math.ceil(key.value_bytes * JSON_PACK_PART))
     return head + _element_bytes(key)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import math
 import re
@@ -62,6 +63,14 @@ def _number(units: Dict[str, int], least: int, most: int, example: str) -> Calla
     return checked(parse)
 
 
+def _parse_rate(text: str) -> float:
+    """Parses the part of a filter's answers that may be wrong."""
+    with contextlib.suppress(ValueError):
+        if 0 < float(text) / 2 < 0.5:
+            return float(text)
+    raise ValueError(f"{text!r} is no rate between 0 and 1: write 0.01 or 1e-6")
+
+
 def add_options(parser: Parser) -> None:
     """The options of the verb."""
     many = _number(COUNT_UNITS, 1, COUNT_MAX, "5000, 250K, 100M or 1.5G")
@@ -69,11 +78,13 @@ def add_options(parser: Parser) -> None:
     add = parser.add_argument
     add("--keys", type=many, required=True, metavar="N", help="how many keys: 100M is a hundred million")
     add("--value", type=size, required=True, metavar="SIZE",
-        help="the average bytes of a string, or of one element of a collection: 300, 4K")
+        help="the average bytes of a string, of a JSON text without blanks, or of one element or item: 300, 4K")
     add("--key", type=size, default=24, metavar="SIZE", help="the average bytes of a key's name (24)")
     add("--expiry", action="store_true", help="the keys have a time to live")
     add("--type", choices=footprint.TYPES, default="string", help="of the values (string)")
-    add("--elements", type=many, metavar="N", help="in each hash, list, set or zset")
+    add("--elements", type=many, metavar="N", help="in each hash, list, set or zset; the capacity of a Bloom filter")
+    add("--error-rate", type=checked(_parse_rate), metavar="RATE",
+        help=f"of a Bloom filter ({footprint.FILTER_ERROR_RATE})")
     add("--field", type=size, metavar="SIZE", help="the average bytes of the name of a hash's field (8)")
     add("--shards", type=_number({"": 1}, 1, NODES_MAX, "3"), default=1, metavar="N",
         help="primaries that share the keys (1)")
@@ -87,17 +98,20 @@ def add_options(parser: Parser) -> None:
 
 
 def _key_of(args: argparse.Namespace) -> Key:
-    """ValueError: the options do not go together."""
-    if args.type == "string" and args.elements is not None:
+    """Returns the average key. ValueError: the options do not go together."""
+    if args.type != "bloom" and args.error_rate is not None:
+        raise ValueError("--error-rate needs --type bloom")
+    has_elements = args.type not in ("string", "json")
+    if not has_elements and args.elements is not None:
         raise ValueError("--elements needs a --type that has elements, such as hash")
-    if args.type != "string" and args.elements is None:
+    if has_elements and args.elements is None:
         raise ValueError(f"--type {args.type} needs --elements")
     if args.type != "hash" and args.field is not None:
         raise ValueError("--field needs --type hash")
     if args.shards * (1 + args.replicas) > NODES_MAX:
         raise ValueError(f"--shards and --replicas make more than the {NODES_MAX} nodes that a cluster can have")
     return Key(args.type, args.key, args.value, args.elements or 0, 8 if args.field is None else args.field,
-               args.expiry)
+               args.expiry, args.error_rate or footprint.FILTER_ERROR_RATE)
 
 
 def needs_of(key: Key, args: argparse.Namespace) -> Needs:
@@ -123,8 +137,11 @@ def needs_of(key: Key, args: argparse.Namespace) -> Needs:
 
 
 def _describe(key: Key, args: argparse.Namespace) -> str:
-    values = (f"strings of {size_text(key.value_bytes)}" if key.type == "string" else
-              f"each a {key.type} with {count_text(key.elements, 'element')} of {size_text(key.value_bytes)}")
+    """Repeats the data set in words."""
+    size = size_text(key.value_bytes)
+    values = {"string": f"strings of {size}", "json": f"JSON documents of {size}",
+              "bloom": f"Bloom filters for {count_text(key.elements, 'item')} at an error rate of {key.error_rate:g}"
+              }.get(key.type, f"each a {key.type} with {count_text(key.elements, 'element')} of {size}")
     return (f"{count_text(args.keys, 'key')} of {size_text(key.name_bytes)}, {values}"
             f"{', with expiry' if key.has_expiry else ''}. "
             f"{count_text(args.shards, 'shard')} with {count_text(args.replicas, 'replica')}.")
