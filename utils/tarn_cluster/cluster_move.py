@@ -29,6 +29,7 @@ from .link import NodeError
 from .node import Node, count_text
 from .server_move import END_SIGNALS, PAUSES_MAX, TELL_SECONDS, program_of
 from .side import Side, Tick
+from .source_types import check_types
 
 PAUSE_MS = 900
 USABLE_PART = 0.8       # of a pause, for steps 2 to 4
@@ -89,6 +90,8 @@ class ClusterMove:
         check_at_rest(self.target)
         check_databases(self.source, self.target)
         self.copier.check()
+        for node in self.source.primaries:
+            check_types(self.source.link(node), self.target.link(self.target.nodes[0]))
 
     def plan_text(self) -> str:
         """What the run will do."""

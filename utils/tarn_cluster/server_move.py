@@ -14,6 +14,7 @@ from typing import Callable, Dict, List, Sequence
 from .effort import size_text, time_text
 from .link import LOCAL_HOST, Access, Address, Link, NodeError
 from .node import count_text, parse_info
+from .source_types import check_types
 from .suggestion import suggest
 
 PAUSE_SECONDS = 10.0            # how long writes wait if this program dies
@@ -147,6 +148,7 @@ class ServerMove:
                             "its address in the network")
         if "tarn_version" in source and "tarn_version" not in target and _major(target) < 7:
             raise NodeError(f"{self.target.address} is too old: data of Tarn needs redis-server 7.0 or later")
+        check_types(self.source.link, self.target.link)
 
     def _check_watchers(self) -> None:
         """Refuses a source that a Sentinel watches."""

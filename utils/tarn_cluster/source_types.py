@@ -1,0 +1,104 @@
+"""Finds data at the source of a move that the target cannot hold, before anything is copied."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import closing
+from typing import Dict, Iterator, List, Optional, Set, Tuple
+
+from .link import DatabaseLink, Link, NodeError, Refusal, RefusedError
+from .node import count_text, database_keys, parse_info, printable
+
+SCANNED_KEYS = 1000             # in one step
+COMMON_TYPES = frozenset({b"none", b"string", b"list", b"set", b"zset", b"hash", b"stream"})
+# A server that has the command has the type.
+COMMAND_OF_TYPE = {b"ReJSON-RL": "json.get", b"MBbloom--": "bf.loadchunk", b"bloomfltr": "bf.load",
+                   b"MBbloomCF": "cf.add", b"array": "arget"}
+# The commands above tell enough about these modules. Any other module may have types of its own.
+KNOWN_MODULES = frozenset({"ReJSON", "json", "bf", "lua"})
+MEANINGS = {b"ReJSON-RL": "JSON", b"MBbloom--": "Bloom filter of Redis", b"bloomfltr": "Bloom filter of Valkey",
+            b"MBbloomCF": "cuckoo filter", b"CMSk-TYPE": "count-min sketch", b"TopK-TYPE": "top-k",
+            b"TDIS-TYPE": "t-digest", b"TSDB-TYPE": "time series"}
+# One step of SCAN. Returns the cursor, and for each type its name, its count and one key.
+COUNT_SCRIPT = """
+local step, rows, row_of = redis.call('SCAN', ARGV[1], 'COUNT', ARGV[2]), {}, {}
+for _, key in ipairs(step[2]) do
+    local name = redis.call('TYPE', key).ok
+    if not row_of[name] then
+        row_of[name] = {name, 0, key}
+        rows[#rows + 1] = row_of[name]
+    end
+    row_of[name][2] = row_of[name][2] + 1
+end
+return {step[1], rows}"""
+
+
+def check_types(source: Link, target: Link) -> None:
+    """Raises a NodeError that names each type of the source's keys which the target lacks, and search indexes.
+
+    A user who may not ask skips the check. The copy then stops at the first such key."""
+    taken, offered = _types_of(target), _types_of(source)
+    if taken is None or offered is None:
+        return
+    if {b"MBbloom--", b"bloomfltr"} <= offered and b"bloomfltr" in taken:
+        taken.add(b"MBbloom--")     # TYPE of Tarn has one name for both kinds of filters
+    other_modules = _modules_of(source) - _modules_of(target) - KNOWN_MODULES
+    lines = _indexes_of(source) if "search" in other_modules else []
+    if other_modules or not offered <= taken:
+        try:
+            lines += _keys_beyond(source, taken)
+        except RefusedError:
+            pass
+    if lines:
+        raise NodeError("\n    ".join([f"{source.address} has data that {target.address} cannot hold. Nothing was "
+                                       "copied. Remove this data, or keep it on another server:", *lines]))
+
+
+def _types_of(link: Link) -> Optional[Set[bytes]]:
+    """The types that a server is known to have, or None if the server does not tell."""
+    rows = link.ask_each([("COMMAND", "INFO", *COMMAND_OF_TYPE.values())])[0]
+    if isinstance(rows, Refusal):
+        return None
+    return {*COMMON_TYPES, *(name for name, row in zip(COMMAND_OF_TYPE, rows) if row)}
+
+
+def _modules_of(link: Link) -> Set[str]:
+    """The names of a server's modules. INFO is asked, because MODULE LIST is often forbidden."""
+    return {line.partition("=")[2].partition(",")[0] for line in link.text("INFO", "modules").splitlines()
+            if line.startswith("module:name=")}
+
+
+def _indexes_of(link: Link) -> List[str]:
+    """A line for each search index."""
+    names = link.ask_each([("FT._LIST",)])[0]
+    return [] if isinstance(names, Refusal) else [f"the search index {printable(name)}" for name in sorted(names)]
+
+
+def _keys_beyond(source: Link, taken: Set[bytes]) -> List[str]:
+    """Looks at all keys. Returns a line for each type that is not taken."""
+    counts: Counter[bytes] = Counter()
+    examples: Dict[bytes, str] = {}
+    for database in sorted(database_keys(parse_info(source.text("INFO", "keyspace")))):
+        with closing(DatabaseLink(source.address, source.access, database)) as link:
+            for name, count, key in _scan_types(link):
+                if name not in taken:
+                    counts[name] += count
+                    examples.setdefault(name, f'"{printable(key)}" in database {database}')
+    return [f"{count_text(count, 'key')} of the type {printable(name)}"
+            f"{f' ({MEANINGS[name]})' if name in MEANINGS else ''}, such as {examples[name]}"
+            for name, count in counts.most_common()]
+
+
+def _scan_types(link: Link) -> Iterator[Tuple[bytes, int, bytes]]:
+    """Yields types, each with a count and a key. Where scripts are refused, TYPE is sent for each key."""
+    cursor, has_scripts = b"", True
+    while cursor != b"0":
+        step = link.ask_each([("EVAL_RO", COUNT_SCRIPT, 0, cursor or b"0", SCANNED_KEYS)])[0] if has_scripts else None
+        if isinstance(step, list):
+            cursor, rows = step
+            yield from rows
+        else:
+            has_scripts = False
+            cursor, keys = link.ask("SCAN", cursor or b"0", "COUNT", SCANNED_KEYS)
+            names = link.ask_each([("TYPE", key) for key in keys])
+            yield from ((name, 1, key) for name, key in zip(names, keys) if isinstance(name, bytes))
