@@ -1,7 +1,8 @@
 """Planned operations of the manual run under a real Prometheus with Tarn's rules, and raise no alert.
 
 Most rules fire only after minutes. So after each operation the test also demands that no rule's condition still holds.
-Each test ends with a real loss, which shows that an alert would have been seen.
+Each test ends with a real loss, which shows that an alert would have been seen. With TARN_PLANNED=all, a Redis
+Cluster also moves over and back, which takes long.
 """
 
 import io
@@ -136,6 +137,23 @@ class Watched(unittest.TestCase):
         with redirect_stdout(said), redirect_stderr(said):
             self.assertEqual(program.main(list(map(str, words))), 0, said.getvalue())
 
+    def move_over_and_back(self, node: Node, is_cluster: bool = False) -> None:
+        """The node or its cluster takes the place of a redis-server, gives that place back, and takes it for good."""
+        redis = Server(REDIS_SERVER, ("--repl-diskless-sync-delay", "0", "--cluster-announce-ip", "127.0.0.1",
+                                      "--cluster-enabled", "yes" if is_cluster else "no"))
+        self.addCleanup(redis.kill)
+        link = Link(Address("127.0.0.1", redis.port), Access())
+        self.addCleanup(link.close)
+        if is_cluster:
+            link.ask("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        wait_until("the redis-server takes writes", lambda: link.ask_each([("SET", "old", 1)]) == [b"OK"])
+        for options in ((), ("--back",), ("--end",)):
+            self.run_tool(move_from_redis, *link.address, "--tarn", node, "--yes", *options,
+                          *(("--pause", 8000) if is_cluster else ()))
+            for each in self.nodes:
+                each.close()    # a cluster that gives up its place closes the connections of its clients
+            self.expect_quiet(f"move-from-redis {options}")
+
     def replay(self, former: Node, primary: Node) -> None:
         """Waits for the alert of lost writes, and does what the manual says."""
         wait_until("the alert fires", lambda: "TarnDivergence" in self.fired())
@@ -165,17 +183,6 @@ class Pair(Watched):
         second.ask_in_turn([("SET", "lost", 1), ("REPLICAOF", *first.address)])
         self.replay(second, first)
         self.assertEqual(first.ask("MGET", "lost", "old"), [b"1", b"1"])
-
-    def move_over_and_back(self, node: Node) -> None:
-        """The node takes the place of a redis-server, gives that place back, and takes it for good."""
-        redis = Server(REDIS_SERVER, ("--repl-diskless-sync-delay", "0"))
-        self.addCleanup(redis.kill)
-        link = Link(Address("127.0.0.1", redis.port), Access())
-        self.addCleanup(link.close)
-        link.ask("SET", "old", 1)
-        for options in ((), ("--back",), ("--end",)):
-            with self.planned(f"move-from-redis {options}"):
-                self.run_tool(move_from_redis, *link.address, "--tarn", node, "--yes", *options)
 
 
 class Cluster(Watched):
@@ -226,8 +233,10 @@ class Cluster(Watched):
 
     def grow(self) -> None:
         """One shard of three nodes gets a second shard of two."""
-        with self.planned("create"):
-            self.tool("create", *self.nodes[:3], "--replicas", 2)
+        self.tool("create", *self.nodes[:3], "--replicas", 2)
+        with self.planned("create, and move over from Redis"):
+            if os.environ.get("TARN_PLANNED") == "all":
+                self.move_over_and_back(self.nodes[0], is_cluster=True)
         self.client.ask("FUNCTION", "LOAD", LIBRARY)
         with self.planned("add"):
             self.tool("add", self.nodes[3])

@@ -134,7 +134,7 @@ def _change_lines(changes: Sequence[Change], names_nodes: bool) -> List[str]:
     is_shown = (True, names_nodes, any(change.database for change in changes), True, True)
     lines = table_lines([[cell for cell, shown in zip(row, is_shown) if shown] for row in rows], ())
     if any(change.key is not None and not change.event for change in changes):
-        lines.append("A change without an event is a side effect: of a slot's move, for example, or of XREADGROUP.")
+        lines.append("A change without an event is a step of a command such as RENAME, LTRIM or XREADGROUP, or of a slot's move.")
     return [*lines, "undo --to takes any of these times. With --match or --keys it leaves all other keys alone."]
 
 
