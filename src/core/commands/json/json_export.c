@@ -90,7 +90,7 @@ static void export_members(struct exporter *exporter, struct span members) {
 }
 
 /* JSON.DEL deletes a key whose root becomes empty. So a single element is popped. A range never
- * empties its array, and the last member of a root goes only together with its key. */
+ * empties its array, and a client's removal of a root's last member deletes the key here, too. */
 static void export_removal(struct exporter *exporter, const struct json_edit *edit) {
     struct span parent = edit->location;
     const struct json_step step = json_location_take_last(&parent);

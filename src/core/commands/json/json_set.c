@@ -56,6 +56,8 @@ static bool plan_triple(struct json_update *update, const struct span *triple,
         return false;
     }
     if (json_path_is_root(&request->path) && (kind == JSON_EDIT_PUT || !request->has_document)) {
+        /* Another server sends only writes that it has done, perhaps over a root that stayed here. */
+        condition = request->call->is_of_primary ? ALWAYS : condition;
         return condition == (request->has_document ? IF_MISSING : IF_PRESENT) ||
                json_update_plan(update, &(struct json_intent){.kind = JSON_EDIT_PUT});
     }
@@ -228,14 +230,16 @@ static bool removes_everything(const struct json_update *update) {
            update->edits.count == json_length(&update->request.selection.root);
 }
 
-/* As in Redis, the key goes with the last child of its root. */
+/* As in Redis, the key goes with the last child of its root. Valkey keeps the empty root, and may
+ * add to it later. So the key stays if the command comes from another server. */
 static void delete_matches(struct json_update *update) {
     struct json_request *request = &update->request;
     if (!json_request_compile(request, json_path_argument(request->call, 2)) ||
         !json_request_select(request) || !plan_matches(update, JSON_EDIT_REMOVE)) {
         return;
     }
-    if (removes_everything(update)) {
+    if (request->call->is_of_primary ? json_path_is_root(&request->path)
+                                     : removes_everything(update)) {
         call_emit(request->call, &update->place,
                   &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_JSON_DEL_ID});
     } else {

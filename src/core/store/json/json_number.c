@@ -97,7 +97,12 @@ size_t json_number_write(char *place, const struct json_number *number) {
 
 /* ---- reading ---- */
 
+/* strtod() needs a terminated copy. Only an unusually long number needs an allocation for it. */
 static double read_real(struct span text) {
+    char few[NUMBER_DOUBLE_TEXT_BYTES_MAX] = {0};
+    if (text.length < sizeof(few)) {
+        return strtod(memcpy(few, text.bytes, text.length), NULL);
+    }
     struct buffer terminated = BUFFER_EMPTY;
     buffer_append_span(&terminated, text);
     buffer_append_byte(&terminated, '\0');
