@@ -9,7 +9,7 @@ from typing import Dict, List, Optional
 from unittest import mock
 
 from tarn_cluster.key_file import key_text, parse_keys
-from tarn_cluster.link import Address, NodeError
+from tarn_cluster.link import Access, Address, NodeError
 from tarn_cluster.node import Node
 from tarn_cluster.times import moment_text, parse_time
 from tarn_cluster.undo_notes import GoalBefore, History, Minute, Note, Sought
@@ -97,7 +97,7 @@ class Input(unittest.TestCase):
         """The goal over nodes with these notes, by port."""
         def read(_jobs: object, asked: Node, since_ms: int) -> History:
             return History([entry for entry in logs[asked.address.port] if entry.time_ms >= since_ms], 0, [])
-        jobs = mock.Mock(all=lambda work, items: [work(item) for item in items])
+        jobs = mock.Mock(access=Access(), all=lambda work, items: [work(item) for item in items])
         with mock.patch("tarn_cluster.undo_notes.read_history", read):
             return GoalBefore(jobs, [[node(port)] for port in logs], Sought(command, database), NOW_MS)
 

@@ -159,7 +159,7 @@ class KeepNewer(Operations):
 
     def test_slots_are_left_if_a_node_with_a_part_of_their_past_is_gone(self) -> None:
         self.create(2)
-        first, gone = self.nodes
+        first, gone = self.primaries()
         own, visitor = first.data(), min(first.data())
         self.flush()
         self.move(slot_of(visitor), first, gone)

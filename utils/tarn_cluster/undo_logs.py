@@ -39,7 +39,9 @@ def former_shards(nodes: Iterable[Node]) -> List[List[Node]]:
 
 def log_words(node: Node) -> Tuple[Word, ...]:
     """The words that make a job of UNDO read this log."""
-    return ("FORMER", node.left_ms) if isinstance(node, FormerLog) else ()
+    if isinstance(node, FormerLog):
+        return "FORMER", node.left_ms
+    return ()
 
 
 def has_past(node: Node) -> bool:

@@ -11,7 +11,7 @@ from .link import NodeError, Word
 from .node import Node
 from .plan import ANCHOR
 from .undo_job import UndoJobs
-from .undo_logs import FormerLog
+from .undo_logs import FormerLog, former_logs
 from .undo_notes import Goal
 from .undo_shards import Shards, check_keeps_newer, fence_ms, why_unfit
 
@@ -74,12 +74,16 @@ class Marks:
         self._complete_ms = fence_ms(jobs, [node for node in shards.primaries if not why_unfit(node)])
         self._records: Dict[int, List[bytes]] = {}      # by the slot of the keys' names
         covers = []
-        for result in jobs.each(read, [node for logs in shards.logs() for node in logs]):
+        # A replica may lag, so its log counts only together with its primary's. Each former log counts alone.
+        groups = [shards.logs_of(node) for node in shards.primaries]
+        groups += [[log] for log in former_logs(shards.cluster.nodes.values())]
+        for result in jobs.each(lambda logs: list(map(read, logs)), groups):
             if isinstance(result, NodeError):
                 self.failures.append(result)
-            else:
-                self._add(result[0])
-                covers.append(result[1])
+                continue
+            for records, cover in result:
+                self._add(records)
+                covers.append(cover)
         self.unknown = uncovered(covers, slots, goal.until_ms or goal.time_ms)
 
     def words(self, slots: Sequence[int]) -> List[Word]:

@@ -7,6 +7,7 @@ from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from .link import NodeError, Word
 from .node import Node, count_text, printable
+from .suggestion import suggest
 from .times import moment_text
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, log_words
@@ -249,4 +250,5 @@ def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought,
             where += " among the newest notes" if any(history.notes_dropped for history in histories) else ""
             raise NodeError(f"there is no note of {sought.command}{where}"
                             + (f", only of {', '.join(others)}" if others and sought.command not in others else "")
-                            + ". Only large changes leave a note: find the time with tarn-cluster history, and use --to")
+                            + ". Only large changes leave a note. Use --to, with a time from: "
+                            + suggest(shards[0][0].address, jobs.access, "tarn-cluster", "history"))

@@ -16,8 +16,8 @@ SLOTS_TEXT_MAX = 200
 # Why slots are left.
 NO_SOURCE = "no node has their past"
 NO_MARKS = "their newer keys are not known, because a log of the time since the damage is missing"
-NO_OWNER = "they have no owner; see tarn-cluster check"
-MOVING = "they are being moved; tarn-cluster heal finishes a move that was interrupted"
+NO_OWNER = "they have no owner; {} tells more"
+MOVING = "they are being moved; {} finishes a move that was interrupted"
 
 
 class TooEarly(NodeError):
@@ -40,7 +40,7 @@ class Step(NamedTuple):
 
 class Sources:
     """Asks the owners of some slots which slots they had at the moment. Other nodes are asked only for the rest: first
-    the primaries, then the former logs of drained nodes, and then the replicas."""
+    the primaries, then the replicas, and then the former logs of drained nodes."""
 
     def __init__(self, jobs: UndoJobs, shards: Shards, goal: Goal, slots: AbstractSet[int]) -> None:
         self.slots_of: Dict[str, Set[int]] = {}     # by the ID of the source; no slot is in two
@@ -48,12 +48,12 @@ class Sources:
         self.failures: Dict[str, NodeError] = {}    # by the ID of the node
         self._jobs, self._shards, self._goal, self._slots = jobs, shards, goal, slots
         self._owners = shards.owners(slots)
-        self.logs = {**shards.cluster.nodes, **{log.id: log for log in former_logs(shards.cluster.nodes.values())}}
+        former: List[Node] = [*former_logs(shards.cluster.nodes.values())]
+        self.logs = {**shards.cluster.nodes, **{log.id: log for log in former}}
         asked = {node.id for node in self._owners}
         others = [node for node in shards.cluster.nodes.values() if node.id not in asked]
         for nodes in (self._owners, [node for node in others if not node.primary_id],
-                      [log for log in self.logs.values() if isinstance(log, FormerLog)],
-                      [node for node in others if node.primary_id]):
+                      [node for node in others if node.primary_id], former):
             if self.missing:
                 self._ask(nodes)
 
@@ -81,8 +81,9 @@ class Sources:
     def steps(self) -> Tuple[List[Step], Dict[int, str]]:
         """The work for each owner, and the slots that must be left, each with the reason."""
         cluster = self._shards.cluster
-        left = {slot: NO_OWNER for slot, owner in enumerate(cluster.owners) if not owner and slot in self._slots}
-        left.update((slot, MOVING) for node in cluster.nodes.values()
+        no_owner, moving = NO_OWNER.format(cluster.suggest("check")), MOVING.format(cluster.suggest("heal"))
+        left = {slot: no_owner for slot, owner in enumerate(cluster.owners) if not owner and slot in self._slots}
+        left.update((slot, moving) for node in cluster.nodes.values()
                     for slot in (*node.migrating, *node.importing) if slot in self._slots)
         unasked = [failure for name, failure in self.failures.items() if not self.logs[name].primary_id
                    and not (isinstance(failure, TooEarly) and self._began_without(self.logs[name]))]

@@ -45,7 +45,8 @@ class Choice(NamedTuple):
 
     def names(self, slots: Sequence[int]) -> List[bytes]:
         """The named keys of these slots, each once."""
-        return list(dict.fromkeys(key for slot in slots for key in self.keys[slot])) if self.keys else []
+        keys = self.keys or {}
+        return list(dict.fromkeys(key for slot in slots for key in keys.get(slot, ())))
 
     def words(self, slots: Sequence[int]) -> List[Word]:
         """The conditions in a command about these slots."""
@@ -96,6 +97,7 @@ class Pass:
         self.stop = jobs.stop
         self._verb, self._jobs, self._shards, self._goal, self._choice = verb, jobs, shards, goal, choice
         self._begun: List[Tuple[UndoJob, int]] = []     # with the number of their slots
+        self._moving = MOVING.format(shards.cluster.suggest("heal"))
         self._told: Set[str] = set()                    # failures
 
     @property
@@ -130,7 +132,7 @@ class Pass:
 
     def run(self) -> None:
         """Returns when each slot is done or left, or soon after `stop`."""
-        again = {slot for slot, reason in self.left.items() if reason == MOVING} | self._run_round(self.steps, True)
+        again = {slot for slot, reason in self.left.items() if reason == self._moving} | self._run_round(self.steps, True)
         for _ in range(ROUNDS_MAX - 1):
             if not again or not self._wait_for_owners(again):
                 break
@@ -172,7 +174,7 @@ class Pass:
             for slot in step.slots:
                 self.left.pop(slot, None)
             if not isinstance(result, NodeError):
-                self.left.update(dict.fromkeys(result, MOVING))
+                self.left.update(dict.fromkeys(result, self._moving))
                 again |= result
             elif not isinstance(result, Stopped):
                 self.left.update(dict.fromkeys(step.slots, str(result)))

@@ -110,7 +110,8 @@ class UndoRun:
         else:
             self._show_difference(compared)
             count = compared.count(*DIFFERENT)
-            self.say(f"Different now: {count_text(count, 'key')}." if count else "No key is different now.",
+            self.say(f"Different now: {count_text(count, 'key')}." if count else
+                     f"No key is different now{', apart from newer ones' if goal.keeps_newer else ''}.",
                      *self._remarks(compared), *left_lines(compared.left, "Not compared:"), *functions.lines())
         return NOT_FINISHED if compared.left else 0
 
@@ -233,14 +234,15 @@ class UndoRun:
         were then. Otherwise the latest command of their owners counts."""
         sought, now_ms = Sought(self.args.before, self.args.db), self._read_clocks(owners)
         own = list(filter(None, map(self.shards.logs_of, owners)))
-        if len(slots) == SLOTS:
-            return GoalBefore(self.jobs, self.shards.logs(), sought, now_ms)
         if len(own) < len(self.shards.logs()):
-            with suppress(NodeError):
+            try:
                 goal = GoalBefore(self.jobs, self.shards.logs(), sought, now_ms)
                 steps, _ = Sources(self.jobs, self.shards, goal, slots).steps()
                 if any(step.moment.note and step.source is not step.owner for step in steps):
                     return goal
+            except NodeError:
+                if len(slots) == SLOTS:     # a trouble of other shards does not stop the undo of some
+                    raise
         return GoalBefore(self.jobs, own, sought, now_ms)
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:

@@ -237,6 +237,8 @@ class Run:
                             + cluster.suggest("replace", node.address, "HOST:PORT"))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
+        if node.slots and node.number("tarn_undo_reach_seconds") or node.number("tarn_undo_former_logs"):
+            self.say("An undo can then no longer reach the past that only this node has.")
         if node.slots or any(move.source == node.id for move in self._begun):
             code = self._drain(cluster, node)
             if code is None or self.read_nodes().nodes[node.id].slots:
