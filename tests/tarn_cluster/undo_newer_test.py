@@ -7,7 +7,7 @@ import os
 import unittest
 
 from compat.cluster import wait_until
-from tarn_cluster.node import own_row
+from tarn_cluster.node import are_all_online, own_row
 from tarn_cluster.restore import slot_of
 from tarn_cluster.undo_marks import GAP_MS_MAX, Cover, uncovered
 from undo_test import DATA, IN_CLUSTER, Node, Tools
@@ -31,6 +31,7 @@ class Operations(Tools):
 
     def promote(self, node: Node) -> None:
         """On a slow machine a failover may time out, so it is asked for again."""
+        wait_until("the replica is in sync", lambda: are_all_online(node.ask("CLUSTER", "SHARDS")))
         polls = itertools.count()
 
         def has_taken_over() -> bool:
