@@ -207,6 +207,20 @@ static struct answer set_move(struct model_value *value, struct model_value *oth
     return answer_integer(is_there);
 }
 
+/* ---- Bloom filters ---- */
+
+static struct answer filter_add(struct model_value *value, const struct step *step) {
+    struct answer answer = {.kind = ANSWER_TEXTS};
+    for (uint32_t i = 0; i < step_items(step); i++) {
+        char item[MODEL_NAME_BYTES];
+        snprintf(item, sizeof(item), "%u", step_field(step, i));
+        const bool is_new = set_add(value, model_text_copy(item, strlen(item)));
+        model_add_to_sum(&answer.sum, is_new ? "1" : "0", 1);
+    }
+    value->kind = MODEL_BLOOM;
+    return answer;
+}
+
 /* ---- sorted sets ---- */
 
 /* Of this member, or the count. */
@@ -376,6 +390,7 @@ static struct answer stream_trim(struct model_value *value, const struct step *s
 static enum model_kind kind_of(enum step_kind kind) {
     return kind <= STEP_LIST_MOVE     ? MODEL_LIST
            : kind <= STEP_SET_MOVE    ? MODEL_SET
+           : kind == STEP_BLOOM_ADD   ? MODEL_BLOOM
            : kind <= STEP_SORTED_POP  ? MODEL_SORTED
            : kind <= STEP_JSON_DELETE ? MODEL_JSON
                                       : MODEL_STREAM;
@@ -421,6 +436,8 @@ struct answer collection_apply(struct model_value *value, struct model_value *ot
         return sorted_remove(value, step);
     case STEP_SORTED_REMOVE_RANKS:
         return sorted_remove_ranks(value, step);
+    case STEP_BLOOM_ADD:
+        return filter_add(value, step);
     case STEP_SORTED_POP:
         return sorted_pop(value, step);
     case STEP_JSON_CREATE:
@@ -441,7 +458,7 @@ struct answer collection_apply(struct model_value *value, struct model_value *ot
 void collection_found(struct model_value *value, enum model_kind kind, const char *bytes,
                       size_t length, const char *score) {
     value->kind = kind;
-    if (kind == MODEL_SET) {
+    if (kind == MODEL_SET || kind == MODEL_BLOOM) {
         items_insert_in_order(value, model_text_copy(bytes, length));
     } else if (kind == MODEL_SORTED) {
         uint32_t halves = (uint32_t)(strtod(score, NULL) * 2);

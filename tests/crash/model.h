@@ -26,6 +26,7 @@ enum model_kind {
     MODEL_SORTED,
     MODEL_STREAM,
     MODEL_JSON,
+    MODEL_BLOOM, /* kept like a set */
     MODEL_KINDS,
 };
 

@@ -193,6 +193,18 @@ static void add_rest_of_document(struct step_command *command, const struct step
     }
 }
 
+/* The error rate is so low that the filter answers like a set. The second layer has many pages. */
+static void add_rest_of_filter(struct step_command *command, const struct step *step) {
+    static const char *const options[] = {"ERROR",     "1e-12", "CAPACITY", "100",
+                                          "EXPANSION", "100",   "ITEMS"};
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        add_word(command, options[i]);
+    }
+    for (uint32_t i = 0; i < step_items(step); i++) {
+        add_number(command, step_field(step, i));
+    }
+}
+
 static const char *const step_names[STEP_KINDS] = {
     [STEP_SET] = "SET",
     [STEP_INCREMENT] = "INCR",
@@ -212,6 +224,7 @@ static const char *const step_names[STEP_KINDS] = {
     [STEP_SET_ADD] = "SADD",
     [STEP_SET_REMOVE] = "SREM",
     [STEP_SET_MOVE] = "SMOVE",
+    [STEP_BLOOM_ADD] = "BF.INSERT",
     [STEP_SORTED_ADD] = "ZADD",
     [STEP_SORTED_INCREMENT] = "ZINCRBY",
     [STEP_SORTED_REMOVE] = "ZREM",
@@ -261,6 +274,9 @@ static void add_rest_of_collection(struct step_command *command, const struct st
     case STEP_SET_MOVE:
         add_key(command, step->other);
         add_text(command, step_item(step, 0));
+        break;
+    case STEP_BLOOM_ADD:
+        add_rest_of_filter(command, step);
         break;
     case STEP_SORTED_INCREMENT:
         add_score(command, step_score(step, 0));
@@ -378,6 +394,7 @@ enum use {
     USE_HASH,
     USE_LIST,
     USE_SET,
+    USE_BLOOM,
     USE_SORTED,
     USE_JSON,
     USE_STREAM,
@@ -406,6 +423,7 @@ static const struct {
     [STEP_SET_ADD] = {200, USE_SET},
     [STEP_SET_REMOVE] = {80, USE_SET},
     [STEP_SET_MOVE] = {40, USE_SET},
+    [STEP_BLOOM_ADD] = {150, USE_BLOOM},
     [STEP_SORTED_ADD] = {200, USE_SORTED},
     [STEP_SORTED_INCREMENT] = {80, USE_SORTED},
     [STEP_SORTED_REMOVE] = {60, USE_SORTED},

@@ -13,7 +13,7 @@
 
 #define MODEL_DATABASES 2
 #define MODEL_KEYS 96
-#define MODEL_FIELDS 300
+#define MODEL_FIELDS 300 /* also the items of a Bloom filter, which are numbers */
 #define MODEL_NAME_BYTES 32
 #define REQUEST_STEPS_MAX 6
 /* Values are at most so long when a step brings them; APPEND and SETRANGE make longer ones. */
@@ -38,6 +38,7 @@ enum step_kind {
     STEP_SET_ADD,
     STEP_SET_REMOVE,
     STEP_SET_MOVE, /* to another key */
+    STEP_BLOOM_ADD,
     STEP_SORTED_ADD,
     STEP_SORTED_INCREMENT,
     STEP_SORTED_REMOVE,

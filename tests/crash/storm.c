@@ -267,6 +267,8 @@ static void request_send(const struct writer *writer, redisContext *client,
 static void add_texts(uint64_t *sum, const redisReply *reply) {
     if (reply->type == REDIS_REPLY_STRING) {
         model_add_to_sum(sum, reply->str, reply->len);
+    } else if (reply->type == REDIS_REPLY_INTEGER) {
+        model_add_to_sum(sum, reply->integer == 0 ? "0" : "1", 1);
     }
     for (size_t i = 0; reply->type == REDIS_REPLY_ARRAY && i < reply->elements; i++) {
         add_texts(sum, reply->element[i]);
@@ -533,6 +535,10 @@ static const struct {
     [MODEL_LIST] = {"list", "LRANGE %s 0 -1"},
     [MODEL_SET] = {"set", "SMEMBERS %s"},
     [MODEL_SORTED] = {"zset", "ZRANGE %s 0 -1 WITHSCORES"},
+    /* Asks for all MODEL_FIELDS items. Tabs keep the script one argument. */
+    [MODEL_BLOOM] = {"MBbloom--", "EVAL_RO local\tfound={};for\ti=0,299\tdo\t"
+                                  "if(redis.call('BF.EXISTS',KEYS[1],i)==1)then\t"
+                                  "found[#found+1]=tostring(i)end;end;return(found) 1 %s"},
     [MODEL_STREAM] = {"stream", "XRANGE %s - +"},
     [MODEL_JSON] = {"ReJSON-RL", "JSON.RESP %s .items"},
 };

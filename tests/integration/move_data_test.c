@@ -69,6 +69,7 @@ static void fill_hash(const struct server *node, long fields) {
 static void fill_all_types(const struct server *node) {
     redisContext *client = server_connect(node);
     collections_fill(client);
+    collections_fill_filters(client);
     collections_fill_documents(client);
     for (int i = 0; i < 2000; i++) {
         redisAppendCommand(client, "SET key:%d %d PXAT 4000000%06d", i, i, i);

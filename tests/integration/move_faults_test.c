@@ -134,7 +134,7 @@ static void start_shards(void) {
 static struct reply_text digests_at(size_t shard) {
     const bool is_first = has(&nodes[2 * shard], "INFO replication", "role:master");
     return node_ask(&nodes[2 * shard + !is_first],
-                    "DEBUG DIGEST-VALUE " COLLECTION_KEYS " " DOCUMENT_KEYS);
+                    "DEBUG DIGEST-VALUE " FILTER_KEYS " " COLLECTION_KEYS " " DOCUMENT_KEYS);
 }
 
 static void run_faults(const struct fault *faults, size_t count) {
@@ -143,6 +143,7 @@ static void run_faults(const struct fault *faults, size_t count) {
     node_expect_soon(&nodes[0], "+OK", "SET {t}there 1");
     redisContext *client = server_connect(&nodes[0]);
     collections_fill(client);
+    collections_fill_filters(client);
     collections_fill_documents(client);
     redisFree(client);
     const struct reply_text digests = digests_at(0);

@@ -39,6 +39,7 @@ START_TEST(a_replica_takes_all_slots_under_load_and_follows) {
     redisContext *replica = server_connect(&second);
     EXPECT(client, "+OK", "DEBUG POPULATE 5000 key 200");
     collections_fill(client);
+    collections_fill_filters(client);
     collections_fill_documents(client);
     EXPECT(replica, "+OK", "SET own 1");
     struct load load;

@@ -97,6 +97,7 @@ static const struct record_reading {
     {"string", {"GET %s"}},
     {"list", {"LRANGE %s 0 -1"}},
     {"set", {"SMEMBERS %s"}},
+    {"MBbloom--", {"DUMP %s"}},
     {"zset", {"ZRANGE %s 0 -1 WITHSCORES"}},
     {"hash",
      {"HGETALL %s", "HPEXPIRETIME %s FIELDS 2 " RECORD_BRIEF_FIELD " " RECORD_LASTING_FIELD}},

@@ -64,6 +64,9 @@ static const struct workload_row {
     {"set", "SADD K M"},
     {"set", "SREM K N N N"},
     {"set", "SUNIONSTORE K K O"},
+    {"filter", "BF.ADD K V"},
+    {"filter", "BF.INSERT K EXPANSION 600 ITEMS M"},
+    {"filter", "BF.INSERT K CAPACITY 2 TIGHTENING 0.5 ITEMS V V V"},
     {"scores", "ZADD K N V"},
     {"scores", "ZADD K P"},
     {"scores", "ZINCRBY K 0.1 N"},
@@ -87,8 +90,8 @@ static const struct workload_row {
     {NULL, "COPY K O DB D REPLACE"},
 };
 
-static const char *const workload_types[] = {"text",   "hash",   "list", "set",
-                                             "scores", "stream", "json"};
+static const char *const workload_types[] = {"text", "filter", "hash",   "list",
+                                             "set",  "scores", "stream", "json"};
 
 struct workload {
     struct fleet *fleet;

@@ -42,9 +42,9 @@ static void add_key(const struct maker *maker, char kind) {
     add(maker, text);
 }
 
-/* JSON documents, strings, hashes, lists, sets, sorted sets, streams. */
+/* JSON documents, strings, hashes, lists, sets, sorted sets, streams, Bloom filters. */
 static void add_any_key(const struct maker *maker) {
-    static const char kinds[] = "jshlezx";
+    static const char kinds[] = "jshlezxb";
     add_key(maker, kinds[below(maker, sizeof(kinds) - 1)]);
 }
 
@@ -432,6 +432,22 @@ static void make_stream(const struct maker *maker) {
     }
 }
 
+/* Filters of both forms: small ones that grow, and large ones that are cut in pieces. */
+static void make_bloom(const struct maker *maker) {
+    add(maker, "bf.insert");
+    add_busy_key(maker, 'b');
+    add(maker, "capacity");
+    add_number(maker, one_in(maker, 3) ? 100000 : 3);
+    if (one_in(maker, 3)) {
+        add(maker, "seed");
+        add_bytes(maker, 32);
+    }
+    add(maker, "items");
+    for (uint64_t i = elements_count(maker, 30); i > 0; i--) {
+        add_field(maker);
+    }
+}
+
 static void make_key(const struct maker *maker) {
     static const char *const removals[] = {"del", "unlink"};
     switch (below(maker, 5)) {
@@ -513,6 +529,8 @@ void random_command_make(struct dataset_command *command, struct random *random,
         make_string(&maker);
     } else if (kind < 26) {
         make_patch(&maker);
+    } else if (kind < 30) {
+        make_bloom(&maker);
     } else if (kind < 42) {
         make_hash(&maker);
     } else if (kind < 52) {
