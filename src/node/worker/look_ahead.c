@@ -1,6 +1,7 @@
 #include "node/worker/look_ahead.h"
 
 #include "base/units.h"
+#include "core/store/bloom/bloom_value.h"
 #include "core/store/fields.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/worker.h"
@@ -159,28 +160,30 @@ static bool have_one_key(const struct look *one, const struct look *other) {
            one->connection->database == other->connection->database;
 }
 
-/* The table that the elements of the request's key stand in, or NULL. */
-static const struct table *elements_of(const struct worker *worker, const struct look *look) {
+/* Returns the entry of the request's key if the key has a large collection, otherwise NULL. */
+static const struct entry *collection_of(const struct worker *worker, const struct look *look) {
     const struct request *request = look->request;
     struct span key = request_args(look->connection, request)[request->first_key];
     const struct store *store = keyspace_store(worker->node->keyspace, request->first_slot);
     const struct table_cell *cell = store_find(store, look->connection->database,
                                                request->first_slot, request->first_hash, key);
     const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
-    return entry == NULL || !entry_kind_is_large(entry_kind(entry)) ? NULL
-                                                                    : type_of(entry)->table(entry);
+    return entry == NULL || !entry_kind_is_large(entry_kind(entry)) ? NULL : entry;
 }
 
-/* Only for neighbours that name the same key: for one alone to find the key here costs what it
- * saves. */
+/* Prefetches the elements of collections, and the bits of Bloom filters. Only neighbouring requests
+ * with the same key take part: for a single request, the key lookup costs what it saves. */
 static void look_at_elements(const struct worker *worker, struct looks *looks) {
     const struct table *table = NULL;
+    const struct bloom *bloom = NULL;
     looks->prospects_count = 0;
     for (uint32_t i = 0; i < looks->elements_count; i++) {
         const struct look *look = &looks->elements[i];
         if (i == 0 || !have_one_key(look - 1, look)) {
             bool has_next = i + 1 < looks->elements_count && have_one_key(look, look + 1);
-            table = has_next ? elements_of(worker, look) : NULL;
+            const struct entry *entry = has_next ? collection_of(worker, look) : NULL;
+            table = entry == NULL ? NULL : type_of(entry)->table(entry);
+            bloom = entry != NULL && value_type_of(entry) == VALUE_BLOOM ? bloom_of(entry) : NULL;
         }
         uint32_t index = look->request->command->command->element;
         if (table != NULL && index < look->request->args_count) {
@@ -189,6 +192,9 @@ static void look_at_elements(const struct worker *worker, struct looks *looks) {
                 .table = table,
                 .hash = fields_hash(
                     keyspace_store(worker->node->keyspace, look->request->first_slot), name)};
+        } else if (bloom != NULL && index < look->request->args_count) {
+            bloom_prefetch(bloom,
+                           bloom_hash(bloom, request_args(look->connection, look->request)[index]));
         }
     }
     table_prefetch(looks->prospects, looks->prospects_count, FETCHED_ELEMENT_BYTES);
