@@ -18,15 +18,28 @@
 /* A batch ends with the command that reaches this size. */
 #define BATCH_BYTES ((size_t)256 * 1024)
 #define READ_BYTES ((size_t)128 * 1024)
+/* Strings with a larger payload gain nothing from MSET, and stay compressed in a RESTORE. */
+#define STRING_BYTES_MAX 1024
+/* One MSET stays short, and leaves no note of a large change in the log. */
+#define RUN_KEYS_MAX 128
 
 struct batch {
     struct buffer bytes;
-    size_t count;
+    size_t count; /* of commands */
+    size_t keys_count;
+};
+
+/* Strings of one slot that follow each other in the file, and share a command. */
+struct run {
+    struct buffer arguments;
+    size_t keys_count;
+    uint16_t slot;
 };
 
 struct batches {
     bool replaces;
     bool only_counts;
+    bool sets_strings;
     int64_t now_ms;
     uint64_t keys_count;
     uint32_t database; /* of all unprinted keys */
@@ -34,6 +47,8 @@ struct batches {
     uint16_t group_of_slot[SLOTS];
     struct batch groups[SLOTS];
     struct batch functions;
+    struct run run;
+    struct rdb_scratch scratch;
     struct buffer report;
 };
 
@@ -44,17 +59,61 @@ static void print_group(struct batches *batches, size_t group) {
     if (batch->count == 0) {
         return;
     }
-    printf("keys %" PRIu32 " %zu %zu %zu\n", batches->database, group, batch->count,
-           batch->bytes.length);
+    printf("keys %" PRIu32 " %zu %zu %zu %zu\n", batches->database, group, batch->count,
+           batch->keys_count, batch->bytes.length);
     fwrite(batch->bytes.bytes, 1, batch->bytes.length, stdout);
     batch->count = 0;
+    batch->keys_count = 0;
     if (batch->bytes.length > 2 * BATCH_BYTES) {
         buffer_free(&batch->bytes);
     }
     buffer_clear(&batch->bytes);
 }
 
+static struct batch *batch_of(struct batches *batches, uint16_t slot) {
+    return &batches->groups[batches->group_of_slot[slot]];
+}
+
+/* Counts the command that was appended to the batch, and prints the batch if it is full. */
+static void end_command(struct batches *batches, struct batch *batch, size_t keys_count) {
+    batch->count++;
+    batch->keys_count += keys_count;
+    if (batch->bytes.length >= BATCH_BYTES) {
+        print_group(batches, (size_t)(batch - batches->groups));
+    }
+}
+
+/* Appends the command for the strings of the run, if there are any. */
+static void end_run(struct batches *batches) {
+    struct run *run = &batches->run;
+    if (run->keys_count == 0) {
+        return;
+    }
+    struct batch *batch = batch_of(batches, run->slot);
+    resp_command_begin(&batch->bytes, 1 + 2 * run->keys_count);
+    resp_command_argument(&batch->bytes, span_of_string(batches->replaces ? "MSET" : "MSETNX"));
+    buffer_append_span(&batch->bytes, buffer_span(&run->arguments));
+    end_command(batches, batch, run->keys_count);
+    buffer_clear(&run->arguments);
+    run->keys_count = 0;
+}
+
+/* Adds a string without an expiry to the run. A file of Tarn has its keys slot by slot. */
+static void extend_run(struct batches *batches, struct span key, uint16_t slot, struct span text) {
+    struct run *run = &batches->run;
+    if (slot != run->slot || run->keys_count == RUN_KEYS_MAX ||
+        run->arguments.length >= BATCH_BYTES) {
+        end_run(batches);
+    }
+    resp_command_argument(&run->arguments, key);
+    resp_command_argument(&run->arguments, text);
+    run->slot = slot;
+    run->keys_count++;
+}
+
+/* Prints all keys that were read so far. */
 static void print_groups(struct batches *batches) {
+    end_run(batches);
     for (size_t group = 0; group < batches->groups_count; group++) {
         print_group(batches, group);
     }
@@ -63,7 +122,7 @@ static void print_groups(struct batches *batches) {
 static void print_functions(struct batch *functions) {
     if (functions->count > 0) {
         dump_footer_append(&functions->bytes, RDB_VERSION_7_0);
-        printf("functions 0 0 %zu %zu\n", functions->count, functions->bytes.length);
+        printf("functions 0 0 %zu 0 %zu\n", functions->count, functions->bytes.length);
         fwrite(functions->bytes.bytes, 1, functions->bytes.length, stdout);
     }
 }
@@ -92,7 +151,44 @@ static void append_restore(struct buffer *commands, const struct rdb_key *key, b
     }
 }
 
+/* Appends SET for a string with an expiry. */
+static void append_set(struct buffer *commands, const struct rdb_key *key, struct span text,
+                       bool replaces) {
+    char expiry[NUMBER_TEXT_BYTES_MAX];
+    const struct span words[] = {SPAN_LITERAL("SET"),
+                                 key->key,
+                                 text,
+                                 SPAN_LITERAL("PXAT"),
+                                 span_of(expiry, number_format(expiry, key->expiry_ms)),
+                                 SPAN_LITERAL("NX")};
+    resp_command_append(commands, words, sizeof(words) / sizeof(words[0]) - replaces);
+}
+
 /* ---- input ---- */
+
+/* Reads the text of a small string. Returns false if the value needs RESTORE. */
+static bool read_small_string(struct batches *batches, struct span payload, struct span *text) {
+    struct span body = span_of(payload.bytes + 1, payload.length - 1);
+    return batches->sets_strings && payload.bytes[0] == RDB_TYPE_STRING &&
+           payload.length <= STRING_BYTES_MAX &&
+           rdb_text_read(&body, &batches->scratch, text) == RDB_DONE;
+}
+
+/* Adds the cheapest command that makes the key. */
+static void add_key(struct batches *batches, const struct rdb_key *key) {
+    const uint16_t slot = slot_of_key(key->key);
+    struct batch *batch = batch_of(batches, slot);
+    struct span text;
+    if (!read_small_string(batches, key->payload, &text)) {
+        append_restore(&batch->bytes, key, batches->replaces);
+        end_command(batches, batch, 1);
+    } else if (key->expiry_ms != ENTRY_NO_EXPIRY) {
+        append_set(&batch->bytes, key, text, batches->replaces);
+        end_command(batches, batch, 1);
+    } else {
+        extend_run(batches, key->key, slot, text);
+    }
+}
 
 /* Old versions of Redis could save a collection with the count 0. RESTORE refuses such a value. */
 static bool is_empty_collection(struct span payload) {
@@ -113,13 +209,7 @@ static bool take_key(void *context, const struct rdb_key *key) {
         print_groups(batches);
         batches->database = key->database;
     }
-    const size_t group = batches->group_of_slot[slot_of_key(key->key)];
-    struct batch *batch = &batches->groups[group];
-    append_restore(&batch->bytes, key, batches->replaces);
-    batch->count++;
-    if (batch->bytes.length >= BATCH_BYTES) {
-        print_group(batches, group);
-    }
+    add_key(batches, key);
     return true;
 }
 
@@ -194,15 +284,26 @@ static int convert(struct batches *batches, const char *path) {
     return EX_OK;
 }
 
+/* Whether the flag is among the arguments behind FILE. */
+static bool has_flag(int argc, char **argv, const char *flag) {
+    for (int i = 3; i < argc; i++) {
+        if (strcmp(argv[i], flag) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int rdb_batches_run(int argc, char **argv) {
-    const bool replaces = argc == 4 && strcmp(argv[3], "--replace") == 0;
-    const bool only_counts = argc == 4 && strcmp(argv[3], "--count") == 0;
-    if (argc != 3 && !replaces && !only_counts) {
+    const bool replaces = has_flag(argc, argv, "--replace");
+    const bool sets_strings = has_flag(argc, argv, "--set");
+    const bool only_counts = has_flag(argc, argv, "--count");
+    if (argc != 3 + replaces + sets_strings + only_counts) {
         return EX_USAGE;
     }
-    struct batches *batches = memory_alloc(sizeof(*batches));
-    memset(batches, 0, sizeof(*batches));
+    struct batches *batches = memory_alloc_zeroed(sizeof(*batches));
     batches->replaces = replaces;
+    batches->sets_strings = sets_strings;
     batches->only_counts = only_counts;
     batches->now_ms = clock_wall_ms();
     const int code = only_counts || read_groups(batches) ? convert(batches, argv[2]) : EX_DATAERR;
@@ -214,6 +315,8 @@ int rdb_batches_run(int argc, char **argv) {
         buffer_free(&batches->groups[group].bytes);
     }
     buffer_free(&batches->functions.bytes);
+    buffer_free(&batches->run.arguments);
+    rdb_scratch_free(&batches->scratch);
     buffer_free(&batches->report);
     memory_free(batches);
     return code;

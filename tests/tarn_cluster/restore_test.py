@@ -82,6 +82,25 @@ class Restoring(Tools):
         node.ask("ACL", "SETUSER", "default", "resetkeys", "~key:*")
         self.assertIn("refuses the key secret: NOPERM", self.restore(rdb_file({b"secret": b"1"}), status=REFUSED))
 
+    def test_strings_of_one_slot_share_commands_and_a_key_written_meanwhile_stays(self) -> None:
+        self.create(1)
+        node = self.nodes[0]
+        tagged = {b"{a}%d" % i: b"%d" % i for i in range(300)}
+        expiry_ms = 4_000_000_000_123
+        expiring = b"".join(b"\xfc" + struct.pack("<q", expiry_ms) + b"\x00" + rdb_string(key) + b"\x03old"
+                            for key in (b"{a}x", b"{a}y"))
+        node.ask("FLUSHALL")
+        with before_the_first_batch(lambda: node.ask("MSET", "{a}299", "new", "{a}x", "new")):
+            self.assertRegex(self.restore(rdb_file(tagged, expiring)), r"\n300 keys restored.*\n2 keys in the cluster")
+        self.assertEqual(self.data(), {**tagged, b"{a}299": b"new", b"{a}x": b"new", b"{a}y": b"old"})
+        self.assertEqual(node.ask("PEXPIRETIME", "{a}y"), expiry_ms)
+        # Three runs of up to 128 keys, and then each of the last run's 44 keys.
+        self.assertIn("cmdstat_msetnx:calls=47,", node.text("INFO", "commandstats"))
+
+        node.ask("ACL", "SETUSER", "default", "-mset")
+        self.assertIn("302 keys restored", self.restore(rdb_file(tagged, expiring), "--replace"))
+        self.assertEqual(node.ask("GET", "{a}299"), b"299")
+
     def test_a_restore_follows_a_move_and_a_failover(self) -> None:
         self.create(4, replicas=1)
         first, second = self.primaries()

@@ -1,4 +1,4 @@
-"""The keys of an RDB file as pipelines of RESTORE. tarn-snapshot makes them: src/tools/rdb_batches.h has the form."""
+"""The keys of an RDB file as pipelines of commands. tarn-snapshot makes them: src/tools/rdb_batches.h has the form."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import threading
 from typing import List, NamedTuple, Optional, Sequence
 
 from .link import NodeError
+from .wire import encode
 
 PIPE_BYTES = 1 << 20
 
@@ -21,23 +22,28 @@ class Batch(NamedTuple):
     database: int
     group: int
     size: int                   # how many commands
+    keys: int
     content: bytes
 
 
 class Command(NamedTuple):
-    """One RESTORE."""
+    """The command for one key."""
 
     key: bytes
     request: bytes
 
 
-def commands_of(pipeline: bytes) -> List[Command]:
-    """Splits a pipeline. This is slow, and only needed for keys that a node has refused."""
+def commands_of(pipeline: bytes) -> List[List[Command]]:
+    """Splits a pipeline into its commands, and each MSET or MSETNX into one for each key. This is slow, and only
+    needed when a node has refused keys."""
     stream = io.BytesIO(pipeline)
     commands = []
     while (start := stream.tell()) < len(pipeline):
-        words = [stream.read(int(stream.readline()[1:]) + 2) for _ in range(int(stream.readline()[1:]))]
-        commands.append(Command(words[1][:-2], pipeline[start:stream.tell()]))
+        name, *words = [stream.read(int(stream.readline()[1:]) + 2)[:-2] for _ in range(int(stream.readline()[1:]))]
+        if name.startswith(b"MSET"):
+            commands.append([Command(key, encode(name, key, value)) for key, value in zip(words[::2], words[1::2])])
+        else:
+            commands.append([Command(words[0], pipeline[start:stream.tell()])])
     return commands
 
 
@@ -60,13 +66,13 @@ def _failure(program: str, exit_code: int, said: bytes) -> NodeError:
 class BatchReader:
     """One run of tarn-snapshot. Several threads may take batches."""
 
-    def __init__(self, program: str, path: str, group_of_slot: Sequence[int], replaces: bool) -> None:
+    def __init__(self, program: str, path: str, group_of_slot: Sequence[int], flags: Sequence[str]) -> None:
         self._program = program
         self._lock = threading.Lock()
         self._has_ended = False
         # Ctrl-C is for us. If we are killed, the program ends at its next write.
         self._process = subprocess.Popen(  # pylint: disable=consider-using-with
-            [program, "batches", path, *["--replace"] * replaces], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            [program, "batches", path, *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=subprocess.PIPE, start_new_session=True)
         assert self._process.stdin and self._process.stdout and self._process.stderr
         self._output, self._errors = self._process.stdout, self._process.stderr
@@ -82,10 +88,10 @@ class BatchReader:
                 return None
             line = self._output.readline()
             if line.endswith(b"\n"):
-                database, group, size, size_bytes = map(int, line.split()[1:])
+                database, group, size, keys, size_bytes = map(int, line.split()[1:])
                 content = self._output.read(size_bytes)
                 if len(content) == size_bytes:
-                    return Batch(line.startswith(b"functions"), database, group, size, content)
+                    return Batch(line.startswith(b"functions"), database, group, size, keys, content)
             self._has_ended = True
             said = self._errors.read()
             if self._process.wait():

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Optional, Sequence, Tuple
 
 from .backup import Shard, verify
-from .link import Address, NodeError
+from .link import Address, NodeError, Refusal
 from .node import count_text, printable
 from .plan import ANCHOR, SLOTS
 from .rdb_batches import Batch, BatchReader, Command, commands_of
@@ -20,8 +20,8 @@ from .wire import READ_BYTES, Wire
 
 FILES_MAX = 4                   # that are read at once
 LANES = 4                       # batches of one file that are under way
-DONE = b"+OK"
-EXISTS = b"-BUSYKEY"
+DONE = (b"+OK", b":1")
+EXISTS = (b"-BUSYKEY", b":0", b"$-1")
 # Sending a key again does not help after these errors.
 FINAL_ERRORS = (b"-NOPERM", b"-ERR Bad data", b"-ERR DUMP", b"-ERR Protocol", b"-ERR unknown")
 
@@ -69,7 +69,20 @@ class BatchRestore(Restore):
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
         self._run_all([partial(verify, shard) for shard in self._shards], FILES_MAX)
-        self._run_all([partial(self._restore_file, shard) for shard in self._shards], FILES_MAX)
+        sets_strings = all(self._suits_set(self._addresses[owner]) for owner in set(self._owners))
+        flags = ["--replace"] * self._wishes.replaces + ["--set"] * sets_strings
+        self._run_all([partial(self._restore_file, shard, flags) for shard in self._shards], FILES_MAX)
+
+    def _suits_set(self, address: Address) -> bool:
+        """Whether small strings should go to this primary as SET and MSET. The user may be allowed only RESTORE.
+        One existing key fails a whole MSETNX, so a node with keys is faster with RESTORE."""
+        with closing(Wire(address, self._access)) as wire:
+            keys, begun = wire.ask_each([("DBSIZE",), ("MULTI",)])
+            if isinstance(begun, Refusal) or (keys != 0 and not self._wishes.replaces):
+                return False
+            # The connection ends without EXEC, so nothing is written. A node checks rights before slots.
+            replies = wire.ask_each([(name, "", "") for name in ("SET", "MSET", "MSETNX")])
+        return all(not isinstance(reply, Refusal) or str(reply).startswith("MOVED") for reply in replies)
 
     def _run_all(self, tasks: Sequence[Callable[[], None]], threads: int) -> None:
         """Runs tasks side by side. A failure stops the others."""
@@ -83,13 +96,13 @@ class BatchRestore(Restore):
         with ThreadPoolExecutor(threads) as pool:
             list(pool.map(run, tasks))
 
-    def _restore_file(self, shard: Shard) -> None:
+    def _restore_file(self, shard: Shard, flags: Sequence[str]) -> None:
         """Sends the keys and functions of one file."""
         owned = set(shard.slots or range(SLOTS))
         groups = [Group(owner, slot in owned) for slot, owner in enumerate(self._owners)]
         examples = dict(zip(groups, range(SLOTS)))
         numbers = {group: number for number, group in enumerate(examples)}
-        reader = BatchReader(self._program, shard.path, [numbers[group] for group in groups], self._wishes.replaces)
+        reader = BatchReader(self._program, shard.path, [numbers[group] for group in groups], flags)
         source = Source(shard, reader, list(examples.items()), {}, Counter())
         with closing(reader):
             self._run_all([partial(self._run_lane, source)] * LANES, LANES)
@@ -106,7 +119,7 @@ class BatchRestore(Restore):
                     continue
                 if address := self._destination(source, batch):
                     self._send(wires, address, batch)
-                self._count_done(batch.size, source.shard.size_bytes / max(source.shard.keys, batch.size))
+                self._count_done(batch.keys, source.shard.size_bytes / max(source.shard.keys, batch.keys))
         finally:
             for wire in wires.values():
                 wire.close()
@@ -122,7 +135,7 @@ class BatchRestore(Restore):
             if batch.database not in source.refusals:
                 source.refusals[batch.database] = self._why_no_database(batch.database)
             if source.refusals[batch.database]:
-                source.left_out[batch.database] += batch.size
+                source.left_out[batch.database] += batch.keys
                 return None
         return self._owner_of(batch.database, slot)
 
@@ -136,7 +149,8 @@ class BatchRestore(Restore):
                 parts[self._owner_of(batch.database, slot_of(command.key))].append(command.request)
             count, left = len(left), []
             for owner, requests in parts.items():
-                refused, reason = self._try(wires, owner, batch._replace(size=len(requests), content=b"".join(requests)))
+                again = batch._replace(size=len(requests), keys=len(requests), content=b"".join(requests))
+                refused, reason = self._try(wires, owner, again)
                 left += refused
                 failure = reason or failure
             if len(left) < count:
@@ -157,28 +171,32 @@ class BatchRestore(Restore):
         except NodeError as error:
             if address in wires:
                 wires.pop(address).close()
-            return commands_of(batch.content), str(error)
-        if replies == (DONE + b"\r\n") * batch.size:
-            with self._lock:
-                self.restored += batch.size
+            return [command for parts in commands_of(batch.content) for command in parts], str(error)
+        done, kept = (sum((b"\n" + replies).count(b"\n" + start) for start in starts) for starts in (DONE, EXISTS))
+        if done == batch.size or (done + kept == batch.keys and not self._wants_kept_names):
+            self._count_outcome(batch.keys - kept, kept)
             return [], ""
         return self._sort_replies(address, batch, replies)
 
-    def _sort_replies(self, address: Address, batch: Batch, replies: bytes) -> Tuple[List[Command], str]:
-        """Counts the keys that were restored or kept. Returns the commands of the others, and a reason."""
-        restored, kept = ((b"\n" + replies).count(b"\n" + start) for start in (DONE, EXISTS))
+    def _count_outcome(self, restored: int, kept: int) -> None:
+        """Adds to the keys that were restored, and to those that the cluster had already."""
         with self._lock:
             self.restored += restored
             self.kept_count += kept
-        if restored + kept == batch.size and not self._wants_kept_names:
-            return [], ""
+
+    def _sort_replies(self, address: Address, batch: Batch, replies: bytes) -> Tuple[List[Command], str]:
+        """Counts the keys that were restored or kept. Returns the commands of the others, and a reason. The keys
+        of a refused MSET or MSETNX are all returned, to be sent one by one."""
         left, failure = [], ""
-        for command, reply in zip(commands_of(batch.content), replies.split(b"\r\n")):
-            if reply.startswith(FINAL_ERRORS):
-                raise NodeError(f"{address} refuses the key {printable(command.key)}: {printable(reply[1:])}")
-            if reply.startswith(EXISTS):
-                self._name_kept(batch.database, command.key)
-            elif reply != DONE:
-                left.append(command)
+        for parts, reply in zip(commands_of(batch.content), replies.split(b"\r\n")):
+            if reply in DONE:
+                self._count_outcome(len(parts), 0)
+            elif len(parts) == 1 and reply.startswith(FINAL_ERRORS):
+                raise NodeError(f"{address} refuses the key {printable(parts[0].key)}: {printable(reply[1:])}")
+            elif len(parts) == 1 and reply.startswith(EXISTS):
+                self._count_outcome(0, 1)
+                self._name_kept(batch.database, parts[0].key)
+            else:
+                left += parts
                 failure = failure or printable(reply[1:])
         return left, failure
