@@ -1,6 +1,6 @@
 """JSON documents: CPU per command, bytes of log, and memory, beside strings and hashes with the same content.
 
-The document has 1 KiB of text: 50 members on three levels, with short strings, numbers and booleans.
+The document has 1063 bytes of text: 50 members on three levels, with short strings, numbers and booleans.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from server import Refused, Server
 
 KEYS = 20_000
 MEMORY_KEYS = 1_000_000
-DOCUMENT_BYTES = 1024
 LARGE_PARTS = 1024
 OF_PEER = 0.25
 LOG_BYTES_MAX = 100
@@ -27,7 +26,7 @@ compact = partial(json.dumps, separators=(",", ":"))
 
 def customer() -> dict[str, object]:
     """The document. Its text has no blanks, because the load generator splits words at blanks."""
-    document: dict[str, object] = {
+    return {
         "id": 4711042, "login": "customer-4711042", "email": "customer-4711042@example.com", "active": True,
         "created_at": "2024-03-17T09:41:27Z", "balance": 1520.75, "currency": "EUR",
         "address": {"street": "Long-Station-Road-112", "city": "Northfield", "postcode": "48151",
@@ -38,8 +37,6 @@ def customer() -> dict[str, object]:
                     "quantity": number, "price": 49.95, "shipped": number < 4} for number in range(1, 6)],
         "settings": {"language": "en-GB", "theme": "dark", "alerts": False, "page_size": 50},
         "referrer": None, "note": ""}
-    document["note"] = "n" * (DOCUMENT_BYTES - len(compact(document)))
-    return document
 
 
 TEXT = compact(customer())
