@@ -137,7 +137,8 @@ static void run(struct fixture *fixture, bool writes) {
 /* The counts of the last run: missing, changed, added, expired, no room. */
 static void expect_counts(const struct fixture *fixture, const char *wanted) {
     char text[LINE_BYTES] = "";
-    for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
+    ck_assert_uint_eq(fixture->counts[DIFFERENCE_KEPT] + fixture->counts[DIFFERENCE_LOST], 0);
+    for (size_t kind = 0; kind <= DIFFERENCE_NO_ROOM; kind++) {
         const size_t length = strlen(text);
         snprintf(text + length, sizeof(text) - length, " %llu",
                  (unsigned long long)fixture->counts[kind]);
