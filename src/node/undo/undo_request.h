@@ -18,8 +18,8 @@ struct undo_request {
     bool is_rdb;
     int64_t former_id; /* of the former log to read (node/snapshot/former_logs.h), or 0 */
     bool keeps_newer;
-    int64_t
-        until_ms; /* the end of the damage; with marks, the time up to which they are complete */
+    /* The end of the damage. With marks: the time up to which the marks are complete. */
+    int64_t until_ms;
     bool has_marks;
     struct span marks;                   /* core/undo/key_marks.h; among the arguments */
     bool wants_libraries;                /* of FIND */

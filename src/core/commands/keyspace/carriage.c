@@ -125,7 +125,7 @@ static bool write_view(struct call *call, struct place *place, struct buffer *ou
     if (view == CARRIAGE_WHOLE) {
         const size_t least_bytes =
             type == VALUE_STRING ? value_string_length(entry)
-            : type == VALUE_BLOOM
+            : type_of(entry)->encoded_bytes_max != NULL
                 ? value_encoded_bytes_max(entry)
                 : value_memory_bytes(place->store, entry, SAMPLED_ELEMENTS) / MEMORY_PER_PAYLOAD;
         if (least_bytes <= limit) {
