@@ -205,8 +205,11 @@ static void flush_add(struct diverged_changes *changes, uint64_t database,
     }
 }
 
-static bool is_whole(enum effect_kind kind) {
-    return kind == EFFECT_VALUE_PUT || kind == EFFECT_VALUE_RESTORE || kind == EFFECT_KEY_DELETE;
+/* Whether the effect gives its key a value that does not depend on the earlier value. */
+static bool is_whole(const struct effect *effect) {
+    const enum effect_kind kind = effect->kind;
+    return kind == EFFECT_VALUE_PUT || kind == EFFECT_VALUE_RESTORE || kind == EFFECT_KEY_DELETE ||
+           (kind == EFFECT_JSON_PUT && effect->field.length == 0);
 }
 
 /* Stable: keys of a slot stay in their order. */
@@ -240,7 +243,7 @@ void diverged_changes_finish(struct diverged_changes *changes) {
             .key = diverged_find(changes, record.database, record.key),
             .other = DIVERGED_NONE,
             .time_ms = time_ms,
-            .is_whole = is_whole(record.effect.kind),
+            .is_whole = is_whole(&record.effect),
         };
         if (record.effect.kind == EFFECT_KEY_MOVE) {
             step.other =

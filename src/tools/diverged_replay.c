@@ -210,7 +210,7 @@ static enum outcome watch(struct replay *replay, struct target *target,
     return OUTCOME_DONE;
 }
 
-/* The answers up to EXEC's. */
+/* Reads the replies up to the end of EXEC's reply, with all arrays inside that reply. */
 static enum outcome read_exec(struct replay *replay, struct target *target) {
     struct resp_client *client = &target->server->client;
     struct resp_reply reply;
@@ -228,6 +228,7 @@ static enum outcome read_exec(struct replay *replay, struct target *target) {
         if (!resp_client_read(client, &reply)) {
             return OUTCOME_FAILED;
         }
+        count += reply.kind == RESP_ARRAY ? reply.number : 0;
         if (reply.kind == RESP_ERROR) {
             replay->errors++;
             fprintf(stderr, "tarn-log: the primary answers: %.*s\n", (int)reply.text.length,

@@ -115,6 +115,29 @@ START_TEST(the_new_primary_may_have_written_any_type_of_value) {
 }
 END_TEST
 
+/* Each document fills a batch, and JSON.ARRAPPEND replies with an array. */
+START_TEST(documents_go_in_several_batches_and_replace_older_ones) {
+    struct parting parting;
+    part(&parting, _i);
+    EXPECT(parting.first, "+OK", "REPLICAOF NO ONE");
+    EXPECT(parting.second, "+OK", "JSON.SET doc0 $ [1,2]");
+    server_sleep_ms(20); /* What comes now is later by the clocks. */
+    for (int i = 0; i < 2; i++) {
+        freeReplyObject(redisCommand(parting.first, "JSON.SET doc%d $ [\"%01100000d\"]", i, 0));
+        freeReplyObject(redisCommand(parting.first, "JSON.ARRAPPEND doc%d $ 7", i));
+    }
+    follow(parting.first, parting.servers[1].port);
+    wait_for_link(parting.first, true);
+    char *output = malloc(OUTPUT_BYTES);
+    const int code = tarn_log_run(output, "replay %s 127.0.0.1 %d --last-writer-wins --write",
+                                  parting.servers[0].folder, parting.servers[1].port);
+    ck_assert_msg(code == EX_OK, "%s", output);
+    EXPECT(parting.second, "[7 7]", "JSON.MGET doc0 doc1 [1]");
+    free(output);
+    end(&parting);
+}
+END_TEST
+
 START_TEST(the_last_writer_wins_where_that_is_asked_for) {
     struct parting parting;
     part(&parting, _i);
@@ -434,6 +457,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         what_a_demoted_primary_wrote_alone_is_written_onto_the_new_one,
+        documents_go_in_several_batches_and_replace_older_ones,
         the_last_writer_wins_where_that_is_asked_for,
         the_log_is_kept_from_where_a_promoted_replica_left_its_primary,
         all_divergences_of_a_folder_go_the_newest_first,
