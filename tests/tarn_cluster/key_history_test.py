@@ -96,6 +96,14 @@ class Accidents(Tools):
         self.tool("undo", "--before", "DEL", "--yes")
         self.assertEqual(node.ask_each([("LLEN", "jobs"), ("EXISTS", "b")]), [1001, 0])
 
+    def test_removal_of_much_of_a_document_leaves_a_note(self) -> None:
+        node = self.start()
+        fill = ("JSON.SET", "doc", "$", '{"small":1,"large":["' + "x" * 1100000 + '"]}')
+        node.ask_in_turn([fill, ("JSON.DEL", "doc", "small"), ("JSON.CLEAR", "doc", "large"), fill, ("JSON.DEL", "doc")])
+        self.assertEqual(self.notes(), [("JSON.CLEAR doc large", 1), ("JSON.DEL doc", 1)])
+        self.tool("undo", "--before", "JSON.DEL", "--yes")
+        self.assertEqual(node.text("JSON.GET", "doc", "small"), "1")
+
     def test_functions_go_back(self) -> None:
         node = self.start()
         old = [library("a", "f", 1), library("b", "g", 1)]

@@ -93,6 +93,14 @@ struct call_steps {
     void *context;
 };
 
+/* The kind of server whose rules a command follows. Redis and Valkey replicate JSON commands as
+ * their clients sent them, and the same command has different results there. */
+enum dialect {
+    DIALECT_REDIS,       /* Redis 8 and later, and Tarn's own clients */
+    DIALECT_OLDER_REDIS, /* also a server that has not told its version */
+    DIALECT_VALKEY,
+};
+
 struct call {
     struct call_environment *environment;
     const struct command *command;
@@ -110,6 +118,7 @@ struct call {
     bool is_confined;        /* its user may not read keys that no argument names: SORT */
     bool sees_all_databases; /* in a cluster: its client may name whole databases, too */
     bool sees_one_server;    /* in a cluster: its client takes the cluster for one server */
+    enum dialect dialect;
     /* Client tracking. */
     bool has_changed_all;  /* observer.changed has been told so */
     uint64_t changed_hash; /* of the key that it was told of last */

@@ -16,6 +16,10 @@ static bool key_seen(void *context, const struct rdb_key *key) {
     return importer_key(&import->importer, key, import->report);
 }
 
+static void field_seen(void *context, struct span name, struct span value) {
+    importer_field(&((struct import *)context)->importer, name, value);
+}
+
 static void functions_seen(void *context, struct span code) {
     importer_library(&((struct import *)context)->importer, code);
 }
@@ -32,6 +36,7 @@ static bool command_seen(void *context, const struct aof_command *command) {
 static struct rdb_observer observer_of(struct import *import) {
     return (struct rdb_observer){
         .context = import,
+        .field = field_seen,
         .key = key_seen,
         .functions = functions_seen,
         .empty_module_record = empty_module_record_seen,

@@ -2,6 +2,7 @@
 
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/numbers.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -10,6 +11,8 @@
 
 /* Shows as much of a key or command as helps to find it. */
 #define SHOWN_BYTES_MAX 64
+/* The first major version of Redis with DIALECT_REDIS. */
+#define REDIS_WITH_JSON 8
 
 void importer_init(struct importer *importer, const struct importer_plan *plan) {
     *importer = (struct importer){
@@ -18,6 +21,7 @@ void importer_init(struct importer *importer, const struct importer_plan *plan) 
         .scripts = plan->scripts,
         .now_ms = plan->now_ms,
         .keeps_expired = plan->keeps_expired,
+        .dialect = DIALECT_OLDER_REDIS,
         .reason = IMPORT_FAILED,
         .restore = command_table_row(plan->commands, "restore"),
     };
@@ -26,6 +30,20 @@ void importer_init(struct importer *importer, const struct importer_plan *plan) 
 
 void importer_free(struct importer *importer) {
     reply_free(&importer->reply);
+}
+
+void importer_field(struct importer *importer, struct span name, struct span value) {
+    if (span_is(name, "valkey-ver")) {
+        importer->dialect = DIALECT_VALKEY;
+    } else if (span_is(name, "redis-ver") && value.length > 0) {
+        const char *dot = memchr(value.bytes, '.', value.length);
+        int64_t major;
+        if (dot != NULL &&
+            number_parse(span_of(value.bytes, (size_t)(dot - value.bytes)), &major) &&
+            major >= REDIS_WITH_JSON) {
+            importer->dialect = DIALECT_REDIS;
+        }
+    }
 }
 
 /* ---- reports ---- */
@@ -337,6 +355,7 @@ static bool take_reply(struct importer *importer, const struct aof_command *comm
     return is_taken;
 }
 
+/* Runs a command by the rules of the server that sent the command. */
 static bool run(struct importer *importer, const struct command *row,
                 const struct aof_command *command, struct buffer *report) {
     struct call call = {
@@ -348,6 +367,7 @@ static bool run(struct importer *importer, const struct command *row,
         .reply = &importer->reply,
         .now_ms = importer->now_ms,
         .is_of_primary = true,
+        .dialect = importer->dialect,
     };
     row->run(&call);
     return take_reply(importer, command, report);

@@ -60,6 +60,7 @@ struct importer {
     struct import_scripts scripts;
     int64_t now_ms;     /* times of commands count from there */
     bool keeps_expired; /* keys that have expired are taken: commands that follow may need them */
+    enum dialect dialect;
     struct import_result result;
     enum import_status reason; /* why the last key or command was not taken */
     const struct command *restore;
@@ -88,6 +89,8 @@ bool importer_command(struct importer *importer, const struct aof_command *comma
  * its options and values may still be refused. */
 bool importer_knows(struct importer *importer, const struct aof_command *command,
                     struct buffer *report);
+/* Takes a field of an RDB file's head. The server's version there sets importer->dialect. */
+void importer_field(struct importer *importer, struct span name, struct span value);
 /* A library of functions: its source. */
 void importer_library(struct importer *importer, struct span source);
 

@@ -23,7 +23,10 @@ static bool add_to_match(struct json_update *update, const struct json_match *ma
     const struct addition *addition = context;
     const struct call *call = update->request.call;
     const int64_t length = (int64_t)json_length(&match->value);
-    const int64_t index = addition->index < 0 ? length + addition->index : addition->index;
+    int64_t index = addition->index < 0 ? length + addition->index : addition->index;
+    if (call->dialect == DIALECT_VALKEY && length == 0 && index < 0) {
+        index = 0;
+    }
     if (index < 0 || index > length) {
         return json_request_fail(&update->request, "ERR index out of bounds");
     }
@@ -119,8 +122,12 @@ static bool trim_match(struct json_update *update, const struct json_match *matc
                        const void *context) {
     const int64_t length = (int64_t)json_length(&match->value);
     struct range kept = *(const struct range *)context;
+    /* Valkey counts neither index from the array's end. */
+    const bool is_of_valkey = update->request.call->dialect == DIALECT_VALKEY;
+    const bool keeps_none = is_of_valkey && kept.end < 0;
+    kept.start = is_of_valkey && kept.start < 0 ? 0 : kept.start;
     range_cut(&kept, length);
-    const int64_t count = kept.start > kept.end ? 0 : kept.end - kept.start + 1;
+    const int64_t count = keeps_none || kept.start > kept.end ? 0 : kept.end - kept.start + 1;
     reply_integer(update->request.call->reply, count);
     if (count == 0 || count == length) {
         /* Appending nothing still sends the event and breaks a WATCH, as Redis does. */

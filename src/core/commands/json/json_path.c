@@ -226,7 +226,7 @@ static void compile_selector(struct compiler *compiler) {
 
 static enum expectation compile_brackets(struct compiler *compiler) {
     if (take(compiler, "?")) {
-        emit(compiler, JSON_OP_ALL);
+        emit(compiler, compiler->path->is_of_valkey ? JSON_OP_ELEMENTS_OR_SELF : JSON_OP_ALL);
         emit(compiler, JSON_OP_FILTER);
         return open_group(compiler, next_index(compiler) - 1);
     }
@@ -326,6 +326,11 @@ static enum expectation compile_comparison(struct compiler *compiler) {
         group->relations = 0;
         return EXPECT_CONNECTIVE;
     }
+    if (compiler->path->is_of_valkey && take(compiler, "!=")) {
+        /* In Valkey, a missing value or a value of another type is not unequal. */
+        group->relations = JSON_LESS | JSON_GREATER;
+        return compile_operand(compiler);
+    }
     for (size_t i = 0; i < sizeof(operators) / sizeof(operators[0]); i++) {
         if (take(compiler, operators[i].token)) {
             group->relations = operators[i].relations;
@@ -391,6 +396,7 @@ static enum expectation compile_start(struct compiler *compiler) {
 }
 
 void json_path_init(struct json_path *path) {
+    path->is_of_valkey = false;
     path->converted = BUFFER_EMPTY;
     json_list_init(&path->instructions);
 }

@@ -24,7 +24,8 @@ enum json_opcode {
     JSON_OP_INDEX,
     JSON_OP_SLICE,
     JSON_OP_ALL,
-    JSON_OP_DESCEND, /* `..`: each container, and all containers inside it */
+    JSON_OP_ELEMENTS_OR_SELF, /* the candidates of a filter in Valkey */
+    JSON_OP_DESCEND,          /* `..`: each container, and all containers inside it */
     /* The instructions between these two run for each value, and decide whether the value stays. */
     JSON_OP_FILTER,
     JSON_OP_FILTER_END,
@@ -66,7 +67,8 @@ struct json_instruction {
 };
 
 struct json_path {
-    struct span text; /* borrowed */
+    struct span text;  /* borrowed */
+    bool is_of_valkey; /* selects what Valkey selects; set before compiling */
     bool is_legacy;
     bool is_static; /* only single names and indexes */
     struct buffer converted;

@@ -12,6 +12,7 @@ void json_request_begin(struct json_request *request, struct call *call) {
     request->style = (struct json_style){.level = 0};
     request->text_bytes = 0;
     json_path_init(&request->path);
+    request->path.is_of_valkey = call->dialect == DIALECT_VALKEY;
     json_selection_init(&request->selection, (call->command->flags & COMMAND_WRITE) != 0);
 }
 

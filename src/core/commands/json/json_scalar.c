@@ -50,6 +50,16 @@ static bool apply_operation(const struct calculation *calculation, struct json_n
     }
 }
 
+/* Valkey adds integers exactly while the sum fits 64 bits with a sign. Any other result is a double,
+ * and becomes an integer if its value is one. */
+static void round_as_valkey(enum operation operation, struct json_number *number) {
+    if (operation != ADD || !number->is_integer || number->integer != (int64_t)number->integer) {
+        number->is_integer =
+            fabs(number->real) < (double)INT64_MAX && number->real == trunc(number->real);
+        number->integer = number->is_integer ? (int64_t)number->real : 0;
+    }
+}
+
 static bool read_operand(struct json_update *update, struct calculation *calculation) {
     if (!json_update_parse(update, update->request.call->args[3])) {
         return false;
@@ -71,8 +81,11 @@ static bool plan_number(struct json_update *update, const struct json_match *mat
     }
     char text[JSON_NUMBER_BYTES_MAX];
     struct json_number number = json_number_read(match->value.content);
-    const size_t length =
-        apply_operation(calculation, &number) ? json_number_write(text, &number) : 0;
+    const bool fits = apply_operation(calculation, &number);
+    if (update->request.call->dialect == DIALECT_VALKEY) {
+        round_as_valkey(calculation->operation, &number);
+    }
+    const size_t length = fits || !number.is_integer ? json_number_write(text, &number) : 0;
     if (length == 0) {
         return json_request_fail(&update->request, number.is_integer
                                                        ? "ERR numeric overflow"

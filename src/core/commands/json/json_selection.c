@@ -74,6 +74,9 @@ static bool step_down(const struct machine *machine, const struct json_instructi
     if (selector->opcode == JSON_OP_NAME) {
         step.name = json_path_operand(machine->path, selector);
     } else if (match->value.kind == JSON_ARRAY) {
+        if (machine->path->is_of_valkey && selector->start < -(int64_t)json_length(&match->value)) {
+            return false;
+        }
         step.index = absolute_index(&match->value, selector->start);
     }
     json_selection_spend(machine->selection, search_work(&match->value, step.name.length));
@@ -129,6 +132,10 @@ static void select_containers(const struct machine *machine, const struct json_m
 
 static void select_from(const struct machine *machine, const struct json_instruction *selector,
                         struct json_match match) {
+    if (selector->opcode == JSON_OP_ELEMENTS_OR_SELF && match.value.kind != JSON_ARRAY) {
+        push(machine->selection, &match);
+        return;
+    }
     if (!json_is_container(match.value.kind)) {
         return;
     }

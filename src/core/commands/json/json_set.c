@@ -1,6 +1,7 @@
 #include "core/commands/json/json.h"
 
 #include "core/commands/json/json_update.h"
+#include "core/commands/note.h"
 #include "core/store/json/json_number.h"
 
 /* The arguments "key path value". */
@@ -10,12 +11,10 @@ enum condition { ALWAYS, IF_MISSING, IF_PRESENT };
 
 /* ---- planning ---- */
 
-/* Plans a new member for a path without a match. Only the path's last step may be missing. */
-static bool plan_new_member(struct json_update *update) {
+/* Plans to set the member that the path's last step names, in each object that the steps before it
+ * select. */
+static bool plan_members(struct json_update *update) {
     struct json_request *request = &update->request;
-    if (!request->path.is_static) {
-        return json_request_fail(request, "Err wrong static path");
-    }
     const struct json_instruction *last =
         json_path_at(&request->path, --request->path.instructions.count);
     if (last->opcode != JSON_OP_NAME) {
@@ -25,10 +24,38 @@ static bool plan_new_member(struct json_update *update) {
         return false;
     }
     const struct json_step step = {.name = json_path_operand(&request->path, last)};
-    const struct json_match *parent = json_selection_at(&request->selection, 0);
-    return json_request_count(request) == 0 || parent->value.kind != JSON_OBJECT ||
-           json_update_plan(update, &(struct json_intent){
-                                        .kind = JSON_EDIT_PUT, .match = parent, .step = &step});
+    for (size_t i = 0; i < json_request_count(request); i++) {
+        const struct json_intent intent = {.kind = JSON_EDIT_PUT,
+                                           .match = json_selection_at(&request->selection, i),
+                                           .step = &step};
+        if (intent.match->value.kind == JSON_OBJECT && !json_update_plan(update, &intent)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Plans a new member for a path without a match. Only the path's last step may be missing. */
+static bool plan_new_member(struct json_update *update) {
+    return update->request.path.is_static
+               ? plan_members(update)
+               : json_request_fail(&update->request, "Err wrong static path");
+}
+
+/* Valkey also adds members behind wildcards and filters, if the path ends with a single name and has
+ * no `..`. */
+static bool adds_to_each_object(const struct json_path *path) {
+    if (!path->is_of_valkey || path->is_static) {
+        return false;
+    }
+    const size_t count = path->instructions.count;
+    for (size_t i = 0; i < count; i++) {
+        if (json_path_at(path, i)->opcode == JSON_OP_DESCEND) {
+            return false;
+        }
+    }
+    return json_path_at(path, count - 1)->opcode == JSON_OP_NAME &&
+           !json_path_at(path, count - 2)->joins_next;
 }
 
 /* Plans the same edit for all matches. */
@@ -65,6 +92,9 @@ static bool plan_triple(struct json_update *update, const struct span *triple,
         return condition == IF_PRESENT ||
                json_request_fail(request, "ERR new objects must be created at the root");
     }
+    if (kind == JSON_EDIT_PUT && adds_to_each_object(&request->path)) {
+        return plan_members(update);
+    }
     if (!json_request_select(request)) {
         return false;
     }
@@ -72,6 +102,16 @@ static bool plan_triple(struct json_update *update, const struct span *triple,
         return condition == IF_PRESENT || plan_new_member(update);
     }
     return condition == IF_MISSING || plan_matches(update, kind);
+}
+
+/* In Valkey, a document that is set at the path of the root loses its expiry. */
+static void drop_expiry_as_valkey(struct json_update *update, struct span path) {
+    struct call *call = update->request.call;
+    if (call->dialect == DIALECT_VALKEY && (span_is(path, "$") || span_is(path, ".")) &&
+        entry_has(place_entry(&update->place), ENTRY_FLAG_EXPIRY)) {
+        call_emit(call, &update->place,
+                  &(struct effect){.kind = EFFECT_KEY_EXPIRE_AT, .expiry_ms = ENTRY_NO_EXPIRY});
+    }
 }
 
 static void reply_outcome(struct call *call, bool is_done) {
@@ -121,6 +161,7 @@ static void set(struct call *call) {
     if (read_options(&update.request, &condition) &&
         plan_triple(&update, call->args + 1, JSON_EDIT_PUT, condition)) {
         json_update_emit(&update, EVENT_JSON_SET_ID);
+        drop_expiry_as_valkey(&update, call->args[2]);
         reply_outcome(call, update.edits.count > 0);
     }
     json_update_end(&update);
@@ -208,6 +249,7 @@ static void mset(struct call *call) {
         bool is_whole = true;
         for (size_t i = 0; i < count; i++) {
             is_whole &= emit_triple(&update, call->args[1 + i * TRIPLE], bounds + i);
+            drop_expiry_as_valkey(&update, call->args[2 + i * TRIPLE]);
         }
         reply_outcome(call, is_whole);
     }
@@ -230,19 +272,44 @@ static bool removes_everything(const struct json_update *update) {
            update->edits.count == json_length(&update->request.selection.root);
 }
 
-/* As in Redis, the key goes with the last child of its root. Valkey keeps the empty root, and may
- * add to it later. So the key stays if the command comes from another server. */
+/* Whether the planned removal takes the root itself. A filter of Valkey can select the root, and
+ * then deletes nothing. */
+static bool removes_root(const struct json_update *update) {
+    return update->edits.count == 1 && json_update_edit(update, 0).location.length == 0;
+}
+
+/* Lets the history list a command that removes much of a document. Call this before emitting. */
+static void note_large_removal(const struct json_update *update) {
+    const struct json_request *request = &update->request;
+    const struct call_observer *observer = &request->call->environment->observer;
+    if (observer->large_deletion == NULL || request->selection.root.tree == NULL ||
+        update->edits.count == 0) {
+        return;
+    }
+    size_t bytes = 0;
+    for (size_t i = 0; i < json_request_count(request); i++) {
+        bytes += json_text_bytes(&json_selection_at(&request->selection, i)->value);
+        if (bytes > NOTE_COLLECTION_BYTES_MIN) {
+            observer->large_deletion(observer->context, 1);
+            return;
+        }
+    }
+}
+
+/* As in Redis 8, the key goes with the last child of its root. Other servers keep the empty root,
+ * and may add to the root later. */
 static void delete_matches(struct json_update *update) {
     struct json_request *request = &update->request;
     if (!json_request_compile(request, json_path_argument(request->call, 2)) ||
         !json_request_select(request) || !plan_matches(update, JSON_EDIT_REMOVE)) {
         return;
     }
-    if (request->call->is_of_primary ? json_path_is_root(&request->path)
-                                     : removes_everything(update)) {
+    note_large_removal(update);
+    if (request->call->dialect == DIALECT_REDIS ? removes_everything(update)
+                                                : json_path_is_root(&request->path)) {
         call_emit(request->call, &update->place,
                   &(struct effect){.kind = EFFECT_KEY_DELETE, .event = EVENT_JSON_DEL_ID});
-    } else {
+    } else if (!removes_root(update)) {
         json_update_emit(update, EVENT_JSON_DEL_ID);
     }
 }
@@ -259,18 +326,27 @@ static void del(struct call *call) {
     json_update_end(&update);
 }
 
+/* Makes the cleared form of the value the operand. Returns false if the value stays. Valkey also
+ * clears strings and booleans, and its doubles stay doubles. */
+static bool use_cleared(struct json_update *update, const struct json_value *value) {
+    const bool is_of_valkey = update->request.call->dialect == DIALECT_VALKEY;
+    if (value->kind == JSON_NUMBER) {
+        const struct json_number number = json_number_read(value->content);
+        json_update_use(update, JSON_NUMBER,
+                        span_of_string(is_of_valkey && !number.is_integer ? "0.0" : "0"));
+        return number.real != 0;
+    }
+    json_update_use(update, value->kind == JSON_TRUE ? JSON_FALSE : value->kind, span_of("", 0));
+    return json_is_container(value->kind) ? json_length(value) > 0 : is_of_valkey;
+}
+
 static bool plan_clearing(struct json_update *update) {
     for (size_t i = 0; i < json_request_count(&update->request); i++) {
         const struct json_match *match = json_selection_at(&update->request.selection, i);
-        const struct json_value *value = &match->value;
-        const bool is_number = value->kind == JSON_NUMBER;
-        if (is_number ? json_number_read(value->content).real != 0
-                      : json_is_container(value->kind) && json_length(value) > 0) {
-            json_update_use(update, value->kind, span_of_string(is_number ? "0" : ""));
-            if (!json_update_plan(update,
-                                  &(struct json_intent){.kind = JSON_EDIT_PUT, .match = match})) {
-                return false;
-            }
+        if (use_cleared(update, &match->value) &&
+            !json_update_plan(update,
+                              &(struct json_intent){.kind = JSON_EDIT_PUT, .match = match})) {
+            return false;
         }
     }
     json_update_order(update, 0, true);
@@ -283,6 +359,7 @@ static void clear(struct call *call) {
     if (call->args_count > 3) {
         json_request_fail_arity(&update.request);
     } else if (json_update_select(&update, json_path_argument(call, 2)) && plan_clearing(&update)) {
+        note_large_removal(&update);
         json_update_emit(&update, EVENT_JSON_CLEAR_ID);
         reply_integer(call->reply, (int64_t)update.edits.count);
     }

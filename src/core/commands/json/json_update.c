@@ -194,6 +194,15 @@ struct json_edit json_update_edit(const struct json_update *update, size_t index
     };
 }
 
+/* A Valkey replica drops a key's expiry when the root is set. So the log repeats the expiry. */
+static void repeat_expiry(struct json_update *update) {
+    const struct entry *entry = place_entry(&update->place);
+    if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
+        call_emit(update->request.call, &update->place,
+                  &(struct effect){.kind = EFFECT_KEY_EXPIRE_AT, .expiry_ms = entry_expiry(entry)});
+    }
+}
+
 void json_update_emit_edit(struct json_update *update, const struct json_edit *edit,
                            enum event event) {
     ASSERT(!update->request.has_failed);
@@ -201,6 +210,9 @@ void json_update_emit_edit(struct json_update *update, const struct json_edit *e
     effect.event = event;
     arguments_notify_new(update->request.call, &update->place);
     call_emit(update->request.call, &update->place, &effect);
+    if (edit->kind == JSON_EDIT_PUT && edit->location.length == 0) {
+        repeat_expiry(update);
+    }
 }
 
 void json_update_emit(struct json_update *update, enum event event) {

@@ -31,6 +31,7 @@ struct redis_primary {
     struct buffer reason;
     uint64_t failed_commands; /* told to the log so far */
     unsigned left_out;        /* the same: enum left_out */
+    enum dialect dialect;     /* of the server that wrote the last RDB file */
 
     /* The file. */
     struct disk disk; /* its folder is not open any more */
@@ -78,6 +79,7 @@ static struct worker *hand(const struct redis_primary *redis) {
     return redis->node->workers[0];
 }
 
+/* Prepares the importer for one visit. */
 static void import_begin(struct redis_primary *redis) {
     importer_init(&redis->importer,
                   &(struct importer_plan){
@@ -87,6 +89,7 @@ static void import_begin(struct redis_primary *redis) {
                       .now_ms = clock_wall_ms(),
                       .keeps_expired = true,
                   });
+    redis->importer.dialect = redis->dialect;
 }
 
 static void import_end(struct redis_primary *redis) {
@@ -212,6 +215,12 @@ static bool key_seen(void *context, const struct rdb_key *key) {
     return importer_key(&redis->importer, key, redis->report);
 }
 
+static void field_seen(void *context, struct span name, struct span value) {
+    struct redis_primary *redis = context;
+    importer_field(&redis->importer, name, value);
+    redis->dialect = redis->importer.dialect;
+}
+
 static void functions_seen(void *context, struct span code) {
     importer_library(&((struct redis_primary *)context)->importer, code);
 }
@@ -226,6 +235,7 @@ static bool target_file_end(void *context, struct buffer *report) {
     struct redis_primary *redis = context;
     const struct rdb_observer observer = {
         .context = redis,
+        .field = field_seen,
         .key = key_seen,
         .functions = functions_seen,
         .empty_module_record = empty_module_record_seen,
@@ -234,6 +244,7 @@ static bool target_file_end(void *context, struct buffer *report) {
     redis->report = report;
     redis->loaded_bytes = 0;
     redis->has_flushed = false;
+    redis->dialect = DIALECT_OLDER_REDIS;
     if (!redis->replica->is_import) {
         redis->replica->copy.is_complete = false;
         node_set_flag(redis->node, NODE_IS_INCOMPLETE, true);

@@ -236,18 +236,6 @@ START_TEST(del_and_clear_count_outer_matches_once) {
 }
 END_TEST
 
-START_TEST(writes_of_a_primary_go_on_after_it_empties_a_root) {
-    harness.is_of_primary = true;
-    expect("JSON.SET k $ {'a':1}", "+OK");
-    expect("JSON.DEL k a", ":1");
-    expect("JSON.SET k b 2", "+OK"); /* Valkey has kept the key. */
-    expect("JSON.DEL k b", ":1");
-    expect("JSON.SET k $ 3 NX", "+OK"); /* Redis has deleted the key. */
-    expect("JSON.DEL k", ":1");
-    expect("EXISTS k", ":0");
-}
-END_TEST
-
 START_TEST(scalars_change_at_all_matches_or_at_none) {
     expect("JSON.SET k $ [1,2.5,'s',true,9007199254740993]", "+OK");
     expect("JSON.NUMINCRBY k $[*] 2", "[3,4.5,null,null,9007199254740995]");
@@ -403,7 +391,6 @@ int main(void) {
         no_command_nests_beyond_the_limit,
         short_commands_cannot_ask_for_huge_jobs,
         large_jobs_below_the_limits_are_done,
-        writes_of_a_primary_go_on_after_it_empties_a_root,
         random_doubles_keep_their_value,
     };
     Suite *suite = suite_create("json");
