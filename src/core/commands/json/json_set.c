@@ -35,11 +35,14 @@ static bool plan_members(struct json_update *update) {
     return true;
 }
 
-/* Plans a new member for a path without a match. Only the path's last step may be missing. */
+/* Plans a new member for a path without a match. Only the path's last step may be missing. For
+ * Valkey, a wildcard or filter without a match is no error. */
 static bool plan_new_member(struct json_update *update) {
-    return update->request.path.is_static
-               ? plan_members(update)
-               : json_request_fail(&update->request, "Err wrong static path");
+    struct json_request *request = &update->request;
+    if (request->path.is_static) {
+        return plan_members(update);
+    }
+    return request->path.is_of_valkey || json_request_fail(request, "Err wrong static path");
 }
 
 /* Valkey also adds members behind wildcards and filters, if the path ends with a single name and has
