@@ -98,7 +98,7 @@ class ModuleTypes(Tools):
             node.ask_in_turn([*CHANGES, ("SET", "end", 1)])
             stream: List[Any] = []
             while not any(b"end" in words for words in stream):
-                stream += replica.receive(1)
+                stream += [words for words in replica.receive(1) if words[0] != b"PING"]
             stream += [["EXEC"]] * (stream.count([b"MULTI"]) - stream.count([b"EXEC"]))
         node.ask("SAVE")
         for name, content in (("dump.rdb", Path(node.server.directory, "dump.rdb").read_bytes()),
