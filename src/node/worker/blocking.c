@@ -166,9 +166,11 @@ bool blocking_end(struct connection *connection, const char *error) {
 }
 
 /* Whether the command waits for keys in a cluster. Then the map decides where it belongs:
- * cluster_redirect_blocked(). */
+ * cluster_redirect_blocked(). The map knows nothing of CLUSTER FOLLOW, and a command that went on
+ * waiting then would take elements out of the copy. */
 static bool follows_map(const struct node *node, const struct blocked *blocked) {
-    return node->cluster != NULL && blocked->command.command->command->keys[0].flags != 0;
+    return node->cluster != NULL && !node_state(node)->follows_redis &&
+           blocked->command.command->command->keys[0].flags != 0;
 }
 
 void blocking_end_all(struct node *node) {

@@ -77,8 +77,8 @@ void blocking_arrive(struct connection *connection);
  * to end by itself. */
 bool blocking_end(struct connection *connection, const char *error);
 /* The same for all connections of the node, which is a replica from now on: they are closed. In a
- * cluster, commands that wait for keys go on waiting, until a map redirects them. Under a stop of
- * all workers. */
+ * cluster, commands that wait for keys go on waiting, until a map redirects them, unless the node
+ * follows a redis-server. Under a stop of all workers. */
 void blocking_end_all(struct node *node);
 /* What it waited for has come: writes the answer, and lets the next request run. An answer that
  * shows data does not join a reply that waits for the log: it comes when that has left, and waits
