@@ -9,19 +9,22 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, Callable, Dict, List, Sequence
+from typing import Any, Callable, Dict, List, Sequence, Tuple
 from unittest import mock
 
 from cluster_test import LATER_SERVERS, TARN_SERVER, TOP, Client
 from compat.cluster import FUNCTION, Node, wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
-from tarn_cluster import cluster_move, follow_copier
+from tarn_cluster import cluster_move, fence, follow_copier
 from tarn_cluster.cluster_move import Choices, ClusterMove
+from tarn_cluster.comparison import Comparison
 from tarn_cluster.fence import Fence, Stage, write_through
+from tarn_cluster.findings import findings
 from tarn_cluster.follow_copier import FollowCopier
 from tarn_cluster.key_copier import KeyCopier
 from tarn_cluster.link import Access, Address, DatabaseLink, Link, NodeError, Refusal
 from tarn_cluster.restore import slot_of
+from tarn_cluster.settings import read_settings
 from tarn_cluster.side import Side
 from tarn_cluster.wire import Wire
 from tls_test import WithCertificates
@@ -204,9 +207,12 @@ class OverAndBack(TwoClusters):
         self.assertEqual(sorted(node.slots() for node in self.tarn), [0, 0, 0, 3000, 4384, 9000])
         self.assertIn("copies NOTHING", self.tool())
 
-        self.assertIn("Compared 30 keys: no difference", self.tool("--back"))
+        self.assertIn("Compared 30 keys: no difference", self.tool("--back", "--sample", "all"))
         self.check_writes(writer, self.redis)
         self.assertFalse(takes_writes(self.tarn))
+        for nodes in (self.redis, self.tarn):
+            found = findings(read_settings(Side(address_of(nodes[0]), Access()).cluster))
+            self.assertEqual("move-from-redis has closed" in str(found), nodes is self.tarn)
         self.assertEqual(ask(self.redis[1], "FCALL", "answer", 0), 42)
         self.assertEqual(ask(owner(self.redis, "text"), "PEXPIRETIME", "text"), FAR_MS)
         self.assertEqual(ask(owner(self.redis, "stream"), "XPENDING", "stream", "group")[0], 1)
@@ -362,6 +368,50 @@ class Faults(TwoClusters):
             self.new_move(True).run()
         self.assertEqual(ask(self.redis[0], "GET", "late"), b"2")
 
+    def test_blocked_clients_of_the_new_cluster_take_nothing_out_of_the_copy(self) -> None:
+        """Workers have connected too early, one of them through the standalone port of another node."""
+        self.redis = self.start(REDIS_SERVER, (0,))
+        self.tarn = self.start(TARN_SERVER, (0,), 1, "cluster-standalone-port {port}\n")
+        front = Address("127.0.0.1", int(ask(self.tarn[1], "CONFIG", "GET", "cluster-standalone-port")[1]))
+
+        def block(address: Address, node: Node, key: str) -> None:
+            wire = Wire(address, Access())
+            self.addCleanup(wire.close)
+            wire.send([("BLPOP", key, 0)])
+            wait_until("the worker waits", lambda: b"blocked_clients:1" in ask(node, "INFO", "clients"))
+        block(address_of(self.tarn[0]), self.tarn[0], "jobs")
+        block(front, self.tarn[1], "jobs")
+        ask(self.redis[0], "RPUSH", "jobs", 1, 2, 3)
+        self.new_move().run()
+        ask(self.redis[0], "CONFIG", "SET", "min-replicas-to-write", 0)
+        block(address_of(self.redis[0]), self.redis[0], "mails")
+        ask(self.tarn[0], "RPUSH", "mails", 1, 2, 3)
+        self.new_move(True).run()
+        self.assertEqual([ask(self.redis[0], "LLEN", key) for key in ("jobs", "mails")], [3, 3])
+
+    def test_a_switch_that_hangs_opens_the_old_cluster_and_does_not_commit(self) -> None:
+        """The last step before the commit hangs until the old cluster has acknowledged a write."""
+        self.redis, self.tarn = (self.start(program, (0,)) for program in (REDIS_SERVER, TARN_SERVER))
+
+        def hang() -> None:
+            ask(self.redis[0], "CLIENT", "UNPAUSE")
+            wait_until("the old cluster opens", lambda: takes_writes(self.redis))
+        with mock.patch.object(cluster_move, "CLOSED_PAUSES_MAX", 0.25), self.assertRaisesRegex(NodeError, "within"):
+            self.run_with("end", hang)
+        self.assertEqual((takes_writes(self.redis), takes_writes(self.tarn)), (True, False))
+
+    def test_busy_keys_are_compared_only_while_the_pause_has_time(self) -> None:
+        """25 keys differ until the pause, which has time for one batch."""
+        self.redis, self.tarn = (self.start(program, (0,)) for program in (REDIS_SERVER, TARN_SERVER))
+        pairs = [f"{{busy}}{number}" for number in range(50)]
+        ask(self.redis[0], "MSET", *pairs)
+        move = self.new_move()
+        comparison = Comparison(mock.Mock(source=move.source, target=move.target), None)
+        comparison.compare_serving(lambda: None)
+        ask(self.tarn[0], "MSET", *pairs)
+        comparison.compare_paused(0, lambda: None)
+        self.assertIn("Compared 10 keys: no difference. 15 more", comparison.result_text())
+
     def test_obstacles_are_named(self) -> None:
         """By CLUSTER FOLLOW, and by the tool."""
         self.redis, self.tarn = self.start(REDIS_SERVER, (0,)), self.start(TARN_SERVER, (0,), 1)
@@ -376,7 +426,7 @@ class Faults(TwoClusters):
         self.assertIn("READONLY", str(ask(tarn, "SET", "a", 1)))
         self.assertEqual(ask(tarn, "ROLE")[0], b"master")
         for option, bad, good, text in (("cluster-rebalance", "auto", "off", "balancer"),
-                                        ("hll-sparse-max-bytes", "9", "3000", "SET hll-sparse-max-bytes 3000"),
+                                        ("hll-sparse-max-bytes", "9", "3000", "set hll-sparse-max-bytes 3000"),
                                         ("maxmemory", "1", "0", "fit")):
             ask(tarn, "CONFIG", "SET", option, bad)
             with self.assertRaisesRegex(NodeError, text):
@@ -390,13 +440,17 @@ class Faults(TwoClusters):
 class ThroughTheFence(unittest.TestCase):
     """The tool's writes to a fenced server."""
 
-    def write_slowly(self, program: str) -> None:
-        """Sends a pipeline in parts. Another client tries to write behind each part."""
-        server = Server(program, ["--min-replicas-to-write", "9"])
+    def connect(self, program: str, *options: str) -> Tuple[Wire, Link]:
+        """Starts a fenced server. Returns two connections."""
+        server = Server(program, ["--min-replicas-to-write", "9", *options])
         self.addCleanup(server.kill)
-        address = Address("127.0.0.1", server.port)
-        wire, other = Wire(address, Access()), Link(address, Access())
+        wire = Wire(Address("127.0.0.1", server.port), Access())
         self.addCleanup(wire.close)
+        return wire, Link(wire.address, Access())
+
+    def write_slowly(self, program: str, threads: str) -> None:
+        """Sends a pipeline in parts. Another client tries to write behind each part."""
+        wire, other = self.connect(program, "--io-threads", threads)
         real = getattr(wire, "_socket")
 
         def trickle(request: bytes) -> None:
@@ -405,7 +459,7 @@ class ThroughTheFence(unittest.TestCase):
                 other.ask_each([("INCR", "stray")])
         slow = mock.Mock(sendall=lambda request: senders.submit(trickle, request))
         with ThreadPoolExecutor(1) as senders, mock.patch.object(wire, "_socket", slow):
-            replies = write_through(wire, Link(address, Access()), [("INCR", "own")] * 300)
+            replies = write_through(wire, Link(wire.address, Access()), [("INCR", "own")] * 300)
         self.assertEqual(replies, list(range(1, 301)))
         self.assertIsNone(other.ask("GET", "stray"))
         self.assertIn("NOREPLICAS", str(other.ask_each([("INCR", "stray")])))
@@ -413,8 +467,27 @@ class ThroughTheFence(unittest.TestCase):
     def test_other_clients_stay_fenced_on_a_slow_network(self) -> None:
         """With each kind of server."""
         for program in [REDIS_SERVER, *LATER_SERVERS]:
-            with self.subTest(program):
-                self.write_slowly(program)
+            for threads in "12":
+                with self.subTest(program, threads=threads):
+                    self.write_slowly(program, threads)
+
+    def test_a_write_inside_the_pipeline_is_detected(self) -> None:
+        """As at a server that lets its clients take turns."""
+        def in_turns(wire: Wire, other: Link, commands: List[Any]) -> List[Any]:
+            replies = wire.ask_each(commands[:2])
+            other.ask("INCR", "stray")
+            return replies + wire.ask_each(commands[2:])
+        for program in [REDIS_SERVER, *LATER_SERVERS]:
+            with mock.patch.object(fence, "_ask_at_once", in_turns), self.assertRaisesRegex(NodeError, "another client"):
+                write_through(*self.connect(program), [("INCR", "own")])
+
+    def test_a_value_that_is_too_long_leaves_the_fence_in_place(self) -> None:
+        """Redis would close the connection before the end of the pipeline."""
+        wire, link = self.connect(REDIS_SERVER, "--proto-max-bulk-len", "1mb")
+        with self.assertRaises(NodeError) as caught:
+            write_through(wire, link, [("SET", "long", bytes(2_000_000))])
+        self.assertIn("NOREPLICAS", str(link.ask_each([("INCR", "stray")])))
+        self.assertIn("proto-max-bulk-len", str(caught.exception))
 
 
 class Secured(WithCertificates):

@@ -9,7 +9,6 @@ from .link import NodeError
 from .node import Node, printable
 from .server_move import can_follow, program_of
 from .side import Side
-from .suggestion import suggest
 
 
 def check_at_rest(side: Side) -> None:
@@ -20,8 +19,7 @@ def check_at_rest(side: Side) -> None:
                             "move. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
         if node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
             raise NodeError("The balancer could move slots during the copy. Turn it off until the move has ended: "
-                            + suggest(node.address, side.cluster.access, "redis-cli", "CONFIG", "SET",
-                                      "cluster-rebalance", "off"))
+                            + side.cluster.suggest("config", "set", "cluster-rebalance", "off"))
     if side.cluster.running_jobs:
         raise NodeError(f"Slots are moving in the cluster of {side.address}: wait until they have arrived")
     side.check_unchanged()

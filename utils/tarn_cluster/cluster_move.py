@@ -17,7 +17,9 @@ from __future__ import annotations
 
 import contextlib
 import signal
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Callable, Iterator, List, NamedTuple, Optional
 
 from .cluster_fit import check_at_rest, check_databases, check_memory, missing_users
@@ -33,6 +35,9 @@ from .source_types import check_types
 
 PAUSE_MS = 900
 USABLE_PART = 0.8       # of a pause, for steps 2 to 4
+COMPARING_PART = 0.15   # of a pause, for the keys that change all the time
+CLOSED_PAUSES_MAX = 2   # steps 3 and 4 may keep the source closed for so many times the pause
+SAMPLE_KEYS = 100_000   # of each shard; this process compares far more slowly than the servers copy
 WATCH_SECONDS = 1.0
 REST_SECONDS = 1.0      # between two pauses
 APPROACHES_MAX = 10
@@ -44,7 +49,7 @@ class Choices(NamedTuple):
 
     ends_source: bool = False
     pause_ms: int = PAUSE_MS
-    sample: Optional[int] = None
+    sample: Optional[int] = SAMPLE_KEYS     # None: all keys
 
 
 @contextlib.contextmanager
@@ -101,9 +106,12 @@ class ClusterMove:
         old, new = (f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
         keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
         memory = size_text(sum(node.number("used_memory") for node in self.source.primaries))
+        sample = self.choices.sample
+        is_whole = sample is None or all(node.keys <= sample for node in self.source.primaries)
         text = "\n  ".join([
             f"The cluster of {new} takes the place of the cluster of {old}:", *self.copier.plan_lines(),
             f"It copies {count_text(keys, 'key')}, {memory} of memory, and compares. Clients go on meanwhile.",
+            *([] if is_whole else [f"It counts all keys, and compares {sample:,} of each shard: see --sample."]),
             f"Writes wait for at most {self.choices.pause_ms} ms while all shards switch.",
             f"Then the old cluster {self._end_text()}."])
         users = missing_users(self.source, self.target)
@@ -199,17 +207,40 @@ class ClusterMove:
                 raise TryAgain(f"The last writes did not arrive within --pause {self.choices.pause_ms}")
         self.copier.pause(self.choices.pause_ms, tick)
         self.copier.catch_up(tick)
-        self._comparison.compare_paused(tick)
+        self._comparison.compare_paused(self.choices.pause_ms / 1000 * COMPARING_PART, tick)
         tick()
         self.target.set_stage(Stage.READY)
-        self.source.set_stage(Stage.CLOSED)
-        self.copier.confirm(tick)
-        self.target.wait_for_replicas(tick)
-        self._check_clusters()
-        self.copier.end()
+        with self._closed_source():
+            self.copier.confirm(tick)
+            self.target.wait_for_replicas(tick)
+            self._check_clusters()
+            tick()
+            self.copier.end()
         self._commit()
         self.say(f"Writes waited for {(time.monotonic() - began) * 1000:.0f} ms.")
         self.say(self._comparison.result_text())
+
+    @contextlib.contextmanager
+    def _closed_source(self) -> Iterator[None]:
+        """Closes the source. If the block hangs at a silent node, a thread opens the source again for its clients.
+        The block then ends with an exception, because the target may lack their writes."""
+        has_ended = threading.Event()
+
+        def open_if_late() -> bool:
+            if has_ended.wait(self.choices.pause_ms / 1000 * CLOSED_PAUSES_MAX):
+                return False
+            self.source.open_aside()
+            return True
+        with ThreadPoolExecutor(1) as thread:
+            watchdog = thread.submit(open_if_late)
+            try:
+                self.source.set_stage(Stage.CLOSED)
+                yield
+            finally:
+                has_ended.set()
+                was_opened = watchdog.result()
+        if was_opened:
+            raise NodeError(f"A node did not answer within --pause {self.choices.pause_ms}")
 
     def _commit(self) -> None:
         """Steps 5 and 6. A node of the source that fails now must not keep the target closed."""
@@ -236,11 +267,13 @@ class ClusterMove:
             self.say(f"The data belongs to the cluster of {self.target.address} now. If a node there refuses writes, "
                      "run this command again: it finishes the switch.")
             return
-        for step in (self._reopen_source, self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
+        try:
+            self._reopen_source()
+        except NodeError:
+            self.say("A node of the old cluster does not answer, and may refuse writes until the next run.")
+        for step in (self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
             with contextlib.suppress(NodeError):
                 step()
-        if Stage.CLOSED in self.source.stages:
-            self.say("A node of the old cluster does not answer, and may refuse writes until the next run.")
         self.say(f"Clients stay at the cluster of {self.source.address}. The other cluster has an incomplete copy, and "
                  "refuses writes. Run this command again to begin anew.")
 

@@ -1,11 +1,12 @@
 """Compares two clusters while clients write to the source, so that a difference is found before the switch.
 
 A key that differs may only have changed between the two reads. It becomes a suspect, and is read again after the target
-has caught up. Keys that change all the time are compared in the pause.
+has caught up. Keys that change all the time are compared in the pause, as far as its time allows.
 """
 
 from __future__ import annotations
 
+import time
 from typing import Dict, Iterable, List, NamedTuple, Optional, Tuple
 
 from .copier import Copier, TryAgain
@@ -15,7 +16,7 @@ from .node import count_text, printable
 from .side import BATCH_KEYS, Batch, Side, Tick
 
 ROUNDS = 3
-PAUSED_KEYS_MAX = 500
+PAUSED_BATCH_KEYS = 10
 
 
 class Place(NamedTuple):
@@ -53,6 +54,7 @@ class Comparison:
         self._source, self._target = copier.source, copier.target
         self._sample = sample
         self._suspects: List[Place] = []
+        self._cleared = 0       # so many suspects were equal in a pause
         self.count = 0
 
     def compare_serving(self, tick: Tick) -> None:
@@ -72,20 +74,27 @@ class Comparison:
             raise NodeError(_difference_text(large))
         self._suspects = sorted(last, key=lambda place: place not in steady)
 
-    def compare_paused(self, tick: Tick) -> None:
-        """Compares the suspects and the numbers of keys. The target has caught up."""
-        differences = self._compare(self._batches(self._suspects[:PAUSED_KEYS_MAX]), False, tick)
-        # A key may expire between the two reads, but only once.
-        differences = self._compare(self._batches(differences), False, tick)
-        if differences:
-            raise TryAgain(_difference_text(differences))
+    def compare_paused(self, seconds: float, tick: Tick) -> None:
+        """Compares suspects for about so long, and the numbers of keys. The target has caught up. After a difference,
+        the next call begins with the same keys."""
+        until = time.monotonic() + seconds
+        while self._cleared < len(self._suspects):
+            places = self._suspects[self._cleared:self._cleared + PAUSED_BATCH_KEYS]
+            differences = self._compare(self._batches(places), False, tick)
+            # A key may expire between the two reads, but only once.
+            differences = self._compare(self._batches(differences), False, tick)
+            if differences:
+                raise TryAgain(_difference_text(differences))
+            self._cleared += len(places)
+            if time.monotonic() > until:
+                break
         old, new = _lasting_keys(self._source), _lasting_keys(self._target)
         if old != new:
             raise TryAgain(f"The copy has {count_text(new, 'key')} without an expiry, not {old:,}")
 
     def result_text(self) -> str:
         """Tells what was compared."""
-        left = len(self._suspects[PAUSED_KEYS_MAX:])
+        left = len(self._suspects) - self._cleared
         return (f"Compared {count_text(self.count - left, 'key')}: no difference."
                 + (f" {left:,} more changed too often to be compared." if left else ""))
 

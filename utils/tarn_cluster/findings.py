@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Dict, Iterator, List, NamedTuple
 
 from .cluster import Cluster, living_shards
+from .fence import COUNT_OPTION, Stage, stage_of
 from .forwarding import troubles
 from .heal import spare_replicas
 from .jobs import Job
@@ -42,9 +43,9 @@ def findings(cluster: Cluster) -> List[Finding]:
                         + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))]
     if cluster.is_single:
         return [*_of_nodes(cluster), *of_settings(cluster), *_of_differences(cluster)]
-    found = [*_of_slots(cluster), *_of_databases(cluster), *_of_nodes(cluster), *_of_copies(cluster),
-             *_of_voters(cluster), *_of_differences(cluster), *map(Finding._make, troubles(cluster)),
-             *of_settings(cluster)]
+    found = [*_of_slots(cluster), *_of_fences(cluster), *_of_databases(cluster), *_of_nodes(cluster),
+             *_of_copies(cluster), *_of_voters(cluster), *_of_differences(cluster),
+             *map(Finding._make, troubles(cluster)), *of_settings(cluster)]
     return list(dict.fromkeys(found))
 
 
@@ -67,6 +68,16 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
     if len({node.owners for node in cluster.nodes.values() if node.owners}) > 1:
         yield Finding("the nodes disagree on who owns which slot",
                       "if it stays so for a minute: " + cluster.suggest("heal"))
+
+
+def _of_fences(cluster: Cluster) -> Iterator[Finding]:
+    """Nodes that move-from-redis has closed."""
+    stages = {node.address: stage_of(int((node.options or {}).get(COUNT_OPTION, 0))) for node in cluster.nodes.values()}
+    closed = sorted(address for address, stage in stages.items() if stage != Stage.OPEN)
+    if closed:
+        yield Finding(f"move-from-redis has closed {named(closed)} for writes",
+                      "use the cluster to which the data has moved" if Stage.MOVED in stages.values() else
+                      "let the move end, or run it again; docs/redis.md tells how to open a cluster by hand")
 
 
 def _of_databases(cluster: Cluster) -> Iterator[Finding]:

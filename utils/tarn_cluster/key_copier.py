@@ -11,7 +11,7 @@ import time
 from typing import Any, Dict, List
 
 from .copier import Copier, TryAgain
-from .fence import write_through
+from .fence import close_blocked_clients, write_through
 from .key_watch import KeyWatch
 from .link import NodeError, Refusal
 from .node import Node, printable
@@ -68,6 +68,7 @@ class KeyCopier(Copier):
         commands: List[Command] = [("FLUSHALL", "ASYNC"), ("FUNCTION", "FLUSH"),
                                    *(("FUNCTION", "LOAD", code) for code in self._read_libraries().values())]
         for node in self.target.primaries:
+            close_blocked_clients(self.target.link(node))
             for words, reply in zip(commands, self._write(node, 0, commands)):
                 if isinstance(reply, Refusal):
                     raise NodeError(f"{node.address} refuses {words[0]!s}: {reply}")

@@ -7,7 +7,7 @@ import signal
 from typing import Optional, Sequence, Union
 
 from . import tls
-from .cluster_move import PAUSE_MS, Choices, ClusterMove
+from .cluster_move import PAUSE_MS, SAMPLE_KEYS, Choices, ClusterMove
 from .command_line import Parser, add_plan_options, agreed, checked, find_access, load_tls, run
 from .follow_copier import FollowCopier
 from .key_copier import KeyCopier
@@ -39,8 +39,8 @@ def new_parser() -> Parser:
                         help="shuts the old server or cluster down; otherwise it stays, and refuses writes")
     parser.add_argument("--pause", type=checked(_pause_ms), metavar="MS",
                         help=f"clusters: how long writes may wait; otherwise {PAUSE_MS}")
-    parser.add_argument("--sample", type=checked(_count), metavar="KEYS",
-                        help="clusters: compares only so many keys of each shard; otherwise all")
+    parser.add_argument("--sample", type=checked(_sample), default=SAMPLE_KEYS, metavar="KEYS",
+                        help=f"clusters: compares so many keys of each shard, or 'all'; otherwise {SAMPLE_KEYS}")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
         parser.add_argument(option, default="", metavar="NAME", help=f"an ACL user of {name}")
     parser.add_version()
@@ -59,6 +59,11 @@ def _count(text: str) -> int:
     if not text.isascii() or not text.isdigit():
         raise ValueError(f"'{text}' is no whole number")
     return int(text)
+
+
+def _sample(text: str) -> Optional[int]:
+    """The value of --sample."""
+    return None if text == "all" else _count(text)
 
 
 def _pause_ms(text: str) -> int:
@@ -113,7 +118,7 @@ def _new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
         check_port(tarn.link)
         if tarn.info().get("cluster_enabled") == "1":
             return _new_cluster_move(args, redis, tarn)
-    elif args.pause is not None or args.sample is not None:
+    elif args.pause is not None or args.sample != SAMPLE_KEYS:
         raise NodeError(f"--pause and --sample are for clusters, and {redis.address} is a single server")
     if sentinel is not None:
         return SentinelMove(sentinel, redis, tarn, args.end, _say)

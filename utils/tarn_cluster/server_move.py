@@ -111,11 +111,11 @@ def replicas_of(info: Dict[str, str]) -> List[Dict[str, str]]:
 
 def check_same_options(source: Server, target: Server, names: Sequence[str]) -> None:
     """Refuses numeric options with which the target would make other values of the source's commands."""
-    for name in names:
-        old, new = source.option(name), target.option(name)
-        if old and new and float(old) != float(new):
-            raise NodeError(f"{target.address} needs the {name} of {source.address} to follow it: "
-                            + suggest(target.address, target.access, "redis-cli", "CONFIG", "SET", name, old))
+    values = ((name, source.option(name), target.option(name)) for name in names)
+    words = [word for name, old, new in values if old and new and float(old) != float(new) for word in (name, old)]
+    if words:
+        raise NodeError(f"{target.address} needs options of {source.address} to follow it: "
+                        + suggest(target.address, target.access, "tarn-cluster", "config", "set", *words))
 
 
 class ServerMove:

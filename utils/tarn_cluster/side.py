@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 from typing import Any, Callable, Dict, Iterable, Iterator, List, NamedTuple, Optional, Set, Tuple, TypeVar
 
 from .cluster import READERS, read_cluster
@@ -105,6 +106,13 @@ class Side:
         def write(node: Node) -> None:
             self._fences[node.id].write(self.link(node), stage)
             self._fences[node.id] = self._fences[node.id]._replace(stage=stage)
+        self.each(self.nodes, write)
+
+    def open_aside(self) -> None:
+        """Lifts the fence over new connections, so another thread may be using the links. `stages` does not change."""
+        def write(node: Node) -> None:
+            with closing(self.cluster.link(node)) as link:
+                self._fences[node.id].write(link, Stage.OPEN)
         self.each(self.nodes, write)
 
     # ---- roles and slots ----
