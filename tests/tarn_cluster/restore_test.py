@@ -6,10 +6,11 @@ import subprocess
 import threading
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Callable, Dict, Iterator, Optional
+from typing import Any, Callable, Dict, Iterator, Optional, Sequence
 from unittest import mock
 
 from compat.cluster import wait_until
+from tarn_cluster.link import Link, NodeError
 from tarn_cluster.node import own_row
 from tarn_cluster.rdb_batches import Batch, BatchReader
 from undo_test import DATA, TARN_SERVER, Tools
@@ -76,7 +77,10 @@ class Restoring(Tools):
         self.assertEqual(node.ask("GET", "key:1"), b"1")
         self.assertEqual(self.restore(rdb_file(DATA), "--list-kept").count("\n    key:"), len(DATA))
 
-        node.ask("CONFIG", "SET", "maxmemory", 1)
+        self.assertNotIn("Warning", said)
+        node.ask("CONFIG", "SET", "maxmemory", int(node.info("used_memory")) + 4_000_000, "maxmemory-policy", "allkeys-lru")
+        self.assertIn("has evicted", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)})))
+        node.ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "noeviction")
         with mock.patch("tarn_cluster.restore_by_batches.PATIENCE_SECONDS", 0):
             self.assertIn("does not take 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
         node.ask("ACL", "SETUSER", "default", "resetkeys", "~key:*")
@@ -118,8 +122,21 @@ class Restoring(Tools):
             wait_until("the replica has taken over", has_taken_over)
             self.settle()
         with before_the_first_batch(move_and_fail_over):
-            self.assertIn("6,000 keys restored", self.restore(rdb_file(MANY)))
+            self.assertRegex(self.restore(rdb_file(MANY)), "6,000 keys restored.*\nWarning: .* was replaced")
         self.assertEqual(self.data(), {**DATA, **MANY})
+
+    def test_functions_and_databases_wait_for_a_primary_that_does_not_answer(self) -> None:
+        self.create(1)
+        ask_each, failing = Link.ask_each, [("FUNCTION", "RESTORE"), ("SELECT", 63)]
+
+        def fail_once(link: Link, commands: Sequence[Any]) -> Any:
+            if commands and commands[-1][:2] in failing:
+                failing.remove(commands[-1][:2])
+                raise NodeError("no answer")
+            return ask_each(link, commands)
+        with mock.patch.object(Link, "ask_each", fail_once):
+            self.restore(rdb_file({}, b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE))
+        self.assertEqual((failing, self.nodes[0].ask("FCALL", "f", 0)), ([], 7))
 
     def test_tarn_snapshot_names_wrong_input(self) -> None:
         program = os.path.join(os.path.dirname(TARN_SERVER), "tarn-snapshot")

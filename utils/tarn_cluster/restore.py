@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import binascii
 import threading
-from contextlib import closing
-from typing import List, NamedTuple, Optional, Sequence, Set, Tuple
+import time
+from contextlib import closing, suppress
+from typing import Callable, List, NamedTuple, Optional, Sequence, Set, Tuple, TypeVar
 
 from .backup import Shard
 from .cluster import Cluster
 from .effort import Amount
 from .link import Address, DatabaseLink, Link, NodeError, Refusal, RefusedError
-from .node import count_text, owners_of, read_nodes
+from .node import count_text, owners_of, parse_info, read_nodes
 from .plan import ANCHOR, SLOTS
 
 PATIENCE_SECONDS = 60           # slots may move meanwhile, and a replica may take over
 RETRY_SECONDS = 0.5
+
+Value = TypeVar("Value")
 
 
 def slot_of(key: bytes) -> int:
@@ -54,7 +57,7 @@ class Restore:
         self._used_databases = cluster.used_databases
         self._has_functions = False
         self._is_tarn = all(node.is_tarn and node.dialect for node in cluster.nodes.values() if not node.failed)
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
 
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
@@ -91,14 +94,25 @@ class Restore:
 
     def _why_no_database(self, database: int) -> str:
         """The cluster's refusal of a database; empty if the cluster has that database."""
-        if not database:
+        def ask() -> str:
+            with closing(self._link(self._owner_of(database, ANCHOR), database)) as link:
+                try:
+                    link.ask("PING")
+                except RefusedError as error:
+                    return str(error)
             return ""
-        with closing(self._link(self._owner_of(database, ANCHOR), database)) as link:
+        return self._patiently(ask) if database else ""
+
+    def _patiently(self, work: Callable[[], Value]) -> Value:
+        """Repeats the work while a node does not answer, because a replica may take over."""
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while True:
             try:
-                link.ask("PING")
-            except RefusedError as error:
-                return str(error)
-        return ""
+                return work()
+            except NodeError:
+                if time.monotonic() > deadline or self.stop.wait(RETRY_SECONDS):
+                    raise
+            self._look_again()
 
     def _note_left_out(self, shard: Shard, database: int, count: int, refusal: str) -> None:
         """Reports keys of a database that the cluster lacks."""
@@ -111,12 +125,17 @@ class Restore:
                 return
             self._has_functions = True
         policy = ["REPLACE"] if self._wishes.replaces else []
+        served: Set[str] = set()
+
+        def send() -> None:
+            for owner in sorted(set(self._owners) - served):
+                with closing(Link(self._addresses[owner], self._access)) as node:
+                    answer = node.ask_each([("FUNCTION", "RESTORE", payload, *policy)])[0]
+                served.add(owner)
+                if isinstance(answer, Refusal):
+                    self.notes.append(f"functions not restored at {node.address}: {answer}")
         self._look_again()
-        for owner in sorted(set(self._owners)):
-            with closing(Link(self._addresses[owner], self._access)) as node:
-                answer = node.ask_each([("FUNCTION", "RESTORE", payload, *policy)])[0]
-            if isinstance(answer, Refusal):
-                self.notes.append(f"functions not restored at {node.address}: {answer}")
+        self._patiently(send)
 
     def _look_again(self) -> None:
         """Asks any node who owns the slots now."""
@@ -134,6 +153,22 @@ class Restore:
                     self._addresses = {**self._addresses, **{node.id: node.address for node in nodes}}
                     self._owners = owners
                 return
+
+
+def loss_warnings(before: Cluster) -> List[str]:
+    """Returns the reasons why keys may be gone that the primaries have taken since `before` was read."""
+    warnings = []
+    for node in (shard[0] for shard in before.shards if shard[0].slots):
+        info = {}
+        with closing(before.link(node)) as link, suppress(NodeError):
+            info = parse_info(link.text("INFO"))
+        if any(info.get(name) != node.info.get(name) for name in ("run_id", "role")):
+            warnings.append(f"Warning: {node.address} has failed or was replaced meanwhile, so its last keys may be "
+                            "lost. A second restore, without --replace, adds missing keys.")
+        elif (evicted := int(info.get("evicted_keys", 0)) - node.number("evicted_keys")) > 0:
+            warnings.append(f"Warning: {node.address} has evicted {count_text(evicted, 'key')} meanwhile. For all keys, "
+                            "raise its maxmemory and restore again.")
+    return warnings
 
 
 def check_target(cluster: Cluster) -> None:

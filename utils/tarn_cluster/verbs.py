@@ -25,7 +25,7 @@ from .local_server import find_program, find_snapshot_tool
 from .move import Mover
 from .node import Node, count_text, own_row, printable, slot_ranges
 from .rdb_batches import count_keys
-from .restore import Restore, Wishes, check_target
+from .restore import Restore, Wishes, check_target, loss_warnings
 from .restore_by_batches import BatchRestore
 from .restore_by_server import ServerRestore
 from .screen import as_json, show_moves, show_status, watch
@@ -347,7 +347,7 @@ class Run:
             return 0
         seconds = watch(self.console, job, total, "This ends after the keys under way.")
         self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.")
-        for note in job.notes:
+        for note in (*job.notes, *loss_warnings(cluster)):
             self.say(note)
         if job.kept_count:
             self.say(f"{count_text(job.kept_count, 'key')} in the cluster already, and kept:")
