@@ -72,7 +72,9 @@ def acl_table_check(connections: list[Connection], differences: Differences) -> 
     """Returns None or the text that lists what differs and is not allowed."""
     reference, subject = connections
     commands = commands_of(connections)
-    categories = [name.payload.decode() for name in subject.command("ACL", "CAT").children]
+    # The reference runs without the modules that bring these two categories.
+    categories = [name.payload.decode() for name in subject.command("ACL", "CAT").children
+                  if name.payload not in (b"json", b"bloom")]
     table = [*RULES, *(f"~* &* {start}@{name}" for name in categories for start in ("+", "+@all -"))]
     if not reference.command("ACL", "SETUSER", "u", "alldbs").is_error:
         table += DATABASE_RULES
