@@ -69,7 +69,8 @@ class BatchRestore(Restore):
     def run(self) -> None:
         """Returns when all keys have been sent, or after `stop`."""
         self._run_all([partial(verify, shard) for shard in self._shards], FILES_MAX)
-        sets_strings = all(self._suits_set(self._addresses[owner]) for owner in set(self._owners))
+        sets_strings = self._patiently(lambda: all(self._suits_set(self._addresses[owner])
+                                                   for owner in set(self._owners)))
         flags = ["--replace"] * self._wishes.replaces + ["--set"] * sets_strings
         self._run_all([partial(self._restore_file, shard, flags) for shard in self._shards], FILES_MAX)
 
