@@ -113,6 +113,15 @@ static size_t growth_of(struct json_update *update, const struct json_intent *in
     return added > removed ? added - removed : 0;
 }
 
+/* Whether the edits alone would add more than maxmemory. Admission sees only the request, and a
+ * path with many matches multiplies the request's value. */
+static bool outgrows_memory(const struct json_update *update) {
+    const struct call *call = update->request.call;
+    const size_t maxmemory = (size_t)call->environment->options->maxmemory;
+    return maxmemory != 0 && update->growth_bytes > maxmemory && !call->is_of_primary &&
+           (call->command->flags & COMMAND_DENY_OOM) != 0;
+}
+
 /* Checks the depth and size that the document will have. */
 static bool check_limits(struct json_update *update, const struct json_intent *intent) {
     const struct json_value *root = &update->request.selection.root;
@@ -120,6 +129,10 @@ static bool check_limits(struct json_update *update, const struct json_intent *i
         return json_request_fail(&update->request, "ERR recursion limit exceeded");
     }
     update->growth_bytes += growth_of(update, intent);
+    if (outgrows_memory(update)) {
+        return json_request_fail(&update->request,
+                                 "OOM command would add more JSON than 'maxmemory' allows");
+    }
     const size_t bytes = root->tree != NULL ? json_text_bytes(root)
                                             : JSON_TEXT_PER_BYTE_MAX * json_pack_of(root).length;
     return bytes + update->growth_bytes <= JSON_TEXT_BYTES_MAX ||

@@ -342,6 +342,10 @@ START_TEST(short_commands_cannot_ask_for_huge_jobs) {
     expect_repeated("JSON.SET k $ [|0,|0]", 10000, "+OK");
     expect_repeated("JSON.SET k $[*] '|x|'", 60000,
                     "-ERR JSON document is larger than the limit of 512 MiB");
+    harness.options.maxmemory = 500000;
+    expect_repeated("JSON.SET k $[*] '|x|'", 100,
+                    "-OOM command would add more JSON than `maxmemory` allows");
+    expect("JSON.GET k $[0]", "[0]");
 }
 END_TEST
 
