@@ -1,6 +1,7 @@
 #include "core/commands/json/json_update.h"
 
 #include "core/commands/arguments.h"
+#include "core/commands/command.h"
 #include "core/commands/json/json_effects.h"
 #include "core/store/json/json_parser.h"
 
