@@ -286,6 +286,8 @@ class Faults(TwoClusters):
             with self.assertRaisesRegex(NodeError, text):
                 self.run_with(step, fault)
             self.assertEqual((takes_writes(self.redis), takes_writes(self.tarn)), (True, False))
+        # A shell starts its background jobs with SIGINT ignored.
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
         with self.assertRaises(KeyboardInterrupt):
             self.run_with("copy", lambda: signal.raise_signal(signal.SIGINT))
         self.assertFalse(any(b"tarn_follow" in ask(node, "INFO", "replication") for node in self.tarn))
