@@ -13,6 +13,7 @@ from unittest import mock
 import undo_test
 from compat.cluster import wait_until
 from compat.server import REDIS_SERVER, Server, port_pick
+from tarn_cluster.atomic_move import AtomicMover
 from tarn_cluster.link import Access, Address, Link
 from tarn_cluster.node import own_row
 from tarn_cluster.settings import VITAL_OPTIONS
@@ -142,6 +143,38 @@ class Settings(undo_test.Tools):
         for verb in ("users", "config"):
             self.assertIn("the same on 3 nodes", self.say(verb, *login))
 
+    def test_a_new_shard_has_its_quorum_before_it_gets_slots(self) -> None:
+        first, second = (self.node(IN_CLUSTER + "write-quorum 2\ncluster-rebalance-period 100\n") for _ in "ab")
+        self.say("create", first, second, "--replicas", 1, "--yes")
+        primary, replica = self.node(IN_CLUSTER), self.node(IN_CLUSTER)
+        self.assertNotIn("NOQUORUM", self.say("add", primary, "--dry-run"))
+        for words in (("add", primary, "--copy-config"), ("remove", second), ("config", "set", "write-quorum", 3),
+                      ("add", primary, "--with-replica", second)):
+            self.assertIn("NOQUORUM errors until it has 1 more replica.", self.say(*words, "--dry-run"))
+        self.assertIn("the same node", self.say("add", primary, "--with-replica", primary, status=69))
+        self.assertIn("has slots", self.say("add", primary, "--with-replica", first, status=69))
+
+        adding, run = ("add", primary, "--with-replica", replica, "--copy-config", "--yes"), AtomicMover.run
+
+        def move(mover: AtomicMover) -> None:
+            self.assertEqual(replica.info("master_link_status"), "up")
+            run(mover)
+        with mock.patch.object(AtomicMover, "run", move):
+            self.assertNotIn("NOQUORUM", self.say(*adding))
+        self.assertEqual((len(own_row(primary).slots), replica.option("write-quorum")), (8192, "2"))
+        self.write(undo_test.DATA)
+        self.assertIn("has its share already", self.say(*adding))
+
+        lone = self.node(IN_CLUSTER + "write-quorum 2\ncluster-rebalance-period 100\n")
+        first.ask("CLUSTER", "MEET", *lone.address, own_row(lone).bus_port)
+        self.settle()
+        wait_until("the cluster knows the quorum", lambda: lone.info("tarn_cluster_quorum") == "2")
+        self.assertIn("NOQUORUM", self.say("rebalance", "--dry-run"))
+        self.say("config", "set", "cluster-rebalance", "auto", "--yes")
+        wait_until("the balancer waits", lambda: f"{lone} gets no slots, because it lacks replicas"
+                   in str(first.ask("CLUSTER", "REBALANCE")))
+        self.assertEqual(own_row(lone).slots, ())
+
     def test_changes_reach_the_files_of_a_server_and_its_replica(self) -> None:
         users = Path(self.folder, "users.acl")
         users.touch()
@@ -170,3 +203,6 @@ class Settings(undo_test.Tools):
         users.mkdir()
         self.assertIn("and stored on 1.", self.say("users", "delete", "a'\x1bb", "--yes", status=1))
         self.assertEqual([node.ask("ACL", "USERS") for node in self.nodes], [[b"default"]] * 2)
+        self.assertIn("Warning: no node has the user typo", self.say("users", "delete", "typo", "--dry-run"))
+        replica.ask("ACL", "SETUSER", "revoked")
+        self.assertRegex(self.say("users", status=1), "is new: .* users copy .*\n.*was deleted: .* users delete revoked")

@@ -42,7 +42,7 @@ class Operations(Tools):
         self.settle()
 
     def drain(self, node: Node) -> None:
-        self.tool("drain", node, "--yes")
+        self.assertNotIn("undo first", self.tool("drain", node, "--yes"))
         self.await_copy(node)
         self.settle()
 
@@ -122,6 +122,16 @@ class KeepNewer(Operations):
         wait_until("the job is done", lambda: status(b"state") == b"done")
         self.assertEqual(node.data(), {b"written": b"3", b"back": b"1"})
 
+    def test_the_plan_counts_a_key_that_is_written_meanwhile_as_kept(self) -> None:
+        node = self.start()
+        then_ms = self.moment()[1:].replace(".", "")
+        job = node.ask_each([("UNDO", "DIFF", "AT", then_ms, "KEEPNEWER", "UNTIL", then_ms), ("SET", "first", 1)])[0]
+        names, status = itertools.count(), {b"state": b"running"}
+        while status[b"state"] == b"running":
+            fields = node.ask_each([("SET", next(names), 1), ("UNDO", "STATUS", job)])[1]
+            status = dict(zip(fields[::2], fields[1::2]))
+        self.assertEqual((status[b"state"], status[b"added"], bool(status[b"kept"])), (b"done", 0, True))
+
     def test_a_replica_supplies_the_past_that_its_young_primary_lacks(self) -> None:
         old = self.start()
         old.ask_in_turn([("MSET", "a", 1, "b", 1, "c", 1), ("FLUSHALL",), ("SET", "b", 2)])
@@ -168,7 +178,7 @@ class KeepNewer(Operations):
         arrived_ms = gone.now_ms()
         wait_until("no difference of clocks explains the visit", lambda: gone.now_ms() > arrived_ms + GAP_MS_MAX)
         self.tool("add", self.start(*IN_CLUSTER), "--yes")
-        self.tool("remove", gone, "--yes")
+        self.assertIn("no longer reach the past", self.tool("remove", gone, "--yes"))
         self.nodes.remove(gone)
         self.settle()
         said = self.tool("undo", *KEEPING, "--yes", status=1)

@@ -206,12 +206,16 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
 
 
 def remedy_of(cluster: Cluster, setting: Setting) -> str:
-    """Returns the command that gives all nodes the usual value. The command never deletes a user. If no value is
-    the usual one, the command has a placeholder: a guess could switch off the log."""
+    """Returns the command that gives all nodes the usual value. If no value is the usual one, the command has a
+    placeholder: a guess could switch off the log. A user that half of the nodes lack may be new, or may have been
+    deleted while a node was down. So there is a command for each case."""
     usual, *others = (variant for variant in setting.variants if variant.value is not None)
     is_open = any(len(other.nodes) == len(usual.nodes) for other in others)
     if setting.kind == USER:
-        return cluster.suggest("users", "copy", "NODE" if is_open else usual.nodes[0].address, setting.name)
+        copy = cluster.suggest("users", "copy", "NODE" if is_open else usual.nodes[0].address, setting.name)
+        if any(variant.value is None and len(variant.nodes) >= len(usual.nodes) for variant in setting.variants):
+            return f"if the user is new: {copy}\n    if the user was deleted: {cluster.suggest('users', 'delete', setting.name)}"
+        return copy
     value = "-" if is_secret(setting.name) else "VALUE" if is_open else usual.value
     return cluster.suggest("config", "set", setting.name, value)
 

@@ -144,7 +144,9 @@ def _change_text(change: Change) -> str:
     if change.key is not None and f" {key_text(change.key)} " not in f"{change.text} ":
         text += f"  key {key_text(change.key)}"
     if note := change.note:
-        text += f"  by {note.command} from {note.client}{f' ({note.name})' if note.name else ''}, user {note.user}"
+        # The note of one command in a transaction or script has the position of all the others, too.
+        relation = "in the request with" if note.arguments.endswith(("(in EXEC)", "(in a script)")) else "by"
+        text += f"  {relation} {note.command} from {note.client}{f' ({note.name})' if note.name else ''}, user {note.user}"
     return text
 
 

@@ -96,7 +96,10 @@ def new_parser() -> Parser:
 
     add = verb("add", "joins a new node and moves its share of the slots to it", moves)
     add.add_argument("address", type=checked(Address.parse), metavar="HOST:PORT")
-    add.add_argument("--as-replica-of", metavar="NODE", help="the new node copies this primary instead")
+    role = add.add_mutually_exclusive_group()
+    role.add_argument("--with-replica", type=checked(Address.parse), action="append", default=[], metavar="HOST:PORT",
+                      help="this node becomes the new node's replica before slots move; may be repeated")
+    role.add_argument("--as-replica-of", metavar="NODE", help="the new node copies this primary instead")
 
     for name, text in (("drain", "moves all slots of a primary to the others"),
                        ("remove", "drains a node and takes it out of the cluster")):

@@ -100,10 +100,15 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
         for node in shard[1:]:
             _replicate(node.link, node.row.id, shard[0].row.id, links)
     _wait("the cluster is well", lambda: all(_state(node.link) == "ok" for node in nodes))
-    _wait("each replica has copied its primary. See the replicas' logs: a password needs masterauth or cluster-secret",
-          lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
+    wait_for_copies(links)
     if all(node.row.is_tarn for node in nodes):
         _wait_for_group(links, has_replicas=all(len(shard) > 1 for shard in shards))
+
+
+def wait_for_copies(links: Sequence[Link]) -> None:
+    """Waits until the replicas among these nodes follow their primaries."""
+    _wait("each replica has copied its primary. See the replicas' logs: a password needs masterauth or cluster-secret",
+          lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
 
 
 def _wait_for_group(links: Sequence[Link], has_replicas: bool) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from contextlib import closing, suppress
-from typing import Callable, List, Optional, Sequence
+from typing import Callable, Dict, List, Optional, Sequence
 
 from .cluster import Cluster
 from .link import Access, Address, Link, NodeError, PasswordError, Refusal, RefusedError
@@ -71,6 +71,11 @@ class Alignment:
         # Primaries without slots may be as new as this node.
         self.settings = differences_of(node, [other for other in others if other.slots or other.primary_id] or others)
         self._kinds = sorted({setting.kind for setting in self.settings})
+
+    @property
+    def usual_options(self) -> Dict[str, str]:
+        """The cluster's values of the options that differ."""
+        return {setting.name: setting.variants[0].value or "" for setting in self.settings if setting.kind == OPTION}
 
     def plan_lines(self, copies: bool) -> List[str]:
         """Returns what differs, and what this run does about it."""

@@ -15,6 +15,7 @@ from .command_line import NOT_FINISHED, agreed
 from .findings import remedy_of
 from .link import Access, NodeError
 from .node import Node, count_text, named
+from .quorums import option_warnings
 from .settings import (OPTION, USER, Setting, differences, names_of, option_text, read_settings, rule_text,
                        setting_of, shown, values_of)
 from .settings_change import Command, can_store, send, store, user_command
@@ -47,6 +48,8 @@ class SettingsRun:
             # An unknown name may be a misspelt name of a password.
             is_known = any(name in (node.options or ()) for node in self.nodes)
             self.say(f"{shown(name)} becomes {option_text(name, value) if is_known else 'the given value'}.")
+        for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
+            self.say(line)
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
         return self._change([("CONFIG", "SET", *(word for pair in pairs for word in pair))], kinds)
 
@@ -111,7 +114,10 @@ class SettingsRun:
             raise NodeError("this run could not store the deletion of its own user: name another user with --user")
         for name in names:
             self._show_setting(setting_of(self.nodes, USER, name))
-            self.say(f"{shown(name)} is deleted, and its connections are closed.")
+            # This is no error: a repeated command has to store the deletion where that has failed.
+            is_absent = all(node.users and name not in node.users for node in self.nodes)
+            self.say(f"Warning: no node has the user {shown(name)}. Check the name." if is_absent else
+                     f"{shown(name)} is deleted, and its connections are closed.")
         return [("ACL", "DELUSER", *names)]
 
     def _plan_copy(self, source: str, *names: str) -> List[Command]:

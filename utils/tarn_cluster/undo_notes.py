@@ -145,7 +145,9 @@ class Sought(NamedTuple):
 
     def fits(self, note: Note) -> bool:
         """The arguments of FLUSHDB end with its database, unless that is 0. A large request over shards is noted
-        under its own name, and counts as EXEC, too."""
+        under its own name, and counts as EXEC, too. FUNCTION may come with its subcommand."""
+        if self.command.startswith("FUNCTION "):
+            return f"{note.command} {note.arguments}".upper().split()[:2] == self.command.split()
         if self.command == "EXEC" and note.command not in (*FLUSHES, "SWAPDB") and note.keys > LARGE_KEYS_MIN:
             return note.command == "EXEC" or note.arguments.endswith("(in EXEC)")
         if note.command != self.command or self.command != "FLUSHDB" or self.database is None:

@@ -89,8 +89,9 @@ def check_options(parser: Parser, args: argparse.Namespace) -> None:
     has_keys = args.match or args.keys or args.db is not None
     if args.only_functions and has_keys:
         parser.error("--only-functions takes no --match, --keys or --db")
-    args.only_functions |= args.before == "FUNCTION" and not has_keys
-    args.functions |= args.only_functions or args.before == "FUNCTION"
+    is_of_functions = (args.before or "").partition(" ")[0] == "FUNCTION"
+    args.only_functions |= is_of_functions and not has_keys
+    args.functions |= args.only_functions or is_of_functions
     if args.until and not args.keep_newer:
         parser.error("--until needs --keep-newer")
     if args.keep_newer and args.at and not args.until:

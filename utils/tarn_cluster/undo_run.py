@@ -16,7 +16,7 @@ from typing import Dict, FrozenSet, Iterator, List, Mapping, NamedTuple, Optiona
 from .backup import Stopped
 from .effort import Amount
 from .link import Address, NodeError, RefusedError, Word
-from .node import slot_ranges
+from .node import named, slot_ranges
 from .undo_job import FinalError, UndoJob, UndoJobs
 from .undo_marks import Marks
 from .undo_notes import Goal
@@ -156,7 +156,9 @@ class Pass:
             unknown, failures = marks.unknown, marks.failures
         except NodeError as error:
             unknown, failures = set(slots), [error]
-        self.left.update(dict.fromkeys(unknown, str(failures[0]) if failures else NO_MARKS))
+        down = [node.address for node in self._shards.cluster.nodes.values() if node.failed]
+        reason = f"{NO_MARKS}. A node that is down may have it: {named(down)}" if down else NO_MARKS
+        self.left.update(dict.fromkeys(unknown, str(failures[0]) if failures else reason))
         if not all(map(_is_final, failures)):
             again |= unknown
         return marks, unknown

@@ -86,6 +86,7 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
     for step in steps:
         if step.source is not step.owner:
             lines.append(f"  {step.owner.address}  gets the past of {slots_text(step.slots)} from {step.source.address}"
+                         + (" (its former log)" if isinstance(step.source, FormerLog) else "")
                          + (f": {_moment_text(goal, step.moment)}" if goal.command else ""))
         elif goal.command:
             lines.append(f"  {step.owner.address}  {_moment_text(goal, step.moment)}")

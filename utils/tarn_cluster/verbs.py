@@ -6,11 +6,11 @@ import argparse
 import json
 import sys
 import time
-from typing import Callable, List, Optional, Sequence, Tuple, Union
+from typing import List, Optional, Sequence, Tuple, Union
 
 from rich.console import Console
 
-from . import heal, plan
+from . import heal, plan, quorums
 from .atomic_move import AtomicMover, NotOffered, running_moves, why_not_atomic
 from .backup import Backup, Shard, Stopped, read_backup
 from .cluster import Cluster, read_again, read_bytes, read_cluster, slot_load
@@ -18,20 +18,21 @@ from .command_line import NOT_FINISHED, Declined, agreed
 from .effort import Amount, amount_of, measure_echo, plan_text, size_text
 from .findings import findings, of_settings
 from .forwarding import NO_PORTS, port_lines
+from .joiner import Joiner
 from .layout import Place, shards_of
-from .link import Access, Link, NodeError, PasswordError
-from .members import Newcomer, create, forget, is_begun, join, new_nodes, replicate, settle, shard_for
+from .link import Access, Address, NodeError
+from .members import create, forget, is_begun, new_nodes, replicate, settle, shard_for, wait_for_copies
 from .local_server import find_program, find_snapshot_tool
 from .move import Mover
-from .node import Node, count_text, own_row, printable, slot_ranges
+from .node import Node, count_text, printable, slot_ranges
 from .rdb_batches import count_keys
 from .restore import Restore, Wishes, check_target, loss_warnings
 from .restore_by_batches import BatchRestore
 from .restore_by_server import ServerRestore
 from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
-from .settings_change import Alignment, find_newcomer_access
 from .single_server import read_servers
+from .undo_logs import FORMER_COUNT
 
 NOT_WELL = 1                    # the exit code of `check` with findings
 REFRESH_SECONDS = 2
@@ -202,29 +203,51 @@ class Run:
     def add(self) -> int:
         """Joins a node, or goes on with one that joined, and gives it slots or a primary."""
         cluster = self._read_to_move()
-        member, is_new, admit = self._joining(cluster)
-        cluster.nodes[member.id] = member
-        if self.args.as_replica_of:
-            primary = self._primary(cluster, self.args.as_replica_of)
-            if member.slots:
-                raise NodeError(f"{member.address} has slots: drain it first")
-            self.say(f"{member.address} becomes a replica of {primary.address}.")
-            if agreed(self.args):
-                replicate(admit(), member, primary.id)
-            return 0
+        joiners = [self._joiner(cluster, address) for address in (self.args.address, *self.args.with_replica)]
+        if len({joiner.node.id for joiner in joiners}) < len(joiners):
+            raise NodeError("two of these addresses are of the same node")
+        cluster.nodes.update({joiner.node.id: joiner.node for joiner in joiners})
+        return self._add_replica(cluster, joiners[0]) if self.args.as_replica_of else self._add_shard(cluster, *joiners)
+
+    def _add_replica(self, cluster: Cluster, replica: Joiner) -> int:
+        primary = self._primary(cluster, self.args.as_replica_of)
+        self._plan_replica(cluster, replica.node, primary)
+        if agreed(self.args):
+            replicate(replica.admit(cluster), replica.node, primary.id)
+        return 0
+
+    def _add_shard(self, cluster: Cluster, primary: Joiner, *replicas: Joiner) -> int:
+        """The replicas follow before the first slot arrives, because a write-quorum needs them from then on."""
+        member = primary.node
         if member.primary_id:
             raise NodeError(f"{member.address} is a replica already")
-        moves = plan.fill(cluster.holders({}), member.id, cluster.keys)
-        if is_new:
+        if primary.is_new:
             self.say(f"{member.address} joins the cluster.")
-        if not moves and not is_new:
+        for replica in replicas:
+            self._plan_replica(cluster, replica.node, member)
+        moves = plan.fill(cluster.holders({}), member.id, cluster.keys)
+        if not moves and not primary.is_new:
             self.say(f"{member.address} has its share already.")
-            if not self.args.copy_config:
+            if not self.args.copy_config and not replicas:
                 return 0
         if not self._agreed_on(cluster, moves):
             return 0
-        admit()
+        joined = primary.admit(self.read_nodes())
+        for replica in replicas:
+            joined = replica.admit(joined)
+            replicate(joined, replica.node, member.id)
+        wait_for_copies([cluster.link(replica.node) for replica in replicas])
         return self._carry_out(cluster, moves)
+
+    def _plan_replica(self, cluster: Cluster, node: Node, primary: Node) -> None:
+        """Shows that the node becomes a replica, and counts it as one for the rest of the plan."""
+        if node.slots:
+            raise NodeError(f"{node.address} has slots: drain it first")
+        self.say(f"{node.address} becomes a replica of {primary.address}.")
+        if node.primary_id != primary.id:
+            for line in quorums.removal_warnings(cluster, node):
+                self.say(line)
+        node.primary_id = primary.id
 
     def remove(self) -> int:
         """Drains a node and takes it out of the cluster."""
@@ -237,7 +260,9 @@ class Run:
                             + cluster.suggest("replace", node.address, "HOST:PORT"))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
-        if node.slots and node.number("tarn_undo_reach_seconds") or node.number("tarn_undo_former_logs"):
+        for line in quorums.removal_warnings(cluster, node):
+            self.say(line)
+        if node.slots and node.number("tarn_undo_reach_seconds") or node.number(FORMER_COUNT):
             self.say("An undo can then no longer reach the past that only this node has.")
         if node.slots or any(move.source == node.id for move in self._begun):
             code = self._drain(cluster, node)
@@ -267,7 +292,8 @@ class Run:
         if old.slots and copies:
             raise NodeError(f"{old.address} has replicas: {', '.join(copies)}. One of them takes over; if not, "
                             "send it CLUSTER FAILOVER TAKEOVER")
-        member, _, admit = self._joining(cluster)
+        joiner = self._joiner(cluster, self.args.address)
+        member = joiner.node
         if member.slots or member.primary_id:
             raise NodeError(f"{member.address} has a place in this cluster already")
         primary_id = "" if old.slots else old.primary_id or shard_for(cluster, member.place)
@@ -282,7 +308,7 @@ class Run:
             self.say(f"{member.address} becomes a replica of {cluster.nodes[primary_id].address}.")
         if not agreed(self.args):
             return 0
-        cluster = admit()
+        cluster = joiner.admit(cluster)
         forget(cluster, old)
         if old.slots:
             for node, slots in [*owners, (member, rest)]:
@@ -386,30 +412,8 @@ class Run:
             target.slots = tuple(sorted({*target.slots, *move.slots}))
         return cluster
 
-    def _joining(self, cluster: Cluster) -> Tuple[Node, bool, Callable[[], Cluster]]:
-        """Shows how the node of the command differs from the cluster. Returns that node, whether it is new, and a
-        function that lets it join. The node may have joined in a run that was interrupted."""
-        address, copies = self.args.address, self.args.copy_config
-        link = Link(address, find_newcomer_access(address, self.access) if copies else self.access)
-        try:
-            member = cluster.nodes.get(own_row(link).id)
-        except PasswordError as error:
-            raise NodeError(f"{error} --copy-config gives the cluster's users to a node that has no password, or "
-                            "ours as its requirepass") from None
-        newcomer = None
-        if not member:
-            link.close()
-            newcomer = Newcomer(address, link.access if copies else self.access)
-            member, link = newcomer.row, newcomer.link
-        alignment = Alignment(cluster, member, link)
-        for line in alignment.plan_lines(copies):
-            self.say(line)
-
-        def admit() -> Cluster:
-            if copies:
-                alignment.copy(self.say)
-            return join(cluster, newcomer) if newcomer else cluster
-        return member, newcomer is not None, admit
+    def _joiner(self, cluster: Cluster, address: Address) -> Joiner:
+        return Joiner(cluster, address, self.args.copy_config, self.say)
 
     def _primary(self, cluster: Cluster, name: str) -> Node:
         node = cluster.find(name)
@@ -432,7 +436,7 @@ class Run:
         copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
         if copies:
             self.say("Its replicas go to the shards that need them most.")
-        if node.slots and node.number("tarn_undo_reach_seconds") > 0:
+        if node.slots and node.number("tarn_undo_reach_seconds") > 0 and FORMER_COUNT not in node.info:
             self.say("Its slots lose their past when it has left: do any undo first.")
         moves = plan.drain(holders, node.id, cluster.keys)
         if not moves and not self._begun and not copies:
@@ -484,6 +488,8 @@ class Run:
                      f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
+        for line in quorums.move_warnings(cluster, moves):
+            self.say(line + (" --with-replica HOST:PORT adds a replica first." if self.args.verb == "add" else ""))
         return agreed(self.args)
 
     def _why_not_atomic(self, cluster: Cluster) -> str:

@@ -77,7 +77,7 @@ struct undo_newer *undo_newer_new(struct undo_job *job) {
     newer->watched.marks = key_marks_new(secret, KEY_MARKS_MAX);
     slot_set_fill(&newer->watched.whole);
     newer->watch = (struct write_watch){.written = watch_write, .context = newer};
-    if (job->request.kind == UNDO_APPLY) {
+    if (job->request.kind != UNDO_MARKS) {
         stop_visit(node, begin_watch, newer);
     }
     return newer;
@@ -88,7 +88,7 @@ void undo_newer_free(struct undo_newer *newer) {
         return;
     }
     struct node *node = &newer->job->server->node;
-    if (newer->job->request.kind == UNDO_APPLY) {
+    if (newer->job->request.kind != UNDO_MARKS) {
         stop_visit(node, end_watch, node);
     }
     key_marks_free(newer->logged.marks);

@@ -3,7 +3,7 @@
  *
  *   the argument MARKS  what the logs of other nodes say, for slots that have moved
  *   this node's log     up to a stop of all workers
- *   the workers         each write from that stop on; only for an APPLY
+ *   the workers         each write from that stop on; only on a primary
  *
  * A worker marks a key while it has the key's store, and a lane asks while it has that store. So no
  * write falls between the question and the lane's own write.
@@ -18,8 +18,8 @@
 
 struct undo_newer;
 
-/* The job's choice is complete. For an APPLY, begins to watch the workers' writes, and moves the
- * job's log_end behind all earlier ones. */
+/* The job's choice is complete. For a DIFF or APPLY, begins to watch the workers' writes, and moves
+ * the job's log_end behind all earlier ones. */
 struct undo_newer *undo_newer_new(struct undo_job *job);
 void undo_newer_free(struct undo_newer *newer); /* NULL is allowed */
 

@@ -28,8 +28,8 @@ struct balancer {
     uint32_t last_pause_periods;                              /* 0: the last move has succeeded */
     unsigned char begun[MAP_MOVES_RUNNING_MAX][MAP_ID_BYTES]; /* moves not known to have ended */
     uint32_t begun_count;
-    uint8_t rests[SLOTS];          /* periods for which each slot stays */
-    bool is_barred[MAP_NODES_MAX]; /* of each shard */
+    uint8_t rests[SLOTS];                  /* periods for which each slot stays */
+    enum balancer_bar bars[MAP_NODES_MAX]; /* of each shard */
     struct balance_gauge gauge;
     struct balance_problem problem;
     struct balance_schedule schedule;
@@ -111,10 +111,10 @@ void balancer_wait(struct balancer *balancer, const char *sentence) {
     balance_gauge_use(&balancer->gauge);
 }
 
-void balancer_bar(struct balancer *balancer, const struct map *map, const bool *is_barred) {
-    size_t size_bytes = map->shards_count * sizeof(*is_barred);
-    if (memcmp(balancer->is_barred, is_barred, size_bytes) != 0) {
-        memcpy(balancer->is_barred, is_barred, size_bytes);
+void balancer_bar(struct balancer *balancer, const struct map *map, const enum balancer_bar *bars) {
+    size_t size_bytes = map->shards_count * sizeof(*bars);
+    if (memcmp(balancer->bars, bars, size_bytes) != 0) {
+        memcpy(balancer->bars, bars, size_bytes);
         start_anew(balancer);
     }
 }
@@ -125,14 +125,14 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
     struct balance_problem *problem = &balancer->problem;
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         uint16_t shard = problem->slots[slot].holder;
-        if (shard != MAP_NOBODY && balancer->is_barred[shard] &&
+        if (shard != MAP_NOBODY && balancer->bars[shard] != BALANCER_NOT_BARRED &&
             problem->holders[shard].weight > 0) {
             problem->slots[slot].holder = MAP_NOBODY;
         }
     }
     uint16_t barred = MAP_NOBODY;
     for (uint16_t shard = 0; shard < problem->holder_count; shard++) {
-        if (balancer->is_barred[shard] && problem->holders[shard].weight > 0) {
+        if (balancer->bars[shard] != BALANCER_NOT_BARRED && problem->holders[shard].weight > 0) {
             problem->holders[shard].weight = 0;
             barred = shard;
         }
@@ -140,14 +140,15 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
     return barred;
 }
 
-/* Reports that nothing is left to do until this shard's primary has the missing user. */
-static void wait_for_user(struct balancer *balancer, const struct map *map, uint16_t shard) {
+/* Reports that nothing is left to do while this shard is barred. */
+static void wait_for_shard(struct balancer *balancer, const struct map *map, uint16_t shard) {
     const struct map_facts *facts = &map->nodes[map->shards[shard].primary].facts;
     balancer->uneven_periods = 0;
-    enter(balancer, BALANCE_IS_WAITING,
-          "Primary %s:%u gets no slots, because it lacks a user that the others have: see "
-          "tarn-cluster users",
-          map_facts_host(facts), map_facts_port(facts, false));
+    enter(balancer, BALANCE_IS_WAITING, "Primary %s:%u gets no slots, because it lacks %s",
+          map_facts_host(facts), map_facts_port(facts, false),
+          balancer->bars[shard] == BALANCER_LACKS_USER
+              ? "a user that the others have: see tarn-cluster users"
+              : "replicas for its write-quorum");
 }
 
 /* Chooses the slots that are to move, by their mean loads. */
@@ -205,7 +206,7 @@ static void judge(struct balancer *balancer, const struct map *map) {
     uint16_t barred = leave_out_barred(balancer);
     bool is_uneven = has_weight(&balancer->problem) && balance_is_uneven(&balancer->problem);
     if (barred != MAP_NOBODY && !is_uneven) {
-        wait_for_user(balancer, map, barred);
+        wait_for_shard(balancer, map, barred);
     } else if (!has_weight(&balancer->problem)) {
         balancer_wait(balancer, "All primaries have the weight 0");
     } else if (!is_uneven) {

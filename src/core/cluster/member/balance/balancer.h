@@ -40,9 +40,11 @@ void balancer_configure(struct balancer *balancer, const struct balance_settings
 void balancer_take_figures(struct balancer *balancer, const struct map *map, uint16_t node,
                            struct balance_figures *figures);
 
-/* Tells for each shard of the map whether it is barred, because its primary lacks a user. A change
- * ends the plan. */
-void balancer_bar(struct balancer *balancer, const struct map *map, const bool *is_barred);
+/* Why a shard could not serve further slots. */
+enum balancer_bar { BALANCER_NOT_BARRED, BALANCER_LACKS_USER, BALANCER_LACKS_QUORUM };
+
+/* Tells for each shard of the map whether it is barred. A change ends the plan. */
+void balancer_bar(struct balancer *balancer, const struct map *map, const enum balancer_bar *bars);
 
 /* A period is over: looks at the figures, and makes a plan if one is due. */
 void balancer_look(struct balancer *balancer, const struct map *map);

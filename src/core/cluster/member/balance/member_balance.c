@@ -92,14 +92,24 @@ static void send_reports(struct member *member) {
     buffer_free(&bytes);
 }
 
-/* Tells the balancer which primaries lack a user. */
+/* Tells the balancer which primaries lack a user, or replicas for their write quorum. */
 static void bar_shards(struct member *member) {
     const struct map *map = member->state.map;
-    bool is_barred[MAP_NODES_MAX];
-    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        is_barred[shard] = member_node_at(member, map->shards[shard].primary)->verdict.lacks_user;
+    uint16_t living_counts[MAP_NODES_MAX] = {0};
+    for (uint16_t i = 0; i < map->nodes_count; i++) {
+        if (!map->nodes[i].has_failed) {
+            living_counts[map->nodes[i].shard]++;
+        }
     }
-    balancer_bar(member->balance.balancer, map, is_barred);
+    enum balancer_bar bars[MAP_NODES_MAX] = {BALANCER_NOT_BARRED};
+    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
+        if (member_node_at(member, map->shards[shard].primary)->verdict.lacks_user) {
+            bars[shard] = BALANCER_LACKS_USER;
+        } else if (living_counts[shard] > 0 && living_counts[shard] < map->shards[shard].quorum) {
+            bars[shard] = BALANCER_LACKS_QUORUM;
+        }
+    }
+    balancer_bar(member->balance.balancer, map, bars);
 }
 
 static void look(struct member *member) {
