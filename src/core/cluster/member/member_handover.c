@@ -83,6 +83,8 @@ static void give_place(struct member *member, const struct member_node *to) {
     member_propose_changes(member, &changes, hand_done, member->epoch);
 }
 
+/* Proposes the successor once it holds the whole log, or gives the hand-over up. Returns true if
+ * either happened. */
 static bool hand_settle(struct member *member) {
     if (!member->hand.is_active || member->hand.is_done) {
         return false;
@@ -93,11 +95,15 @@ static bool hand_settle(struct member *member) {
         hand_end(member, "ERR The node is no replica of this primary any more");
         return true;
     }
+    if (!map_of(member)->nodes[place].is_in_sync) {
+        hand_end(member, "ERR The replica has left the in-sync set. Try again");
+        return true;
+    }
     const struct member_node *to = member_node_find(member, &member->hand_to);
     const struct member_replication *replication = &member->replication;
-    if (member_reaches(to) && map_of(member)->nodes[place].is_in_sync && replication->is_paused &&
-        to->is_follower && to->position == replication->position && to->is_heard &&
-        to->pulse.epoch == member->epoch && !member->is_sync_proposed) {
+    if (member_reaches(to) && replication->is_paused && to->is_follower &&
+        to->position == replication->position && to->is_heard && to->pulse.epoch == member->epoch &&
+        !member->is_sync_proposed) {
         give_place(member, to);
         return true;
     }
@@ -120,6 +126,16 @@ static bool hand_settle(struct member *member) {
     return false;
 }
 
+/* Whether the replica has yet to join the in-sync set, to load its data or to get its copy. No
+ * replica joins the set during a hand-over. A broken link is left for hand_settle() to report. */
+static bool is_catching_up(struct member *member, uint16_t place) {
+    const struct member_node *node = member_node_at(member, place);
+    return !map_of(member)->nodes[place].is_in_sync ||
+           (!node->is_follower && !member_lacks_data_link(member, node));
+}
+
+/* Handles a replica's request for a hand-over, or the primary's refusal. While the replica catches
+ * up, writes go on and the replica repeats its request. */
 void member_make_way_received(struct member *member, struct member_node *node,
                               const struct member_message *message) {
     uint64_t epoch = message->make_way.epoch;
@@ -137,7 +153,9 @@ void member_make_way_received(struct member *member, struct member_node *node,
     if (member->role != MEMBER_PRIMARY || place == MAP_NOBODY || !member_is_mate(member, place)) {
         make_way_answer(member, &node->id, epoch, "ERR The node is not the primary any more");
     } else if (!member->hand.is_active) {
-        hand_begin(member, &node->id);
+        if (!is_catching_up(member, place)) {
+            hand_begin(member, &node->id);
+        }
     } else if (!raft_id_equal(&member->hand_to, &node->id)) {
         make_way_answer(member, &node->id, epoch, "ERR Another replica takes over just now");
     }

@@ -271,6 +271,26 @@ static void forget(struct node *at, const struct node *node) {
     ck_assert_str_eq(await(), "");
 }
 
+START_TEST(writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync) {
+    form_shard(3, 1);
+    struct node *primary = &world->nodes[0];
+    struct node *replica = &world->nodes[1];
+    world_stop(replica, false);
+    AWAIT(!in_sync(primary, replica));
+    world->is_data_cut[primary->number][replica->number] = true;
+    world_start(replica);
+    AWAIT(replica->role == MEMBER_REPLICA);
+    member_fail_over(replica->member, TICKET, MEMBER_HAND_OVER, world_clock(replica));
+    pass_ms(500);
+    ck_assert(!in_sync(primary, replica));
+    ck_assert(!primary->server.holds_writes);
+    world->is_data_cut[primary->number][replica->number] = false;
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_may_serve(replica));
+    end();
+}
+END_TEST
+
 START_TEST(a_primary_waits_for_no_replica_that_has_left_its_shard) {
     form_shard_of(NODES, 3, 1);
     struct node *primary = &world->nodes[0];
@@ -1315,6 +1335,7 @@ int main(void) {
         a_primary_whose_worker_hangs_is_replaced,
         a_primary_that_made_way_names_its_successor_once_that_knows_of_it,
         a_replica_that_is_told_to_takes_over_and_the_primary_follows,
+        writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync,
         a_primary_waits_for_no_replica_that_has_left_its_shard,
         a_replica_that_hears_late_that_it_took_over_answers_no_error,
         a_new_primary_gets_its_lease_before_the_next_heartbeat,
