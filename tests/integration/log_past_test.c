@@ -142,8 +142,8 @@ START_TEST(history_tells_the_time_to_which_a_cut_goes_back_past_snapshots) {
                  "name=\"deployment\" user=\"default\" before=");
     expect_shell(&fixture, "$log history . --since $first", EX_OK, "\nminute begin=");
     stop(&fixture);
-    expect_shell(&fixture, "$log cut . --to $($log history . | sed -n 's/.* before=//p')", EX_OK,
-                 "dump.snapshot is now the earlier snapshot");
+    expect_shell(&fixture, "$log cut . --to $($log history . | sed -n '/FLUSHALL/s/.* before=//p')",
+                 EX_OK, "dump.snapshot is now the earlier snapshot");
     ck_assert(!server_has(&fixture.server, "dump.rdb"));
     expect_shell(&fixture, "$log cut . --to $second && ls -d before-cut-* | wc -l", EX_OK,
                  ", as before\n1\n");

@@ -191,10 +191,15 @@ static void damage(struct checker *checker) {
 
 /* ---- troubles ---- */
 
+/* A server that has just started may take writes before its first look at the disk has an effect.
+ * So the disk stays full until that server, too, has refused a write. */
 static void disk_is_full(struct fleet *fleet) {
     fleet_fill_disk(fleet);
     if (fleet_below(fleet, 2) == 0) {
         fleet_kill_any(fleet);
+        redisFree(fleet->clients[0]);
+        fleet->clients[0] = server_connect(fleet_primary(fleet, 0));
+        fleet_fill_disk(fleet);
     }
     fleet_free_disk(fleet);
 }
