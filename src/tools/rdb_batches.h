@@ -3,7 +3,7 @@
  * The standard input assigns the slots to groups: one line for each slot, with a number below
  * SLOTS. The standard output is a series of records. Each is one line, and BYTES bytes behind it:
  *
- *   keys DATABASE GROUP COUNT KEYS BYTES   COUNT commands in RESP, which make KEYS keys of the group
+ *   keys DATABASE GROUP COUNT KEYS BYTES   COUNT commands in RESP, which make KEYS keys of GROUP
  *   functions 0 0 COUNT 0 BYTES            the payload for FUNCTION RESTORE, with COUNT libraries
  *
  * A key becomes a RESTORE. With --set, small strings become SET, MSET or MSETNX, which cost less.

@@ -6,7 +6,8 @@
 
 #define OPTIONS "--enable-debug-command yes --appendonly yes --workers 3"
 
-/* Starts a server whose only data is the RDB file of another one. Its own limit allows no filter. */
+/* Starts a server whose only data is the RDB file of another one. Its own limit allows no
+ * filter. */
 static struct server start_on_rdb_file(const struct server *other) {
     struct server server = server_start("--appendonly no", NULL);
     char source[sizeof(server.folder) + sizeof("/dump.rdb")];

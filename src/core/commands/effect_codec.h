@@ -113,8 +113,8 @@ struct effect_kind_row {
     uint32_t types; /* what the key may hold, as bits by enum value_type; 0: anything */
     bool (*is_value)(struct span value); /* the value may be that; NULL: any may */
     /* With loads_type, if an element's place depends on the earlier elements; or NULL. Rewrites the
-     * effect for the key's entry, which may be NULL. The new effect may point into the empty buffer.
-     * Returns false if the element has no place. */
+     * effect for the key's entry, which may be NULL. The new effect may point into the empty
+     * buffer. Returns false if the element has no place. */
     bool (*place_element)(const struct entry *entry, struct effect *effect, struct buffer *room);
     /* Of a replayed effect: what only the data tells; or NULL. */
     enum effect_replay_status (*check)(const struct place *place, const struct effect *effect);

@@ -382,8 +382,8 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
     return false;
 }
 
-/* Whether log is cut off that belongs to no data any more. A drained node may have been a replica of
- * its new shard before. But a single server may be empty because of writes that its successor
+/* Whether log is cut off that belongs to no data any more. A drained node may have been a replica
+ * of its new shard before. But a single server may be empty because of writes that its successor
  * lacks, such as a FLUSHALL. */
 static bool has_nothing_to_lose(const struct saving *saving, const struct lineage *own,
                                 const struct saving_change *change) {

@@ -73,7 +73,8 @@ static void record_watched(void *context, const struct call *call, const struct 
     state->watch->written(state->watch->context, worker, place, effect);
 }
 
-/* Each case has its own observer of effects, so that a usual write checks for none of the others. */
+/* Each case has its own observer of effects, so that a usual write checks for none of the
+ * others. */
 static void choose_recorder(struct worker *worker) {
     const struct node_state *state = node_state(worker->node);
     struct call_observer *observer = &worker->executor.environment.observer;

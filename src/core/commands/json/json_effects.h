@@ -1,5 +1,6 @@
-/* The effects on JSON documents. Each one is an edit (core/store/json/json_edit.h): the field is the
- * location, and the value is a pack. Only json_put of the root creates a key, and none deletes one.
+/* The effects on JSON documents. Each one is an edit (core/store/json/json_edit.h): the field is
+ * the location, and the value is a pack. Only json_put of the root creates a key, and none deletes
+ * one.
  */
 #ifndef TARN_COMMANDS_JSON_EFFECTS_H
 #define TARN_COMMANDS_JSON_EFFECTS_H

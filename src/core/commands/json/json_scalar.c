@@ -50,8 +50,8 @@ static bool apply_operation(const struct calculation *calculation, struct json_n
     }
 }
 
-/* Valkey adds integers exactly while the sum fits 64 bits with a sign. Any other result is a double,
- * and becomes an integer if its value is one. */
+/* Valkey adds integers exactly while the sum fits 64 bits with a sign. Any other result is a
+ * double, and becomes an integer if its value is one. */
 static void round_as_valkey(enum operation operation, struct json_number *number) {
     if (operation != ADD || !number->is_integer || number->integer != (int64_t)number->integer) {
         number->is_integer =

@@ -14,7 +14,8 @@
 
 #define JSON_WORK_PER_COMMAND ((int64_t)4000000)
 #define JSON_WORK_PER_BYTE 32
-/* A selection holds so many values, and one more for each byte of the document, up to the maximum. */
+/* A selection holds so many values, and one more for each byte of the document, up to the
+ * maximum. */
 #define JSON_MATCHES_BASE ((size_t)100000)
 #define JSON_MATCHES_MAX ((size_t)16000000)
 

@@ -45,8 +45,8 @@ static bool plan_new_member(struct json_update *update) {
     return request->path.is_of_valkey || json_request_fail(request, "Err wrong static path");
 }
 
-/* Valkey also adds members behind wildcards and filters, if the path ends with a single name and has
- * no `..`. */
+/* Valkey also adds members behind wildcards and filters, if the path ends with a single name and
+ * has no `..`. */
 static bool adds_to_each_object(const struct json_path *path) {
     if (!path->is_of_valkey || path->is_static) {
         return false;
@@ -86,7 +86,8 @@ static bool plan_triple(struct json_update *update, const struct span *triple,
         return false;
     }
     if (json_path_is_root(&request->path) && (kind == JSON_EDIT_PUT || !request->has_document)) {
-        /* Another server sends only writes that it has done, perhaps over a root that stayed here. */
+        /* Another server sends only writes that it has done, perhaps over a root that stayed
+         * here. */
         condition = request->call->is_of_primary ? ALWAYS : condition;
         return condition == (request->has_document ? IF_MISSING : IF_PRESENT) ||
                json_update_plan(update, &(struct json_intent){.kind = JSON_EDIT_PUT});
@@ -204,8 +205,9 @@ static void merge(struct call *call) {
 
 /* ---- JSON.MSET ---- */
 
-/* As in Redis, all paths were resolved before the first change. So an earlier triple of the same key
- * may have taken an edit's location away, or used up the room that the edit was planned with. */
+/* As in Redis, all paths were resolved before the first change. So an earlier triple of the same
+ * key may have taken an edit's location away, or used up the room that the edit was planned
+ * with. */
 static bool still_fits(struct json_update *update, const struct json_edit *edit) {
     if (edit->location.length == 0) {
         return true;

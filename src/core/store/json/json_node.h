@@ -4,7 +4,8 @@
 
 #include "core/store/json/json_tree.h"
 
-/* An element of json_tree.names has a leaf's serial number in its low bits, below bits of a hash. */
+/* An element of json_tree.names has a leaf's serial number in its low bits, below bits of a
+ * hash. */
 #define JSON_SERIAL_MASK ((UINT64_C(1) << 40) - 1)
 
 struct json_node {

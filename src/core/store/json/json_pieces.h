@@ -34,7 +34,8 @@ uint64_t json_piece_print(const struct entry *entry, uint64_t position, struct b
 
 bool json_piece_is_valid(struct span name, struct span value);
 /* Sets kind and location of the edit that adds the valid piece with this name. The location is
- * written to the empty buffer. Returns false if the document, which may be NULL, lacks the level. */
+ * written to the empty buffer. Returns false if the document, which may be NULL, lacks the
+ * level. */
 bool json_piece_locate(const struct entry *entry, struct span name, struct json_edit *edit,
                        struct buffer *location);
 

@@ -1,6 +1,6 @@
-/* JSON tree: one large array, object or string, as a B+ tree of its children. A child is an element,
- * a member, or a part of the string. Leaves hold children as a pack does (json_pack.h), but a large
- * child is the address of a tree of its own.
+/* JSON tree: one large array, object or string, as a B+ tree of its children. A child is an
+ * element, a member, or a part of the string. Leaves hold children as a pack does (json_pack.h),
+ * but a large child is the address of a tree of its own.
  *
  *   tree -> inner node: [node | children | text bytes | serial] ...
  *                         \-> leaf: "id" 7 "tags" ["a" "b"] "rows" <address> ...

@@ -103,7 +103,8 @@ static struct json_branch branch_to(struct json_node *node) {
 
 /* ---- ways ---- */
 
-/* Finds the leaf of a child, or the last leaf. An empty tree gets a leaf, for the caller to fill. */
+/* Finds the leaf of a child, or the last leaf. An empty tree gets a leaf, for the caller to
+ * fill. */
 static struct json_branch *way_find(struct way *way, struct store *store, struct json_tree *tree,
                                     size_t index) {
     ASSERT(tree->references == 1);

@@ -1,6 +1,6 @@
 /* Bloom filters through their commands. The harness checks that the effects alone make the same
- * data. Bytes named REDIS_ come from RedisBloom, and VALKEY_STRING from the Rust crate bloomfilter 3,
- * which Valkey's module uses. Each holds ITEMS. */
+ * data. Bytes named REDIS_ come from RedisBloom, and VALKEY_STRING from the Rust crate bloomfilter
+ * 3, which Valkey's module uses. Each holds ITEMS. */
 #include "core/commands/bloom/bloom.h"
 #include "core/commands/keyspace/generic.h"
 #include "core/commands/log_export.h"

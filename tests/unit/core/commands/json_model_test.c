@@ -1,6 +1,6 @@
-/* Random changes of a document, compared with a simple tree. Along the way the document must survive
- * each form in which it travels: effects, exported commands, pieces, a payload and a held snapshot.
- * TARN_JSON_SEED sets the first seed, and TARN_JSON_SEEDS the number of seeds. */
+/* Random changes of a document, compared with a simple tree. Along the way the document must
+ * survive each form in which it travels: effects, exported commands, pieces, a payload and a held
+ * snapshot. TARN_JSON_SEED sets the first seed, and TARN_JSON_SEEDS the number of seeds. */
 #include "base/memory.h"
 #include "core/commands/families.h"
 #include "core/commands/log_export.h"

@@ -107,7 +107,8 @@ START_TEST(values_come_back_as_redis_prints_them) {
     expect_stored_as("[1e15,1e16,0.00001,0.000001,5e-324,1e23]",
                      "[1000000000000000.0,1e16,0.00001,1e-6,5e-324,1e23]");
     expect_stored_as("[0.10000000000000001,0.30000000000000004]", "[0.1,0.30000000000000004]");
-    expect_stored_as("'\\/\\u00e9\\ud83d\\ude00\\u000A\\u001F\\'\\\\'", "'/é😀\\n\\u001f\\'\\\\'");
+    expect_stored_as("'\\/\\u00e9\\ud83d\\ude00\\u000A\\u001F\\'\\\\'", "'/é😀"
+                                                                        "\\n\\u001f\\'\\\\'");
     expect("JSON.STRLEN k", ":11");
 }
 END_TEST
@@ -133,7 +134,8 @@ START_TEST(invalid_text_is_refused_with_its_place) {
 END_TEST
 
 START_TEST(paths_select_in_the_order_of_redis) {
-    expect("JSON.SET k . {'n':{'a':1},'a':[0,1,2,{'a':3}],'first-write':4,'$a':5,'x.\\'`':6,'é':7}",
+    expect("JSON.SET k . {'n':{'a':1},'a':[0,1,2,{'a':3}],'first-write':4,"
+           "'$a':5,'x.\\'`':6,'é':7}",
            "+OK");
     expect("JSON.GET k $..a", "[[0,1,2,{'a':3}],1,3]");
     expect("JSON.GET k $.a[-1,0,9,0]", "[{'a':3},0,0]");
