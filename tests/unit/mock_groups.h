@@ -3,6 +3,10 @@
 #ifndef TARN_TESTS_UNIT_MOCK_GROUPS_H
 #define TARN_TESTS_UNIT_MOCK_GROUPS_H
 
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* for nftw(), where the linter reads this header alone */
+#endif
+
 #include "tests/unit/unit.h"
 
 #include <ftw.h>
