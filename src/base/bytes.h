@@ -69,4 +69,18 @@ static inline void bytes_store_u64(void *place, uint64_t number) {
     memcpy(place, &number, sizeof(number));
 }
 
+/* A double is stored as its 64 bits of IEEE 754. */
+static inline double bytes_load_double(const void *place) {
+    const uint64_t word = bytes_load_u64(place);
+    double number;
+    memcpy(&number, &word, sizeof(number));
+    return number;
+}
+
+static inline void bytes_store_double(void *place, double number) {
+    uint64_t word;
+    memcpy(&word, &number, sizeof(word));
+    bytes_store_u64(place, word);
+}
+
 #endif

@@ -127,7 +127,7 @@ static void print_functions(struct batch *functions) {
     }
 }
 
-/* Appends RESTORE for the key. An expiry is sent as a moment, so the way does not delay it. */
+/* Appends RESTORE for the key. ABSTTL keeps the time in transit from extending the TTL. */
 static void append_restore(struct buffer *commands, const struct rdb_key *key, bool replaces) {
     const bool expires = key->expiry_ms != ENTRY_NO_EXPIRY;
     char expiry[NUMBER_TEXT_BYTES_MAX];

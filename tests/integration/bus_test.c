@@ -356,16 +356,6 @@ static size_t drain(int fd) {
     }
 }
 
-static size_t count_of(const struct server *node, const char *part) {
-    char *text = server_log(node);
-    size_t count = 0;
-    for (const char *at = text; (at = strstr(at, part)) != NULL; at++) {
-        count++;
-    }
-    free(text);
-    return count;
-}
-
 START_TEST(strangers_are_refused_with_few_words) {
     struct server nodes[2];
     nodes_start(nodes, 2);
@@ -375,7 +365,7 @@ START_TEST(strangers_are_refused_with_few_words) {
         ck_assert_uint_eq(drain(fd), 0);
     }
     server_expect_log(&nodes[0], "it does not speak as a node of a cluster");
-    ck_assert_uint_lt(count_of(&nodes[0], "refused the node"), STRANGERS / 4);
+    ck_assert_uint_lt(server_log_count(&nodes[0], "refused the node"), STRANGERS / 4);
     nodes_stop(nodes, 2);
 }
 END_TEST
@@ -410,7 +400,7 @@ START_TEST(only_who_knows_the_secret_is_met) {
     client_send(client, command);
     server_expect_log(&nodes[0], "it does not know this node's cluster-secret");
     server_expect_log(&nodes[2], "perhaps it has another cluster-secret");
-    ck_assert_uint_eq(count_of(&nodes[0], "word"), 0);
+    ck_assert_uint_eq(server_log_count(&nodes[0], "word"), 0);
     nodes_expect_count(nodes, 2, 2);
     nodes_expect_count(&nodes[2], 1, 1);
     redisFree(client);

@@ -132,16 +132,6 @@ START_TEST(an_rdb_file_that_finds_too_little_room_leaves_what_there_is_to_the_lo
 }
 END_TEST
 
-static size_t log_count(const struct server *server, const char *part) {
-    char *text = server_log(server);
-    size_t count = 0;
-    for (const char *at = text; (at = strstr(at, part)) != NULL; at++) {
-        count++;
-    }
-    free(text);
-    return count;
-}
-
 /* Deletions use room that was set aside: the log can be written and cannot, in turn. */
 START_TEST(a_full_disk_is_told_once_and_so_is_its_end) {
     struct server server;
@@ -159,8 +149,8 @@ START_TEST(a_full_disk_is_told_once_and_so_is_its_end) {
     ck_assert_int_eq(unlink(path), 0);
     expect_soon(client, "+OK", "SET key value");
     server_expect_log(&server, "Writes are accepted again");
-    ck_assert_uint_eq(log_count(&server, "Writes are"), 2);
-    ck_assert_uint_eq(log_count(&server, "The log can be written"), 0);
+    ck_assert_uint_eq(server_log_count(&server, "Writes are"), 2);
+    ck_assert_uint_eq(server_log_count(&server, "The log can be written"), 0);
     redisFree(client);
     place_remove(&place, &server);
 }

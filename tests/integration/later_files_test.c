@@ -15,16 +15,6 @@ static struct server new_folder(void) {
     return server;
 }
 
-static size_t count_in_log(const struct server *server, const char *part) {
-    char *text = server_log(server);
-    size_t count = 0;
-    for (const char *at = strstr(text, part); at != NULL; at = strstr(at + 1, part)) {
-        count++;
-    }
-    free(text);
-    return count;
-}
-
 /* ---- options ---- */
 
 /* Each as CONFIG GET shows it. */
@@ -72,7 +62,7 @@ START_TEST(later_options_and_values_can_be_set_and_read) {
     expect_setting(client, (const char *const[]){"cluster-databases", "16"});
     EXPECT_PART(client, "must be one of the following", "CONFIG SET log-format xml");
     server_expect_log(&server, "'databases' is lowered to the maximum");
-    ck_assert_uint_eq(count_in_log(&server, "'repl-diskless-load' has no meaning"), 1);
+    ck_assert_uint_eq(server_log_count(&server, "'repl-diskless-load' has no meaning"), 1);
     redisFree(client);
     server_stop(&server);
 }
@@ -113,9 +103,9 @@ START_TEST(lines_of_the_official_images_get_one_line_in_the_log) {
     file_write(server.folder, "image.conf", "search-timeout 700\ncf-bucket-size 2\n");
     kill(server.pid, SIGHUP);
     server_expect_log(&server, "'cf-bucket-size' of a module is accepted");
-    ck_assert_uint_eq(count_in_log(&server, "is not loaded"), 4);
-    ck_assert_uint_eq(count_in_log(&server, "'search-timeout'"), 1);
-    ck_assert_uint_eq(count_in_log(&server, "'ARSET' is not renamed"), 1);
+    ck_assert_uint_eq(server_log_count(&server, "is not loaded"), 4);
+    ck_assert_uint_eq(server_log_count(&server, "'search-timeout'"), 1);
+    ck_assert_uint_eq(server_log_count(&server, "'ARSET' is not renamed"), 1);
     file_remove(server.folder, "image.conf");
     server_stop(&server);
 }

@@ -41,16 +41,6 @@ static void container_stop(struct container *container) {
     mock_groups_remove(container->root);
 }
 
-static int count_in_log(const struct container *container, const char *part) {
-    char *log = server_log(&container->server);
-    int count = 0;
-    for (const char *at = log; (at = strstr(at, part)) != NULL; at++) {
-        count++;
-    }
-    free(log);
-    return count;
-}
-
 START_TEST(a_percentage_follows_the_limit_and_then_the_machine) {
     struct container container = container_start(
         _i, "--maxmemory 75% --maxmemory-policy allkeys-lru --enable-debug-command local");
@@ -69,7 +59,7 @@ START_TEST(a_percentage_follows_the_limit_and_then_the_machine) {
     mock_groups_write(container.root, (struct mock_file){LIMIT, "max\n"});
     expect_info(client, "maxmemory", info(client, "total_system_memory") * 75 / 100);
     ck_assert_int_eq(info(client, "tarn_memory_limit"), 0);
-    ck_assert_int_eq(count_in_log(&container, "The kernel kills"), 0);
+    ck_assert_uint_eq(server_log_count(&container.server, "The kernel kills"), 0);
     container_stop(&container);
 }
 END_TEST
@@ -104,7 +94,7 @@ START_TEST(the_log_warns_at_the_start_and_once_at_each_level) {
     }
     server_expect_log(&container.server, "uses 76% of its memory limit: 304 of 400 MiB");
     server_expect_log(&container.server, "uses 96% of its memory limit");
-    ck_assert_int_eq(count_in_log(&container, "of its memory limit"), 2);
+    ck_assert_uint_eq(server_log_count(&container.server, "of its memory limit"), 2);
     container_stop(&container);
 }
 END_TEST

@@ -373,16 +373,6 @@ START_TEST(nodes_that_copy_each_other_have_no_link_until_one_is_a_primary) {
 }
 END_TEST
 
-static int count_in_log(const struct server *server, const char *part) {
-    char *text = server_log(server);
-    int count = 0;
-    for (const char *at = text; (at = strstr(at, part)) != NULL; at += strlen(part)) {
-        count++;
-    }
-    free(text);
-    return count;
-}
-
 /* Holds the replicator where it has no lock that INFO wants. */
 static pid_t hold_replicator(const struct server *server, redisContext *client) {
     pid_t thread;
@@ -412,7 +402,7 @@ START_TEST(a_replica_that_hears_of_a_new_link_before_the_end_of_its_own_feeds_no
         expect_info(first, "master_sync_in_progress", 1);
         thread_let_go(thread);
         /* The second one's next link. */
-        for (int i = 0; count_in_log(&servers[0], "begins its link") < 2; i++) {
+        for (int i = 0; server_log_count(&servers[0], "begins its link") < 2; i++) {
             ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
             server_sleep_ms(10);
         }
@@ -440,7 +430,7 @@ START_TEST(a_link_that_always_breaks_is_made_less_and_less_often) {
     /* 100 ms, 200, 400, 800, 1600, then 2000 each time. */
     const int seconds = 4;
     server_sleep_ms(1000 * seconds);
-    ck_assert_int_le(count_in_log(&second, "Connection lost"), 6 + seconds);
+    ck_assert_int_le((int)server_log_count(&second, "Connection lost"), 6 + seconds);
     redisFree(replica);
     redisFree(client);
     server_stop(&second);

@@ -155,6 +155,17 @@ static inline char *server_log(const struct server *server) {
     return text;
 }
 
+/* Counts how often the server's log has this text. */
+static inline size_t server_log_count(const struct server *server, const char *part) {
+    char *text = server_log(server);
+    size_t count = 0;
+    for (const char *at = text; (at = strstr(at, part)) != NULL; at++) {
+        count++;
+    }
+    free(text);
+    return count;
+}
+
 /* It may say so a moment after it has answered: so often it is looked at. */
 #define SERVER_LOG_PATIENCE (SERVER_PATIENCE_SECONDS * 100)
 

@@ -12,7 +12,7 @@ from typing import Dict, Iterable, List, NamedTuple, Optional, Tuple
 from .copier import Copier, TryAgain
 from .fingerprint import Fingerprint, read_fingerprints
 from .link import NodeError
-from .node import count_text, printable
+from .node import count_text, info_lines, printable
 from .side import BATCH_KEYS, Batch, Side, Tick
 
 ROUNDS = 3
@@ -40,10 +40,8 @@ def _difference_text(differences: Differences) -> str:
 
 def _lasting_keys(side: Side) -> int:
     """Counts the keys without an expiry. The two clusters need not remove expired keys at the same moment."""
-    rows = [dict(pair.split("=") for pair in text.split(","))
-            for info in side.each(side.primaries, lambda node: side.info(node, "keyspace"))
-            for name, text in info.items() if name[2:].isdigit()]
-    return sum(int(row["keys"]) - int(row["expires"]) for row in rows)
+    infos = side.each(side.primaries, lambda node: side.info(node, "keyspace"))
+    return sum(int(row["keys"]) - int(row["expires"]) for info in infos for row in info_lines(info, "db"))
 
 
 class Comparison:

@@ -14,7 +14,7 @@ from .copier import Copier, TryAgain
 from .fence import close_blocked_clients, write_through
 from .key_watch import KeyWatch
 from .link import NodeError, Refusal
-from .node import Node, printable
+from .node import Node, printable, read_libraries
 from .side import POLL_SECONDS, Batch, Side, Tick, wait_for
 from .wire import Command, Wire
 
@@ -56,7 +56,7 @@ class KeyCopier(Copier):
         """Returns the libraries of all shards. Each primary of Redis gets all of them."""
         found: Dict[bytes, bytes] = {}
         for node in self.source.primaries:
-            for name, code in self.source.libraries(node).items():
+            for name, code in read_libraries(self.source.link(node)).items():
                 if found.setdefault(name, code) != code:
                     raise NodeError(f"The library {printable(name)} of {node.address} differs from that of another "
                                     "shard: load one version on all primaries")

@@ -46,9 +46,8 @@ class Node:  # pylint: disable=too-many-instance-attributes
         return int(text) if text.lstrip("-").isdigit() else 0
 
     def lines(self, prefix: str) -> List[Dict[str, str]]:
-        """The pairs of each numbered line of INFO, such as listener0:name=tcp,port=6379."""
-        return [dict(pair.partition("=")[::2] for pair in text.split(",")) for name, text in self.info.items()
-                if name.startswith(prefix) and name[len(prefix):].isdigit()]
+        """The pairs of each line of INFO whose name is the prefix and a number."""
+        return info_lines(self.info, prefix)
 
     @property
     def ports(self) -> Dict[str, int]:
@@ -102,6 +101,12 @@ class Node:  # pylint: disable=too-many-instance-attributes
 def parse_info(text: str) -> Dict[str, str]:
     """INFO as names and values."""
     return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
+
+
+def info_lines(info: Dict[str, str], prefix: str) -> List[Dict[str, str]]:
+    """The pairs of each numbered line of INFO, such as listener0:name=tcp,port=6379."""
+    return [dict(pair.partition("=")[::2] for pair in text.split(",")) for name, text in info.items()
+            if name.startswith(prefix) and name[len(prefix):].isdigit()]
 
 
 def database_keys(info: Dict[str, str]) -> Dict[int, int]:
@@ -180,6 +185,11 @@ def parse_zones(shards: Any) -> Dict[str, str]:
 def are_all_online(shards: Any) -> bool:
     """Whether CLUSTER SHARDS calls each node online. In Tarn these are the members of the in-sync sets."""
     return all(_named(member)["health"] == b"online" for shard in shards for member in _named(shard)["nodes"])
+
+
+def read_libraries(link: Link) -> Dict[bytes, bytes]:
+    """The code of each library of functions, by its name."""
+    return {row["library_name"]: row["library_code"] for row in map(_named, link.ask("FUNCTION", "LIST", "WITHCODE"))}
 
 
 def _named(pairs: Sequence[Any]) -> Dict[str, Any]:

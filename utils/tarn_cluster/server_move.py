@@ -13,7 +13,7 @@ from typing import Callable, Dict, List, Sequence
 
 from .effort import size_text, time_text
 from .link import LOCAL_HOST, Access, Address, Link, NodeError
-from .node import count_text, parse_info
+from .node import count_text, database_keys, info_lines, parse_info
 from .source_types import check_types
 from .suggestion import suggest
 
@@ -99,14 +99,12 @@ def program_of(info: Dict[str, str]) -> str:
 
 def keys_of(info: Dict[str, str]) -> int:
     """How many keys all databases have."""
-    return sum(int(text.split(",")[0].partition("=")[2]) for name, text in info.items()
-               if name.startswith("db") and name[2:].isdigit())
+    return sum(database_keys(info).values())
 
 
 def replicas_of(info: Dict[str, str]) -> List[Dict[str, str]]:
     """The rows of a primary's replicas."""
-    return [dict(part.split("=", 1) for part in text.split(",")) for name, text in info.items()
-            if name.startswith("slave") and name[5:].isdigit()]
+    return info_lines(info, "slave")
 
 
 def check_same_options(source: Server, target: Server, names: Sequence[str]) -> None:

@@ -162,11 +162,6 @@ class Side:
         """The number of keys in each database of a node that has some."""
         return database_keys(self.info(node, "keyspace"))
 
-    def libraries(self, node: Node) -> Dict[bytes, bytes]:
-        """The code of each library of functions, by its name."""
-        rows = (dict(zip(row[::2], row[1::2])) for row in self.link(node).ask("FUNCTION", "LIST", "WITHCODE"))
-        return {row[b"library_name"]: row[b"library_code"] for row in rows}
-
     def scan(self, keys_max: Optional[int] = None) -> Iterator[Batch]:
         """Yields all keys, or up to so many of each database of each primary."""
         for node in self.primaries:

@@ -8,7 +8,7 @@ from contextlib import closing
 from typing import AbstractSet, Any, Dict, List, NamedTuple, Optional, Sequence
 
 from .link import Link, NodeError, Word
-from .node import Node, printable
+from .node import Node, printable, read_libraries
 from .undo_job import ANSWER_SECONDS_MAX, UndoJobs
 from .undo_notes import Goal
 from .undo_plan import Sources, Step
@@ -112,8 +112,7 @@ class Functions:
 
     def _compare(self, past: Past) -> Dict[bytes, str]:
         with self._link(past) as link:
-            rows = [dict(zip(row[::2], row[1::2])) for row in link.ask("FUNCTION", "LIST", "WITHCODE")]
-        return past.compare({row[b"library_name"]: row[b"library_code"] for row in rows})
+            return past.compare(read_libraries(link))
 
     def _write(self, past: Past) -> Dict[bytes, str]:
         """All deletions come first, because a function may have gone from one library to another."""

@@ -1,6 +1,8 @@
 /* cjson.decode(): pushes the values of a JSON text as it reads them. */
 #include "base/interpreter/libraries.h"
 
+#include "base/hex.h"
+
 #include <lauxlib.h>
 #include <math.h>
 #include <stdlib.h>
@@ -37,11 +39,7 @@ static void skip_spaces(struct decoder *decoder) {
 static int read_unit(const char *text) {
     int unit = 0;
     for (int i = 0; i < 4; i++) {
-        char c = text[i];
-        int digit = c >= '0' && c <= '9'   ? c - '0'
-                    : c >= 'a' && c <= 'f' ? c - 'a' + 10
-                    : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                           : -1;
+        int digit = hex_digit(text[i]);
         if (digit < 0) {
             return -1;
         }

@@ -1,6 +1,7 @@
 #include "base/protocol/parser.h"
 
 #include "base/assertion.h"
+#include "base/hex.h"
 #include "base/memory.h"
 #include "base/numbers.h"
 
@@ -352,24 +353,11 @@ static bool is_separator(char byte) {
     return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
 }
 
-static int hexadecimal_value(char byte) {
-    if (byte >= '0' && byte <= '9') {
-        return byte - '0';
-    }
-    if (byte >= 'a' && byte <= 'f') {
-        return byte - 'a' + 10;
-    }
-    if (byte >= 'A' && byte <= 'F') {
-        return byte - 'A' + 10;
-    }
-    return -1;
-}
-
 /* Decodes the escape sequence at `cursor`, a backslash inside double quotes; answers its end. */
 static const char *take_escape(const char *cursor, const char *end, struct buffer *text) {
-    if (end - cursor >= 4 && cursor[1] == 'x' && hexadecimal_value(cursor[2]) >= 0 &&
-        hexadecimal_value(cursor[3]) >= 0) {
-        int value = hexadecimal_value(cursor[2]) * 16 + hexadecimal_value(cursor[3]);
+    if (end - cursor >= 4 && cursor[1] == 'x' && hex_digit(cursor[2]) >= 0 &&
+        hex_digit(cursor[3]) >= 0) {
+        int value = hex_digit(cursor[2]) * 16 + hex_digit(cursor[3]);
         buffer_append_byte(text, (char)(unsigned char)value);
         return cursor + 4;
     }

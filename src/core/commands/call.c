@@ -1,6 +1,7 @@
 #include "core/commands/call.h"
 
 #include "base/numbers.h"
+#include "core/commands/command.h"
 #include "core/store/hash/expiring_value.h"
 
 /* Deletes the key at place because its time has come. */
@@ -253,6 +254,11 @@ void call_reply_wrong_type(struct call *call) {
 
 void call_reply_syntax_error(struct call *call) {
     reply_error(call->reply, "ERR syntax error");
+}
+
+void call_reply_wrong_arity(struct call *call) {
+    reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
+                       call->command->name);
 }
 
 bool call_integer(struct call *call, uint32_t i, int64_t *number, const char *error) {

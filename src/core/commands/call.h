@@ -41,7 +41,7 @@ struct call_observer {
     /* After SWAPDB, FLUSHDB or FLUSHALL, also if there was no effect. */
     void (*databases)(void *context, const struct call *call, enum databases_change change,
                       uint64_t keys);
-    /* After DEL or UNLINK has deleted so many keys, with a large collection among them. */
+    /* A command deletes a large collection, or much of a JSON document. `keys`: keys changed. */
     void (*large_deletion)(void *context, uint64_t keys);
     /* An event of one of the classes in event_classes: pub/sub. */
     void (*event)(void *context, const struct call *call, enum event event, struct span key);
@@ -209,6 +209,8 @@ void call_reply_string(struct call *call, const struct entry *entry);
 /* Errors that many commands share. */
 void call_reply_wrong_type(struct call *call);
 void call_reply_syntax_error(struct call *call);
+/* Replies that the command has the wrong number of arguments. */
+void call_reply_wrong_arity(struct call *call);
 /* Parses argument i as an integer of 64 bits, or within a range. False: the reply says
  * "ERR value is not an integer or out of range" (or error, when not NULL). */
 bool call_integer(struct call *call, uint32_t i, int64_t *number, const char *error);

@@ -33,7 +33,7 @@
 #define NOTE_CHANNEL "__tarn__:note"
 /* A command, script or transaction that changes more keys than this leaves a note. */
 #define NOTE_KEYS_MIN 1000
-/* So does the DEL of a collection with more elements or more bytes than this. */
+/* The deletion of a collection with more elements or bytes than this leaves a note too. */
 #define NOTE_ELEMENTS_MIN 1000
 #define NOTE_COLLECTION_BYTES_MIN ((size_t)1024 * 1024)
 /* A note shows so many arguments, and so many bytes of an argument or a name. */

@@ -111,7 +111,7 @@ static bool keep_if_newer(struct difference *difference) {
     return true;
 }
 
-/* Goes on to write the key. A comparison without writes only reports the key. */
+/* Schedules the write of a key that differs from its past. UNDO DIFF only reports the key. */
 static void found_difference(struct difference *difference, enum difference_kind kind) {
     difference->kind = kind;
     difference->stage = STAGE_ASK;

@@ -51,7 +51,7 @@ bool key_marks_have_overflowed(const struct key_marks *marks);
 
 /* Appends the record of one slot, unless the slot has no marks. */
 void key_marks_encode(const struct key_marks *marks, uint16_t slot, struct buffer *records);
-/* Adds the marks of the records. Returns false if the bytes are no such records. */
+/* Adds the marks that key_marks_encode() wrote. Returns false if the bytes are malformed. */
 bool key_marks_decode(struct key_marks *marks, struct span records);
 
 #endif

@@ -94,7 +94,7 @@ struct reading {
     struct slot_set covered;   /* the slots of the cover's last line */
 };
 
-/* Records that the log covers these slots since the last slots note. */
+/* Records that the log has all writes to these slots, from the log's last list of slots on. */
 static void add_cover(struct reading *reading, const struct slot_set *slots) {
     struct buffer *lines = &reading->cover->lines;
     if (lines->length == 0 || memcmp(slots, &reading->covered, sizeof(*slots)) != 0) {

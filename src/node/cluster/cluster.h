@@ -101,7 +101,7 @@ struct cluster_figures {
     char weaknesses[CLUSTER_WEAKNESSES_BYTES]; /* ... and how many there are of each kind */
 };
 
-/* What the node is in the map that the workers see. */
+/* The node's role, according to the workers' copy of the cluster map. */
 enum cluster_standing {
     STANDING_NO_CLUSTER,  /* no slot has an owner */
     STANDING_OUT_OF_SYNC, /* a replica that could not take over */

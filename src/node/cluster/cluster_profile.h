@@ -20,7 +20,7 @@ struct cluster_profile {
     bool is_told; /* to the member, with the users as they were then */
 };
 
-/* To be called under a stop, after options or users may have changed. Does nothing without a
+/* Renews the profile after a change of options or users. Under a stop. Does nothing without a
  * cluster. */
 void cluster_profile_changed(struct server *server);
 

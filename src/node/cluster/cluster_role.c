@@ -138,9 +138,7 @@ static void set_quorum(const struct cluster_role *role, uint32_t quorum) {
         return;
     }
     face->quorum = quorum;
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_configure(node->workers[i]);
-    }
+    worker_configure_all(node);
 }
 
 /* Gives the node its role. Returns false if a promotion needs another visit. A primary that hands

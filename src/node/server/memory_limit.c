@@ -81,9 +81,7 @@ static void follow_limit(void *context) {
     struct node *node = &limit->server->node;
     atomic_store(&limit->is_visit_posted, false);
     memory_limit_apply(limit);
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        worker_configure(node->workers[i]);
-    }
+    worker_configure_all(node);
 }
 
 void memory_limit_init(struct memory_limit *limit, struct server *server) {

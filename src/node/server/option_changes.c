@@ -217,9 +217,7 @@ static bool change_cluster(void *context, struct buffer *error) {
 static bool change_workers(void *context, struct buffer *error) {
     struct server *server = context;
     (void)error;
-    for (uint32_t i = 0; i < server->node.worker_count; i++) {
-        worker_configure(server->node.workers[i]);
-    }
+    worker_configure_all(&server->node);
     cluster_options_changed(server); /* write-quorum */
     return true;
 }

@@ -47,7 +47,7 @@ static void watch_write(void *context, const struct worker *worker, const struct
     later_writes_mark(&newer->watched, &record);
 }
 
-/* Under a stop. Earlier writes may still be in the log's open frame, so that frame is ended. */
+/* Begins the watch, and seals the log's open frame, which may hold earlier writes. Under a stop. */
 static void begin_watch(void *context) {
     struct undo_newer *newer = context;
     struct node *node = &newer->job->server->node;

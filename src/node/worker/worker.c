@@ -774,6 +774,12 @@ void worker_configure(struct worker *worker) {
     }
 }
 
+void worker_configure_all(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        worker_configure(node->workers[i]);
+    }
+}
+
 void worker_end_pause(struct worker *worker) {
     worker->is_paused = false;
     while (!list_is_empty(&worker->suspended)) {

@@ -363,6 +363,8 @@ void worker_configure(struct worker *worker);
 /* Of that, only which commands are timed and noted: monitors or HOTKEYS have begun or ended. On the
  * worker's thread, or under a stop of all. Touches no connection: some may be away. */
 void worker_configure_notes(struct worker *worker);
+/* Calls worker_configure() for each worker. Under a stop. */
+void worker_configure_all(const struct node *node);
 
 /* CLIENT PAUSE is over: what it held goes on. */
 void worker_end_pause(struct worker *worker);

@@ -229,21 +229,13 @@ const char *map_id_format(char text[MAP_ID_TEXT_BYTES], const unsigned char id[M
     return text;
 }
 
-static int digit_of(char letter) {
-    if (letter >= '0' && letter <= '9') {
-        return letter - '0';
-    }
-    letter = (char)(letter | 0x20);
-    return letter >= 'a' && letter <= 'f' ? letter - 'a' + 10 : -1;
-}
-
 bool map_id_parse(struct span text, unsigned char id[MAP_ID_BYTES]) {
     if (text.length != MAP_ID_TEXT_BYTES - 1) {
         return false;
     }
     for (size_t i = 0; i < MAP_ID_BYTES; i++) {
-        int high = digit_of(text.bytes[2 * i]);
-        int low = digit_of(text.bytes[2 * i + 1]);
+        int high = hex_digit(text.bytes[2 * i]);
+        int low = hex_digit(text.bytes[2 * i + 1]);
         if (high < 0 || low < 0) {
             return false;
         }

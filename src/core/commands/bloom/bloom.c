@@ -4,7 +4,7 @@
 #include "core/commands/bloom/bloom_request.h"
 
 #define FIRST_ITEM 2
-/* So many items are hashed and prefetched before the first of them is looked up. */
+/* The number of items that are hashed and prefetched together, ahead of their lookups. */
 #define BATCH_ITEMS 8
 
 /* ---- many items ---- */

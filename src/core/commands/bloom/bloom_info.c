@@ -92,7 +92,7 @@ static void reply_named_field(struct call *call, const struct bloom *bloom, stru
 
 static void bf_info(struct call *call) {
     if (call->args_count > 3) {
-        bloom_reply_wrong_arity(call);
+        call_reply_wrong_arity(call);
         return;
     }
     const struct bloom *bloom = bloom_read_existing(call);

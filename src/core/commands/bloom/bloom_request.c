@@ -40,11 +40,6 @@ void bloom_reply_refusal(struct call *call, const char *start, enum bloom_sizing
     }
 }
 
-void bloom_reply_wrong_arity(struct call *call) {
-    reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                       call->command->name);
-}
-
 struct bloom *bloom_read_existing(struct call *call) {
     bool is_wrong;
     const struct entry *entry = call_read_typed(call, call->args[1], VALUE_BLOOM, &is_wrong);
@@ -131,7 +126,7 @@ static bool read_reserve_scaling(struct call *call, struct bloom_settings *setti
 bool bloom_request_of_reserve(struct call *call, struct bloom_request *request) {
     *request = request_of_options(call);
     if (call->args_count > RESERVE_ARGS_MAX) {
-        bloom_reply_wrong_arity(call);
+        call_reply_wrong_arity(call);
         return false;
     }
     if (!number_parse_double(call->args[2], &request->settings.error)) {
@@ -241,7 +236,7 @@ static bool read_insert_options(struct call *call, struct bloom_request *request
         } else if (++i < call->args_count) {
             error = read_value(call, word, call->args[i], request);
         } else {
-            bloom_reply_wrong_arity(call);
+            call_reply_wrong_arity(call);
             return false;
         }
     }
@@ -281,7 +276,7 @@ bool bloom_request_of_insert(struct call *call, struct bloom_request *request) {
     if (request->first_item == 0 && (has_valkey_option || call->is_of_primary)) {
         request->first_item = call->args_count;
     } else if (request->first_item == 0 || request->first_item == call->args_count) {
-        bloom_reply_wrong_arity(call);
+        call_reply_wrong_arity(call);
         return false;
     }
     return request->scale_to == 0 || call->is_of_primary || validate_scaling(call, request);

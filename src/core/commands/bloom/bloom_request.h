@@ -10,7 +10,7 @@
 
 #define BLOOM_NOT_FOUND "ERR not found"
 
-/* What the rows of the commands have in common. */
+/* Fields that the BF commands share in the command table. */
 #define BLOOM_WRITING_ROW                                                                          \
     .features = FEATURES_DOCUMENTS, .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_INSERT), .group = "bf"
 #define BLOOM_READING_ROW .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS), .group = "bf"
@@ -33,7 +33,6 @@ bool bloom_request_of_insert(struct call *call, struct bloom_request *request);
 uint64_t bloom_bytes_max(const struct call *call);
 /* Replies why a layer was refused. `start` begins the error, except for BLOOM_FULL. */
 void bloom_reply_refusal(struct call *call, const char *start, enum bloom_sizing sizing);
-void bloom_reply_wrong_arity(struct call *call);
 /* Returns the filter that the first argument names, for reading. */
 struct bloom *bloom_read_existing(struct call *call);
 

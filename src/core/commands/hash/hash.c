@@ -65,8 +65,7 @@ static int64_t put(struct call *call, struct place *place, struct span field, st
  * not. */
 static int64_t put_pairs(struct call *call) {
     if (call->args_count % 2 != 0) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
         return -1;
     }
     struct place place;

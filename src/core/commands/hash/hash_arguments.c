@@ -107,8 +107,7 @@ static bool take_fields(struct call *call, const struct hash_form *form, uint32_
         return false;
     }
     if (*i + 1 == call->args_count) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
         return false;
     }
     if (!number_parse(call->args[*i + 1], &count) || count < 1) {

@@ -14,7 +14,7 @@
  * their texts have the same length. Members may have any order, and 1 differs from 1.0. */
 bool json_is_contained(const struct json_value *value, const struct json_value *stored);
 
-/* Numbers, strings and booleans have an order. Other values are equal or unrelated. */
+/* Compares two values. Only numbers, strings and booleans can be less or greater. */
 enum json_relation json_relate(const struct json_value *left, const struct json_value *right,
                                int64_t *work_left);
 

@@ -7,7 +7,7 @@
 
 /* ---- one path ---- */
 
-/* Checks the size of the matches as an array, or of the first match alone for a legacy path. */
+/* Checks that the matches fit the reply's size limit. A legacy path uses only its first match. */
 static bool grant(struct json_request *request, bool is_legacy) {
     if (is_legacy) {
         return json_request_count(request) == 0

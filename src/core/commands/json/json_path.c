@@ -8,7 +8,7 @@
 /* A filter's first instruction is never a jump, so index 0 can mean "none". */
 #define NO_JUMP 0
 
-/* What the compiler reads next. */
+/* The part of a path that the compiler expects next. */
 enum expectation {
     EXPECT_SEGMENT,
     EXPECT_TEST,

@@ -15,7 +15,7 @@
 #include "core/commands/json/json_list.h"
 
 #define JSON_PATH_BYTES_MAX ((size_t)128 * 1024)
-/* Of filters and parentheses inside each other. */
+/* The deepest nesting of filters and parentheses. */
 #define JSON_PATH_NESTING_MAX 64
 
 enum json_opcode {

@@ -7,7 +7,7 @@
 bool json_reply_grant(struct json_request *request, const struct json_value *value) {
     const struct json_style *style = &request->style;
     if (value->tree == NULL && json_style_is_plain(style)) {
-        request->text_bytes += value->content.length; /* Nearly the text's length, and known. */
+        request->text_bytes += value->content.length; /* A cheap estimate of the text's length. */
     } else {
         request->text_bytes += json_styled_bytes(value, style, JSON_REPLY_BYTES_MAX) +
                                style->newline.length + style->level * style->indent.length;

@@ -34,8 +34,8 @@ bool json_request_fail(struct json_request *request, const char *error) {
 }
 
 bool json_request_fail_arity(struct json_request *request) {
-    reply_error_format(begin_error(request), "ERR wrong number of arguments for '%s' command",
-                       request->call->command->name);
+    begin_error(request);
+    call_reply_wrong_arity(request->call);
     return false;
 }
 

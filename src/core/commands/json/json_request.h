@@ -81,8 +81,7 @@ static inline const struct json_value *json_request_value(const struct json_requ
 
 /* ---- replies (json_reply.c) ---- */
 
-/* Checks, before anything is printed, that the reply has room for a value in the request's
- * style. */
+/* Checks before printing that the value, with its indentation, fits the reply's size limit. */
 bool json_reply_grant(struct json_request *request, const struct json_value *value);
 /* The same for all matches. */
 bool json_reply_grant_matches(struct json_request *request);

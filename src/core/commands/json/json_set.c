@@ -293,7 +293,7 @@ static void note_large_removal(const struct json_update *update) {
     }
     size_t bytes = 0;
     for (size_t i = 0; i < json_request_count(request); i++) {
-        bytes += json_text_bytes(&json_selection_at(&request->selection, i)->value);
+        bytes += json_text_bytes(json_request_value(request, i));
         if (bytes > NOTE_COLLECTION_BYTES_MIN) {
             observer->large_deletion(observer->context, 1);
             return;

@@ -29,8 +29,7 @@ static void pop_command(struct call *call, enum list_end end) {
     int64_t count = 1;
     struct place place;
     if (call->args_count > 3) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
         return;
     }
     if (has_count && !call_integer(call, 2, &count, not_positive)) {

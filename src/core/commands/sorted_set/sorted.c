@@ -299,8 +299,7 @@ static void zmscore(struct call *call) {
 static void reply_rank(struct call *call, bool is_from_end) {
     bool has_score = call->args_count == 4;
     if (call->args_count > 4) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
         return;
     }
     if (has_score && !span_is(call->args[3], "withscore")) {

@@ -223,8 +223,7 @@ static void mget(struct call *call) {
 /* False: a key has no value, and the reply says so. */
 static bool pairs_are_whole(struct call *call) {
     if (call->args_count % 2 == 0) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
         return false;
     }
     return true;

@@ -54,8 +54,7 @@ static void delex(struct call *call) {
     if (call->args_count == 2) {
         delete_key(call);
     } else if (call->args_count != 4) {
-        reply_error_format(call->reply, "ERR wrong number of arguments for '%s' command",
-                           call->command->name);
+        call_reply_wrong_arity(call);
     } else {
         struct set_options options = {.given = set_options_comparison(call, 2), .comparison = 3};
         delete_under(call, &options,

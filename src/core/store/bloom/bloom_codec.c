@@ -6,7 +6,7 @@
 
 /* Only a layer of one piece is compressed: a compressed string begins with its length. */
 #define PIECE_BYTES ((uint64_t)64 * 1024)
-/* What the filter's head, or a layer beside its bits, takes at most. */
+/* The largest encoded size of the filter's header, or of a layer without its bits. */
 #define NUMBERS_BYTES_MAX ((size_t)128)
 
 #define LOAD_HEAD_BYTES ((size_t)30)
@@ -125,8 +125,8 @@ bool bloom_codec_translate_load(struct span bytes, struct buffer *payload) {
     }
     const struct bloom_settings settings = {
         .expansion = bytes_load_u32(bytes.bytes + 1),
-        .error = bloom_load_double(bytes.bytes + 5),
-        .tightening = bloom_load_double(bytes.bytes + 13),
+        .error = bytes_load_double(bytes.bytes + 5),
+        .tightening = bytes_load_double(bytes.bytes + 13),
         .flags = bytes.bytes[21] == 0 ? BLOOM_FIXED_SEED : 0,
     };
     uint64_t layers_left = bytes_load_u64(bytes.bytes + 22);

@@ -11,7 +11,7 @@
 /* The first versions of Redis' form that have these items. */
 enum { VERSION_WITH_BITS = 1, VERSION_WITH_FLAGS = 2, VERSION_WITH_EXPANSION = 4 };
 
-/* The `own` of a decoding. */
+/* The state between steps, kept in decoding->own. */
 struct progress {
     struct module_reader reader;
     unsigned version;

@@ -121,19 +121,6 @@ bool bloom_layout_is_valid(const struct bloom_layout *layout,
 
 /* ---- the header ---- */
 
-static void store_double(char *bytes, double number) {
-    uint64_t word;
-    memcpy(&word, &number, sizeof(word));
-    bytes_store_u64(bytes, word);
-}
-
-double bloom_load_double(const char *bytes) {
-    const uint64_t word = bytes_load_u64(bytes);
-    double number;
-    memcpy(&number, &word, sizeof(number));
-    return number;
-}
-
 void bloom_header_append(struct buffer *out, const struct bloom_header *header) {
     const struct bloom_settings *settings = &header->settings;
     char *bytes = buffer_reserve(out, VALKEY_HEAD_BYTES);
@@ -141,8 +128,8 @@ void bloom_header_append(struct buffer *out, const struct bloom_header *header) 
     bytes_store_u32(bytes + 8, header->layers_count);
     bytes_store_u32(bytes + 12, settings->flags);
     bytes_store_u32(bytes + 16, settings->expansion);
-    store_double(bytes + 20, settings->error);
-    store_double(bytes + 28, settings->tightening);
+    bytes_store_double(bytes + 20, settings->error);
+    bytes_store_double(bytes + 28, settings->tightening);
     memcpy(bytes + 36, settings->seed, BLOOM_SEED_BYTES);
     buffer_commit(out, bloom_is_valkey(settings) ? VALKEY_HEAD_BYTES : HEAD_BYTES);
 }
@@ -152,8 +139,8 @@ void bloom_layout_append(struct buffer *out, const struct bloom_layout *layout) 
     bytes_store_u64(bytes, layout->size_bytes);
     bytes_store_u64(bytes + 8, layout->bits);
     bytes_store_u64(bytes + 16, layout->items);
-    store_double(bytes + 24, layout->error);
-    store_double(bytes + 32, layout->bits_per_item);
+    bytes_store_double(bytes + 24, layout->error);
+    bytes_store_double(bytes + 32, layout->bits_per_item);
     bytes_store_u32(bytes + 40, layout->hashes);
     bytes_store_u64(bytes + 44, layout->capacity);
     bytes[52] = (char)layout->exponent;
@@ -169,8 +156,8 @@ struct bloom_layout bloom_layout_read(const char *bytes) {
         .capacity = bytes_load_u64(bytes + 44),
         .exponent = (uint8_t)bytes[52],
     };
-    layout.error = bloom_load_double(bytes + 24);
-    layout.bits_per_item = bloom_load_double(bytes + 32);
+    layout.error = bytes_load_double(bytes + 24);
+    layout.bits_per_item = bytes_load_double(bytes + 32);
     return layout;
 }
 
@@ -210,8 +197,8 @@ bool bloom_header_read(struct span bytes, struct bloom_header *header) {
         return false;
     }
     if (bloom_is_valkey(settings)) {
-        settings->error = bloom_load_double(bytes.bytes + 20);
-        settings->tightening = bloom_load_double(bytes.bytes + 28);
+        settings->error = bytes_load_double(bytes.bytes + 20);
+        settings->tightening = bytes_load_double(bytes.bytes + 28);
         memcpy(settings->seed, bytes.bytes + 36, BLOOM_SEED_BYTES);
     }
     header->layers = bytes.bytes + head_bytes;

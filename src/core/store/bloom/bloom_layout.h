@@ -35,7 +35,7 @@
 #define BLOOM_LAYERS_MAX 4096
 #define BLOOM_HASHES_MAX 2048
 
-/* What Redis' commands accept. A higher error rate is lowered, the others are refused. */
+/* The limits of Redis. A higher error rate is lowered. Larger values of the others are refused. */
 #define BLOOM_REDIS_ERROR_MAX 0.25
 #define BLOOM_REDIS_CAPACITY_MAX (1 << 30)
 #define BLOOM_REDIS_EXPANSION_MAX 32768
@@ -131,7 +131,5 @@ void bloom_layout_append(struct buffer *out, const struct bloom_layout *layout);
 bool bloom_header_read(struct span bytes, struct bloom_header *header);
 /* Reads BLOOM_LAYER_HEADER_BYTES, and checks nothing. */
 struct bloom_layout bloom_layout_read(const char *bytes);
-/* Reads a little-endian double. */
-double bloom_load_double(const char *bytes);
 
 #endif

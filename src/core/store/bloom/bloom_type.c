@@ -50,15 +50,6 @@ static uint64_t walk(const struct entry *entry, uint64_t position, element_visit
     return position;
 }
 
-static void digest_element(struct span name, struct span value, void *digest) {
-    debug_digest_mix(digest, name);
-    debug_digest_mix(digest, value);
-}
-
-static void debug_digest(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
-    value_each(entry, digest_element, digest);
-}
-
 /* ---- building ---- */
 
 /* Makes the smallest filter. So a key is valid even if a damaged image has no header for it. */
@@ -130,7 +121,7 @@ static bool fits_pack(const struct store_options *options, const struct pack_siz
     return false;
 }
 
-/* Redis says this of all values of modules. */
+/* OBJECT ENCODING is "raw" for every module type in Redis. */
 static const char *encoding(const struct entry *entry) {
     (void)entry;
     return "raw";
@@ -143,7 +134,7 @@ const struct type bloom_type = {
     .walk = walk,
     .encode = bloom_codec_encode,
     .encoded_bytes_max = bloom_codec_bytes_max,
-    .debug_digest = debug_digest,
+    .debug_digest = debug_digest_elements,
     .empty = SPAN_LITERAL(""),
     .add = add,
     .unpack = unpack,

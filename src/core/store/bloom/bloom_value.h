@@ -43,7 +43,7 @@ static inline struct bloom *bloom_at(const struct table_cell *cell) {
 /* Replaces the cell's pack or filter by a filter without layers. */
 void bloom_reset(struct store *store, struct table_cell *cell,
                  const struct bloom_settings *settings);
-/* Whether a layer from outside is valid, and keeps the filter within the limits. */
+/* Validates a sub-filter from a payload or the log, and checks that the filter has room for it. */
 bool bloom_takes_layer(const struct bloom *bloom, const struct bloom_layout *layout);
 /* Appends a layer with all bits 0. The filter may move. */
 void bloom_add_layer(struct store *store, struct table_cell *cell,

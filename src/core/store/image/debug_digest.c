@@ -17,6 +17,15 @@ void debug_digest_mix(unsigned char digest[SHA1_BYTES], struct span bytes) {
     memcpy(digest, sum, sizeof(sum));
 }
 
+static void mix_element(struct span name, struct span value, void *digest) {
+    debug_digest_mix(digest, name);
+    debug_digest_mix(digest, value);
+}
+
+void debug_digest_elements(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
+    value_each(entry, mix_element, digest);
+}
+
 static void mix_number(unsigned char digest[SHA1_BYTES], uint32_t number) {
     const unsigned char bytes[] = {(unsigned char)(number >> 24), (unsigned char)(number >> 16),
                                    (unsigned char)(number >> 8), (unsigned char)number};

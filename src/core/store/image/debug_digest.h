@@ -20,6 +20,8 @@
 /* For the types of collections: see above. */
 void debug_digest_add(unsigned char digest[SHA1_BYTES], struct span bytes);
 void debug_digest_mix(unsigned char digest[SHA1_BYTES], struct span bytes);
+/* Mixes the name and value of each element into the digest, in the order of the walk. */
+void debug_digest_elements(const struct entry *entry, unsigned char digest[SHA1_BYTES]);
 
 /* Of a value, mixed into the digest. */
 void debug_digest_value(const struct entry *entry, unsigned char digest[SHA1_BYTES]);

@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A double has no exponent while its point is so many places behind its first digit's start. */
+/* Doubles from 1e-5 to below 1e16 are printed without an exponent. */
 #define PLAIN_POINT_MIN (-4)
 #define PLAIN_POINT_MAX 16
 /* Every integer of so many characters fits 64 bits. */

@@ -33,7 +33,7 @@ static inline char *write_childless(char *out, const struct json_value *item, co
     return out + json_word(item->kind).length;
 }
 
-/* Writes a pack, and may overwrite BLOCK_BYTES more. Returns the end of the text. */
+/* Prints a packed value as JSON, and returns the text's end. `out` needs BLOCK_BYTES to spare. */
 static char *write_pack(char *out, struct span pack) {
     struct level {
         const char *end;

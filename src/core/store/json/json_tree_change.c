@@ -10,7 +10,7 @@
 /* Each further level takes BRANCHES_MAX / 2 times as many splits. */
 #define LEVELS_MAX 16
 #define TREE_ITEM_BYTES (1 + sizeof(void *))
-/* What a name takes in json_tree.names, about. */
+/* The estimated memory of one member name in json_tree.names. */
 #define NAME_MEMORY_BYTES 10
 
 /* The branches from the root to a leaf. No node on the way is shared. */

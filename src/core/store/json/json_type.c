@@ -13,7 +13,7 @@
 
 /* ---- reading ---- */
 
-/* Redis says so of every module's value. */
+/* OBJECT ENCODING is "raw" for every module type in Redis. */
 static const char *encoding(const struct entry *entry) {
     (void)entry;
     return "raw";
@@ -23,15 +23,6 @@ static const char *encoding(const struct entry *entry) {
 static size_t count(const struct entry *entry) {
     const struct json_value root = json_root(entry);
     return root.tree == NULL ? 1 : 1 + json_text_bytes(&root) / JSON_PIECE_BYTES;
-}
-
-static void mix_piece(struct span name, struct span value, void *digest) {
-    debug_digest_mix(digest, name);
-    debug_digest_mix(digest, value);
-}
-
-static void debug_digest(const struct entry *entry, unsigned char digest[SHA1_BYTES]) {
-    value_each(entry, mix_piece, digest);
 }
 
 /* ---- payloads ---- */
@@ -145,7 +136,7 @@ const struct type json_type = {
     .walk = json_piece_visit,
     .encode = encode,
     .encoded_bytes_max = encoded_bytes_max,
-    .debug_digest = debug_digest,
+    .debug_digest = debug_digest_elements,
     .empty = SPAN_LITERAL("\xa0"), /* null */
     .add = add,
     .unpack = keep_form,

@@ -15,11 +15,9 @@ void module_append_unsigned(struct buffer *payload, uint64_t number) {
 }
 
 void module_append_double(struct buffer *payload, double number) {
-    uint64_t word;
-    memcpy(&word, &number, sizeof(word));
     buffer_append_byte(payload, MODULE_DOUBLE);
-    bytes_store_u64(buffer_reserve(payload, sizeof(word)), word);
-    buffer_commit(payload, sizeof(word));
+    bytes_store_double(buffer_reserve(payload, sizeof(number)), number);
+    buffer_commit(payload, sizeof(number));
 }
 
 void module_append_string(struct buffer *payload, struct span text, bool compresses) {
@@ -68,8 +66,7 @@ uint64_t module_read_unsigned(struct module_reader *reader) {
 double module_read_double(struct module_reader *reader) {
     double number = 0;
     if (take(reader, MODULE_DOUBLE, sizeof(number))) {
-        const uint64_t word = bytes_load_u64(reader->left.bytes - sizeof(word));
-        memcpy(&number, &word, sizeof(number));
+        number = bytes_load_double(reader->left.bytes - sizeof(number));
     }
     return number;
 }

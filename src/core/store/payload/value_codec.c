@@ -167,10 +167,6 @@ const char *rdb_type_name(uint8_t type, unsigned version) {
     return find_type(type, version)->name;
 }
 
-bool rdb_type_is_read(uint8_t type, unsigned version) {
-    return find_type(type, version)->items != NULL;
-}
-
 /* Appends the name of a module's type. Its 64-bit id has nine characters of six bits each, then ten
  * bits of version. */
 void rdb_module_name_append(struct span bytes, struct buffer *text) {

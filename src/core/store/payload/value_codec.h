@@ -80,9 +80,7 @@ enum {
 bool rdb_version_is_read(unsigned version);
 /* "hash as a ziplist", also for types that are not read; NULL: there is no such type. */
 const char *rdb_type_name(uint8_t type, unsigned version);
-/* Whether values of this type can be taken. */
-bool rdb_type_is_read(uint8_t type, unsigned version);
-/* The same for one value, which may be of a module. `body` needs only the module's number. */
+/* Whether Tarn can read this value. For a module's value, `body` must begin with the id. */
 bool rdb_value_is_read(uint8_t type, unsigned version, struct span body);
 /* Appends what a value is that cannot be taken, such as: sparse array; module value of "vectorset".
  * The module's name is from the start of the body. */

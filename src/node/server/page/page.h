@@ -19,7 +19,7 @@
 #include "node/server/web/routes.h"
 
 #define PAGE_PATIENCE_MS 1000
-/* So many of the map's first nodes add their events to their reports. A restarted node thus shows
+/* The number of nodes, from the map's start, that report events. A restarted node thus shows
  * the events before its start, and a large cluster does not send a list for each node. */
 #define PAGE_WITNESSES 3
 /* A new table of letters is offered so often: to one node after each survey. */

@@ -58,7 +58,7 @@ static enum condition condition_in_cluster(struct cluster_seat *seat, bool is_le
     return standing == STANDING_OWNER ? PRIMARY : WITHOUT_SLOTS;
 }
 
-/* The condition by the node's data and role. Never STOPPING or STUCK. */
+/* Derives the node's health from its data and role. Never returns STOPPING or STUCK. */
 static enum condition condition_of(const struct server *server) {
     const struct node *node = &server->node;
     const bool is_led = node_is_led(node);

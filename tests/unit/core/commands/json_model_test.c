@@ -9,6 +9,7 @@
 #include "core/store/json/json_printer.h"
 #include "core/store/json/json_type.h"
 
+#include "tests/integration/variables.h"
 #include "tests/unit/core/commands/call_harness.h"
 #include "tests/unit/unit.h"
 
@@ -343,17 +344,13 @@ static void run_seed(struct store *store) {
     buffer_free(&text);
 }
 
-static unsigned long variable_or(const char *name, unsigned long otherwise) {
-    return getenv(name) == NULL ? otherwise : strtoul(getenv(name), NULL, 10);
-}
-
 START_TEST(random_changes_agree_with_a_simple_tree_in_every_form) {
     call_harness_open(&harness, families, 1);
     call_harness_open(&follower, families, 1);
     plain_observer = harness.environment.observer;
     harness.environment.observer.effect = export_effect;
-    seed = variable_or("TARN_JSON_SEED", 1);
-    for (unsigned long left = variable_or("TARN_JSON_SEEDS", 2); left > 0; left--, seed++) {
+    seed = variable_number("TARN_JSON_SEED", 1);
+    for (unsigned long left = variable_number("TARN_JSON_SEEDS", 2); left > 0; left--, seed++) {
         run_seed(harness.keyspace->stores[0]);
     }
     call_harness_close(&harness);

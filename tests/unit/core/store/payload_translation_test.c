@@ -202,7 +202,8 @@ START_TEST(the_version_decides_what_a_type_byte_means) {
         const char *name = rdb_type_name(types[i].type, types[i].version);
         ck_assert((name == NULL) == (types[i].name == NULL));
         ck_assert(name == NULL || strcmp(name, types[i].name) == 0);
-        ck_assert_int_eq(rdb_type_is_read(types[i].type, types[i].version), types[i].is_read);
+        ck_assert_int_eq(rdb_value_is_read(types[i].type, types[i].version, span_of("", 0)),
+                         types[i].is_read);
     }
 }
 END_TEST
