@@ -514,6 +514,16 @@ static void balancing_faults(struct world *world, struct balancing *balancing) {
     heal(world);
 }
 
+/* Sets write-quorum 1 on all nodes, because the balancer gives no slots to a shard with fewer nodes
+ * than its quorum. The model still acknowledges and checks writes by the world's quorum. */
+static void admit_small_shards(struct world *world, struct balancing *balancing) {
+    balancing_pass(balancing, 10); /* Nodes that were down start again. */
+    const uint16_t quorum = world->quorum;
+    world->quorum = 1;
+    balancing_configure(balancing, BALANCE_AUTO);
+    world->quorum = quorum;
+}
+
 /* The last node is a primary without slots or replicas, and has a weight in the end. */
 static bool run_balancing(uint64_t seed, struct figures *figures) {
     struct world *world = world_new(seed, 4 + seed % 5);
@@ -534,7 +544,7 @@ static bool run_balancing(uint64_t seed, struct figures *figures) {
     balancing_configure(balancing, BALANCE_AUTO);
     balancing_faults(world, balancing);
     last->weight = 100;
-    balancing_configure(balancing, BALANCE_AUTO);
+    admit_small_shards(world, balancing);
     balancing_come_to_rest(balancing, UINT64_C(2) * CALM_MS_MAX);
     figures->balancing_moves += balancing->moves;
     memory_free(balancing);
