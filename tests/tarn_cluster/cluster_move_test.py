@@ -427,6 +427,7 @@ class Faults(TwoClusters):
         wait_until("the link fails", lambda: b"it is a Tarn server" in ask(tarn, "INFO", "replication"))
         self.assertIn("READONLY", str(ask(tarn, "SET", "a", 1)))
         self.assertEqual(ask(tarn, "ROLE")[0], b"master")
+        self.assertIn(b"master", ask(tarn, "HELLO"))
         for option, bad, good, text in (("cluster-rebalance", "auto", "off", "balancer"),
                                         ("hll-sparse-max-bytes", "9", "3000", "set hll-sparse-max-bytes 3000"),
                                         ("maxmemory", "1", "0", "fit")):

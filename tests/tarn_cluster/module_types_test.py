@@ -11,7 +11,8 @@ from unittest import mock
 
 from compat.server import REDIS_SERVER
 from restore_test import rdb_file, rdb_string
-from tarn_cluster.link import NodeError, Word
+from tarn_cluster.fingerprint import read_fingerprints
+from tarn_cluster.link import Access, NodeError, Word
 from tarn_cluster.source_types import check_types
 from tarn_cluster.wire import Wire, encode
 from undo_test import TOP, Node, Tools
@@ -126,6 +127,18 @@ class ModuleTypes(Tools):
         source.ask_each.side_effect = lambda commands: [[b"products"] if commands[0][0] == "FT._LIST" else []]
         with self.assertRaisesRegex(NodeError, "the search index products$"):
             check_types(source, self.start())
+
+    def test_a_filter_of_valkey_compares_equal_to_its_copy(self) -> None:
+        valkey = mock.Mock()
+        valkey.ask_all.return_value = [b"bloomfltr", -1]
+        valkey.ask_each.side_effect = lambda commands: [1] * len(commands)
+        with closing(Wire(self.start().address, Access())) as wire:
+            wire.ask_all(CHANGES)
+            self.assertEqual(read_fingerprints(valkey, [b"seeded"], True), read_fingerprints(wire, [b"seeded"], True))
+
+    def test_a_refusal_names_the_command_as_text(self) -> None:
+        with closing(Wire(self.start().address, Access())) as wire, self.assertRaisesRegex(NodeError, "refuses DUMP:"):
+            wire.ask(b"DUMP")
 
     def test_clients_find_both_modules_and_no_search(self) -> None:
         node = self.start()

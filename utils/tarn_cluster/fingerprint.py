@@ -13,6 +13,7 @@ LENGTH_COMMANDS = {b"string": "STRLEN", b"hash": "HLEN", b"list": "LLEN", b"set"
                    b"stream": "XLEN"}
 WHOLE_COMMANDS = {b"string": ["GETRANGE", "0", "-1"], b"hash": ["HGETALL"], b"list": ["LRANGE", "0", "-1"],
                   b"set": ["SMEMBERS"], b"zset": ["ZRANGE", "0", "-1", "WITHSCORES"], b"stream": ["XRANGE", "-", "+"]}
+TARN_KINDS = {b"bloomfltr": b"MBbloom--"}   # Valkey has its own name for the type of Bloom filters
 GROUP_FIELDS = (b"name", b"pending", b"last-delivered-id")
 
 
@@ -34,7 +35,7 @@ def read_fingerprints(wire: Wire, keys: Sequence[bytes], reads_large: bool) -> L
     """Reads keys in three round trips, and then each large one. A key that changes meanwhile gets any fingerprint."""
     heads = wire.ask_all([(name, key) for key in keys for name in (b"TYPE", b"PEXPIRETIME")])
     lengths = _ask(wire, [(LENGTH_COMMANDS.get(kind, "EXISTS"), key) for key, kind in zip(keys, heads[::2])])
-    found = [Fingerprint(kind, expiry, length or 0, None)
+    found = [Fingerprint(TARN_KINDS.get(kind, kind), expiry, length or 0, None)
              for kind, expiry, length in zip(heads[::2], heads[1::2], lengths)]
     small = [at for at, head in enumerate(found) if head.kind in LENGTH_COMMANDS and not head.is_large]
     for at, reply in zip(small, _ask(wire, [_whole_command(keys[at], found[at].kind) for at in small])):

@@ -58,7 +58,8 @@ class Wire:
         replies = self.ask_each(commands)
         for words, reply in zip(commands, replies):
             if isinstance(reply, Refusal):
-                raise RefusedError(f"{self.address} refuses {words[0]!s}: {str(reply).partition(', with args')[0]}")
+                name = words[0].decode() if isinstance(words[0], bytes) else words[0]
+                raise RefusedError(f"{self.address} refuses {name}: {str(reply).partition(', with args')[0]}")
         return replies
 
     def ask_each(self, commands: Sequence[Command]) -> List[Any]:

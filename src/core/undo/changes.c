@@ -50,11 +50,12 @@ static void free_texts(const struct changes_note *notes, size_t count) {
     }
 }
 
-/* Whether the note is that of a large collection's deletion, or of a change of functions. */
+/* Whether the note records a deletion in a few large values, or a change of functions. */
 static bool is_small(const struct note_change *change) {
     return change->keys <= NOTE_KEYS_MIN &&
            (span_is(change->command, "del") || span_is(change->command, "unlink") ||
-            span_is(change->command, "function"));
+            span_is(change->command, "function") ||
+            span_starts_with(change->command, span_of_string("JSON.")));
 }
 
 /* Drops the oldest notes, or only those of small changes, until CHANGES_NOTES_MAX are left. */

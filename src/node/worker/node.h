@@ -312,6 +312,11 @@ static inline bool node_is_led(const struct node *node) {
     return node_state(node)->is_replica || node_state(node)->follows_redis;
 }
 
+/* Whether the node tells clients that it is a replica. A primary in CLUSTER FOLLOW does not. */
+static inline bool node_shows_as_replica(const struct node *node) {
+    return node->cluster == NULL ? node_is_led(node) : node_state(node)->is_replica;
+}
+
 /* The slot's store, in a set of stores. */
 static inline uint64_t node_store_bit(const struct node *node, uint16_t slot) {
     return UINT64_C(1) << node->keyspace->owners[slot];

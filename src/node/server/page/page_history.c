@@ -168,7 +168,7 @@ static void add_sample(struct page_history *history, const struct survey *survey
     sample[COLUMN_CLIENTS] = number_of(survey, "connected_clients");
     sample[COLUMN_BLOCKED] = number_of(survey, "blocked_clients");
     sample[COLUMN_WORKERS] = node->worker_count;
-    sample[COLUMN_IS_REPLICA] = node_is_led(node);
+    sample[COLUMN_IS_REPLICA] = node_shows_as_replica(node);
 }
 
 static void average_loads(struct page_history *history, const struct totals *now, double seconds) {

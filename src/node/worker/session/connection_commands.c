@@ -174,8 +174,9 @@ static void hello_reply(struct session *session) {
     struct reply *reply = session->reply;
     const struct connection *connection = session->connection;
     const bool has_role = connection->face != FACE_SENTINEL;
-    const bool is_replica = connection->face == FACE_OWN ? node_is_led(session_node(session))
-                                                         : connection->poses_as_replica;
+    const bool is_replica = connection->face == FACE_OWN
+                                ? node_shows_as_replica(session_node(session))
+                                : connection->poses_as_replica;
     reply_map(reply, has_role ? 7 : 6);
     reply_bulk_string(reply, "server");
     reply_bulk_string(reply, "redis");

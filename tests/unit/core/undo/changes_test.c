@@ -178,15 +178,15 @@ START_TEST(newest_notes_and_minutes_are_kept) {
 }
 END_TEST
 
-START_TEST(notes_of_small_changes_neither_hide_a_flush_nor_count_for_it) {
+static void expect_flush_among(const char *small_command) {
     struct fixture fixture;
     fixture_open(&fixture);
     add(&fixture, "", (struct effect){.kind = EFFECT_DATABASE_FLUSH});
-    note(&fixture, "DEL", 1);
+    note(&fixture, small_command, 1);
     fixture.is_joined = true;
     note(&fixture, "FLUSHALL", 70);
     for (int i = 0; i < CHANGES_NOTES_MAX; i++) {
-        note(&fixture, "DEL", 1);
+        note(&fixture, small_command, 1);
     }
     end_frame(&fixture, 1);
     ck_assert(read_since(&fixture, 0, (struct past_pace){0}));
@@ -194,6 +194,11 @@ START_TEST(notes_of_small_changes_neither_hide_a_flush_nor_count_for_it) {
     ck_assert(span_is(fixture.changes.notes[0].change.command, "flushall"));
     expect_minute(&fixture, 0, (struct changes_minute){.removed = 70});
     fixture_close(&fixture);
+}
+
+START_TEST(notes_of_small_changes_neither_hide_a_flush_nor_count_for_it) {
+    expect_flush_among("DEL");
+    expect_flush_among("JSON.DEL");
 }
 END_TEST
 
