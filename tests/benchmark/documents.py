@@ -87,9 +87,9 @@ def measure(bench: Bench, loads: list[tuple[Server, str]]) -> list[float]:
     return [statistics.median(figures) for figures in zip(*rounds)]
 
 
-def report(name: str, ours: float, other: float, target: float) -> None:
+def report(bench: Bench, name: str, ours: float, other: float, target: float) -> None:
     """Prints two figures, and their ratio beside its target."""
-    verdict = "met" if ours <= target * other else "MISSED"
+    verdict = bench.judge(name.strip(), ours / other, target)
     print(f"{name:32}{ours:10.2f}{other:10.2f}{ours / other:8.2f}  target {target}: {verdict}", flush=True)
 
 
@@ -105,9 +105,9 @@ def cpu_table(bench: Bench) -> None:
             # A peer that rewrites the large document would take minutes to drain its pipelines.
             others = [] if words == COUNT_IN_LARGE else [(peer, words) for peer in peers.values()]
             ours, base, *theirs = measure(bench, [(tarn, words), (tarn, plain), *others])
-            report(name, ours, base, target)
+            report(bench, name, ours, base, target)
             for peer_name, figure in zip(peers, theirs):
-                report(f"  the same / {peer_name}", ours, figure, OF_PEER)
+                report(bench, f"  the same / {peer_name}", ours, figure, OF_PEER)
 
 
 def log_bytes(program: Program) -> int:
@@ -134,7 +134,7 @@ def run(bench: Bench) -> None:
     tarn = next(program for program in bench.programs if program.name == TARN)
     cpu_table(bench)
     if bench.wants_row("log"):
-        report("log of NUMINCRBY / limit, bytes", log_bytes(tarn), LOG_BYTES_MAX, 1.0)
+        report(bench, "log of NUMINCRBY / limit, bytes", log_bytes(tarn), LOG_BYTES_MAX, 1.0)
     if bench.wants_row("memory"):
-        report("a million / as strings, MB", memory_mb(tarn, copies(MEMORY_KEYS, "JSON.SET", "j", "$", TEXT)),
+        report(bench, "a million / as strings, MB", memory_mb(tarn, copies(MEMORY_KEYS, "JSON.SET", "j", "$", TEXT)),
                memory_mb(tarn, copies(MEMORY_KEYS, "SET", "s", TEXT)), 1.0)

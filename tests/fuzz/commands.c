@@ -16,6 +16,7 @@
 #include "core/commands/geo/geo.h"
 #include "core/commands/hash/hash.h"
 #include "core/commands/hyperloglog/hyperloglog.h"
+#include "core/commands/json/json.h"
 #include "core/commands/keyspace/dump.h"
 #include "core/commands/keyspace/expire.h"
 #include "core/commands/keyspace/generic.h"
@@ -45,6 +46,11 @@ static const struct command *const families[] = {string_commands,
                                                  bloom_commands,
                                                  bloom_info_commands,
                                                  bloom_transfer_commands,
+                                                 json_get_commands,
+                                                 json_inspect_commands,
+                                                 json_set_commands,
+                                                 json_scalar_commands,
+                                                 json_array_commands,
                                                  string_bounds_commands,
                                                  string_compare_commands,
                                                  bitmap_commands,
