@@ -55,6 +55,7 @@ include src/node/server/sources.am
 # Checksums and compression share nothing between threads, but they read each byte alone, and would take
 # a third of the thread sanitizer's time. It still sees the copies that bring the bytes there.
 src/base/hash/%.o src/base/lzf.o: TARN_CFLAGS += -fno-sanitize=thread
+src/base/hash/hash.o: TARN_CFLAGS += $(XXHASH_CFLAGS)
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.

@@ -91,6 +91,11 @@ AS_IF([test "x$hashes_strings" = xyes], [
 ], [AC_MSG_WARN([scripts that read thousands of long strings which are nearly alike will be slow:
     only a static library of Lua 5.1 can be mended, such as Debian's liblua5.1.a])])
 AC_CHECK_HEADER([xxhash.h], [], [AC_MSG_ERROR([xxhash.h is missing: run deps/install])])
+dnl With -Og, gcc 12 cannot inline the functions that xxHash 0.8.1 forces inline.
+AC_COMPILE_IFELSE([AC_LANG_SOURCE([[#define XXH_STATIC_LINKING_ONLY
+#define XXH_IMPLEMENTATION
+#include <xxhash.h>]])], [], [XXHASH_CFLAGS=-DXXH_NO_INLINE_HINTS=1])
+AC_SUBST([XXHASH_CFLAGS])
 
 dnl Only `make check` and the make targets *-tests need these.
 PKG_CHECK_MODULES([CHECK], [check], [have_test_libraries=yes], [have_test_libraries=no])
