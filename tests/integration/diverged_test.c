@@ -188,6 +188,30 @@ START_TEST(the_log_is_kept_from_where_a_promoted_replica_left_its_primary) {
 }
 END_TEST
 
+/* The undo window keeps the segments before a snapshot, but tarn-log cannot read those segments. */
+START_TEST(the_list_tells_of_the_log_that_the_primary_still_gives) {
+    struct server one = server_start(server_worker_options[_i], "--save", NULL);
+    struct server two = server_start(server_worker_options[_i], "--save", NULL);
+    redisContext *first = server_connect(&one);
+    redisContext *second = server_connect(&two);
+    follow(second, one.port);
+    wait_for_link(second, true);
+    EXPECT(first, "+OK", "SET shared 1");
+    EXPECT(first, "[:1 :1]", "WAITAOF 1 1 0");
+    EXPECT(second, "+OK", "SAVE");
+    EXPECT(second, "+OK", "REPLICAOF NO ONE");
+    EXPECT(second, "+OK", "SET later new");
+    EXPECT(first, "+OK", "SET lost alone");
+    follow(first, two.port);
+    wait_for_link(first, true);
+    char *output = malloc(OUTPUT_BYTES);
+    ck_assert_int_eq(tarn_log_run(output, "list %s 127.0.0.1 %d", one.folder, two.port), EX_OK);
+    tarn_log_expect(output, " since=");
+    free(output);
+    end(&(struct parting){.servers = {one, two}, .first = first, .second = second});
+}
+END_TEST
+
 /* The older one, too, though not where the newer one has the same key. */
 START_TEST(all_divergences_of_a_folder_go_the_newest_first) {
     struct parting parting;
@@ -460,6 +484,7 @@ int main(void) {
         documents_go_in_several_batches_and_replace_older_ones,
         the_last_writer_wins_where_that_is_asked_for,
         the_log_is_kept_from_where_a_promoted_replica_left_its_primary,
+        the_list_tells_of_the_log_that_the_primary_still_gives,
         all_divergences_of_a_folder_go_the_newest_first,
         a_replica_is_written_nothing,
         the_new_primary_may_have_written_any_type_of_value,

@@ -204,7 +204,9 @@ static void append_log(struct buffer *info, struct server *server) {
     const struct node_state *state = node_state(&server->node);
     const struct oplog *log = state->log;
     struct oplog_figures figures = {0};
+    uint64_t start = 0;
     if (log != NULL) {
+        start = replication_backlog_start(server->replication, state->log);
         oplog_figures_read(state->log, &figures);
     }
     int64_t offset = (int64_t)figures.end;
@@ -217,8 +219,8 @@ static void append_log(struct buffer *info, struct server *server) {
     append_ids(info, server, offset);
     info_bool(info, "repl_backlog_active", log != NULL);
     info_unsigned(info, "repl_backlog_size", (uint64_t)server->options->server.repl_backlog_size);
-    info_unsigned(info, "repl_backlog_first_byte_offset", log == NULL ? 0 : figures.start + 1);
-    info_unsigned(info, "repl_backlog_histlen", figures.end - figures.start);
+    info_unsigned(info, "repl_backlog_first_byte_offset", log == NULL ? 0 : start + 1);
+    info_unsigned(info, "repl_backlog_histlen", figures.end - start);
 }
 
 /* ---- the section ---- */

@@ -275,6 +275,7 @@ void replication_set_backlog(struct replication *replication, bool has_backlog) 
 void replication_set_log(struct replication *replication, const struct oplog *log) {
     mutex_lock(&replication->mutex);
     replication->log = log;
+    replication->trimmed = 0; /* The new log may begin at a lower position. */
     mutex_unlock(&replication->mutex);
 }
 
@@ -285,8 +286,9 @@ uint64_t replication_log_end(struct replication *replication) {
     return end;
 }
 
-uint64_t replication_log_start(struct replication *replication, struct oplog *log) {
-    mutex_lock(&replication->mutex);
+/* The first position of the oldest segment that no trim has released. */
+static uint64_t backlog_start(const struct replication *replication, struct oplog *log) {
+    ASSERT_HELD(&replication->mutex);
     size_t count;
     struct oplog_segment *segments = oplog_segments(log, &count);
     uint64_t start = segments[0].first;
@@ -294,6 +296,19 @@ uint64_t replication_log_start(struct replication *replication, struct oplog *lo
         start = segments[i].first;
     }
     memory_free(segments);
+    return start;
+}
+
+uint64_t replication_backlog_start(struct replication *replication, struct oplog *log) {
+    mutex_lock(&replication->mutex);
+    uint64_t start = backlog_start(replication, log);
+    mutex_unlock(&replication->mutex);
+    return start;
+}
+
+uint64_t replication_log_start(struct replication *replication, struct oplog *log) {
+    mutex_lock(&replication->mutex);
+    uint64_t start = backlog_start(replication, log);
     replication->reserved = start;
     mutex_unlock(&replication->mutex);
     return start;

@@ -182,8 +182,11 @@ void replication_set_backlog(struct replication *replication, bool has_backlog);
 void replication_set_log(struct replication *replication, const struct oplog *log);
 /* Where the log ends; 0: there is none. */
 uint64_t replication_log_end(struct replication *replication);
-/* The first position that the log holds; all from there on stays until the links are published
- * again. */
+/* The first position from which a replica can go on. The undo window may keep older segments, but
+ * replicas do not get those segments. */
+uint64_t replication_backlog_start(struct replication *replication, struct oplog *log);
+/* Like replication_backlog_start(). The log from that position on stays until the links are
+ * published again. */
 uint64_t replication_log_start(struct replication *replication, struct oplog *log);
 /* Up to where the log may be trimmed; what is before counts as gone from now on. Of the retention
  * end, snapshot and segments are set. */
