@@ -377,11 +377,14 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
     event_begin(member, now_ms);
     if (!raft_id_equal(id, &member->file.id)) {
         struct member_node *node = member_node_get(member, id);
+        /* A dial may reach a node whose link stays. That node does not repeat its hello. */
+        if (!node->is_linked) {
+            node->is_greeted = false;
+            node->is_anew = false;
+        }
         node->is_linked = true;
         member_route_end(member, node);
         node->is_dead = false;
-        node->is_greeted = false;
-        node->is_anew = false;
         node->told_ms = 0;
         memset(node->ip, 0, sizeof(node->ip));
         memcpy(node->ip, ip, strnlen(ip, MAP_IP_BYTES - 1));

@@ -334,6 +334,25 @@ START_TEST(relay_passes_on_only_what_comes_from_the_node_before_it) {
 }
 END_TEST
 
+/* A MEET dials an address that the node does not know yet. The bus finds a node there that has a
+ * link, keeps that link, and reports the node again. The other node notices nothing. */
+START_TEST(meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link) {
+    begin(2, 1);
+    pass_ms(LONG_MS);
+    for (size_t i = 0; i < 2; i++) {
+        at(i)->is_linked[1 - i] = true;
+        member_link_up(at(i)->member, &at(1 - i)->id, "10.0.1.1", 0, world_clock(at(i)));
+    }
+    pass_ms(LONG_MS);
+    world_meet(at(0), at(1), TICKET);
+    member_link_up(at(0)->member, &at(1)->id, "10.0.0.1", (uint16_t)(at(1)->port + 10000),
+                   world_clock(at(0)));
+    ck_assert_str_eq(await(), "");
+    AWAIT(all_know(2));
+    end();
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         healthy_cluster_sends_nothing_about_routes_even_after_a_short_cut,
@@ -353,6 +372,7 @@ int main(void) {
         relayed_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         briefly_silent_replicas_stay_in_sync_if_the_others_have_no_replication_link,
         relay_passes_on_only_what_comes_from_the_node_before_it,
+        meet_succeeds_if_the_dial_reaches_a_node_that_has_a_link,
     };
     return unit_run(unit_suite("member_links", tests, UNIT_COUNT(tests)));
 }
