@@ -413,6 +413,7 @@ static void faulty_time(struct world *world, size_t primaries, struct wishes *wi
     }
 }
 
+/* Ends all faults, and repeats the hellos that the network may have lost. */
 static void heal(struct world *world) {
     network_heal(&world->network);
     world->is_faulty = false;
@@ -426,6 +427,7 @@ static void heal(struct world *world) {
             node->down_until = world->now_ms + 1;
         }
     }
+    world_greet(world);
 }
 
 static void calm_down(struct world *world, struct wishes *wishes) {
