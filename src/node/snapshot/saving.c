@@ -12,12 +12,15 @@
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
 /* A snapshot without keys, and the log that it may need, take less. */
 #define SNAPSHOT_BYTES_LEAST ((uint64_t)1024 * 1024)
+/* How often one snapshot begins again because of a new history. */
+#define SNAPSHOT_RESTARTS_MAX 3
 
 enum oplog_direct saving_direct(const struct server_options *options) {
     switch (options->log_direct) {
@@ -183,20 +186,38 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
     return true;
 }
 
-/* A snapshot that lacks room is taken once more when the undo window has given way. */
+/* Writes the running job's snapshot after an attempt that failed. */
+static int write_snapshot_again(struct saving *saving, struct buffer *report) {
+    buffer_clear(report);
+    if (saving->job == SAVING_SNAPSHOT) {
+        saving_rdb_give_up(saving); /* The next try prepares its own. */
+    }
+    return write_snapshot(saving, report);
+}
+
+/* Whether a save or a rewrite has failed only because the log began a new history. That happens at
+ * a promotion of this node or of its primary, also soon after the start of a cluster's node. */
+static bool is_interrupted_by_history(struct saving *saving, int error) {
+    return error == -EAGAIN && !saving->is_elsewhere &&
+           (saving->job == SAVING_SNAPSHOT || saving->job == SAVING_REWRITE) &&
+           !saving_gives_up(saving) && saving->links.is_whole(saving->links.context);
+}
+
+/* Takes the running job's snapshot. The snapshot begins again after a new history. A snapshot that
+ * lacks room is taken once more when the undo window has given way. */
 static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
                           struct buffer *report) {
     bool may_get_room =
         saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
     int error = write_snapshot(saving, report);
+    for (int i = 0; i < SNAPSHOT_RESTARTS_MAX && is_interrupted_by_history(saving, error); i++) {
+        log_notice("The snapshot begins again, because a primary was promoted or restarted");
+        error = write_snapshot_again(saving, report);
+    }
     if (may_get_room && file_lacks_room(-error)) {
         saving_undo_give_way(saving);
         saving_log_trim(saving);
-        buffer_clear(report);
-        if (saving->job == SAVING_SNAPSHOT) {
-            saving_rdb_give_up(saving); /* The next try prepares its own. */
-        }
-        error = write_snapshot(saving, report);
+        error = write_snapshot_again(saving, report);
     }
     outcome->lacked_room = file_lacks_room(-error);
     if (error != 0) {

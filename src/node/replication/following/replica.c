@@ -115,7 +115,7 @@ static void guard_writes(struct replica *replica, bool is_promoted) {
     if (holds && !replica->holds_writes) {
         struct saving *saving = atomic_load(&server->saving);
         if (saving != NULL) {
-            saving_give_up(saving); /* It fails anyway: replica_copy_fork(). */
+            saving_give_up(saving); /* A new snapshot follows: replica_copy_fork(). */
         }
         log_notice("Writes wait until the copied data is on disk: a snapshot is being taken.");
         write_pause_begin(server->write_pause);

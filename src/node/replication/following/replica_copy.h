@@ -57,8 +57,8 @@ void replica_copy_await(struct replica_copy *copy);
  * latest of the images that the slots have now. */
 void replica_copy_complete(struct replica_copy *copy, uint64_t mark,
                            const struct replica_slots *slots);
-/* The node is promoted. A snapshot that is under way fails, as it ends in another history than it
- * began in: the next one is asked for at once. */
+/* The node is promoted. A base that is being written is given up, because a snapshot cannot span
+ * two histories. The next base is asked for at once. */
 void replica_copy_fork(struct replica_copy *copy);
 /* Likewise, before its data is whole. has_log: on disk. */
 void replica_copy_part(struct replica_copy *copy, bool has_log);
