@@ -27,6 +27,7 @@
     ROW(MEMORY_MEASURE,  "the measuring of memory outside the stores")                             \
     ROW(TLS_LOADING,     "the TLS options, and the reading of certificate files")                  \
     ROW(OPLOG,           "a log's positions, pending frames and list of segments")                 \
+    ROW(COLD_WRITING,    "the turn to write or remove a file of cold values")                      \
     /* No mutex is taken under these. */                                                           \
     ROW(WEB_INBOX,       "whether the HTTP thread takes messages")                                 \
     ROW(USERS,           "the ACL users, for the HTTP and cluster threads, which no stop holds")   \
@@ -46,6 +47,8 @@
     ROW(REDIS_FILES,     "the RDB files that are made for Redis replicas")                         \
     ROW(CUTTING_TURN,    "who may cut the next image")                                             \
     ROW(CUTTING,         "the chunks of an image that wait to be taken")                           \
+    ROW(COLD_SPACE,      "the buffers of cold values, and the files that are to be removed")       \
+    ROW(COLD_THREADS,    "the jobs of the threads that read and write cold values")                \
     ROW(QUORUM,          "the members of the write quorum, and their positions")                   \
     ROW(FEATURES,        "the format levels that replicas and cluster members can read")           \
     ROW(SCRIPTS,         "the script cache")                                                       \

@@ -84,6 +84,12 @@ enum thread_trait {
     ROW(LOG_SYNCER, "log-syncer", THREAD_PLAIN,                                                    \
         "the syncing of one log",                                                                  \
         "the disk")                                                                                \
+    ROW(COLD_READER, "cold-reader", THREAD_APART,                                                  \
+        "one job that reads cold values",                                                          \
+        "the disk")                                                                                \
+    ROW(COLD_WRITER, "cold-writer", THREAD_APART,                                                  \
+        "the writing and removing of the files of cold values",                                    \
+        "the disk")                                                                                \
     ROW(BACKGROUND, "background", THREAD_PLAIN,                                                    \
         "large values that are being freed, and other submitted jobs",                             \
         "the disk")                                                                                \

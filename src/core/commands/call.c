@@ -2,6 +2,7 @@
 
 #include "base/numbers.h"
 #include "core/commands/command.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 
 /* Deletes the key at place because its time has come. */
@@ -76,6 +77,8 @@ void call_place(struct call *call, struct span key, struct place *place) {
         } else if (UNLIKELY(entry_is_expiring_hash(entry)) &&
                    expiring_value_is_past(entry, call_past_ms(call))) {
             let_hash_go(call, place);
+        } else if (UNLIKELY(entry_is_cold(entry))) {
+            cold_warm(place);
         }
     }
     if (UNLIKELY(call->reader != 0)) {

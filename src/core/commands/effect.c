@@ -7,6 +7,7 @@
 #include "core/commands/json/json_effects.h"
 #include "core/commands/log_export.h"
 #include "core/commands/stream/stream_effects.h"
+#include "core/store/cold/cold.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
 #include "core/store/payload/value_codec.h"
@@ -601,10 +602,17 @@ static void note_modification(struct place *place, const struct effect *effect) 
     }
 }
 
+bool effect_needs_value(enum effect_kind kind) {
+    return kind_rows[kind].types != 0 && kind != EFFECT_INTEGER_PUT;
+}
+
 int64_t effect_apply(struct place *place, const struct effect *effect) {
     store_charge(place->store, place->slot);
     store_raise_version(place->store, place->slot);
     place_refresh(place);
+    if (place_is_cold(place) && effect_needs_value(effect->kind)) {
+        cold_warm(place);
+    }
     cut_before_change(place->store, place->database, place->slot, place->hash);
     bool is_new = place->cell == NULL;
     int64_t outcome = apply(place, effect);

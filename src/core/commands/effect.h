@@ -224,6 +224,8 @@ bool effect_invalidates(const struct effect *effect);
  *   other stream effects      1
  * The key's type fits the effect, and a value to restore is sound: a command has checked that. */
 int64_t effect_apply(struct place *place, const struct effect *effect);
+/* Whether the effect builds on the old value, so that a cold one has to be warmed first. */
+bool effect_needs_value(enum effect_kind kind);
 
 /* Flips a bit of the value at place, as bad memory would: no effect tells of it. The bit is counted
  * from the value's start, of a collection from the start of its first element's value or name, and

@@ -22,6 +22,8 @@ static const struct {
     [WAIT_FOR_TRANSACTION] = {"transaction",
                               "Transactions over several shards had pinned the keys. "
                               "CLUSTER TRANSACTIONS lists those that are open."},
+    [WAIT_FOR_COLD] = {"cold", "Values had to be read from cold-dir. Raise maxmemory, or use a "
+                               "faster disk."},
 };
 
 const char *wait_cause_name(enum wait_cause cause) {

@@ -1,7 +1,5 @@
 #include "core/store/entry.h"
 
-#define KIND_RESERVED 2
-
 static size_t value_bytes(const struct entry_plan *plan) {
     return entry_kind_is_sized(plan->kind) ? plan->value.length + plan->value_end.length
                                            : sizeof(plan->fixed);
@@ -112,6 +110,10 @@ uint8_t entry_escape_byte(const struct entry *entry) {
     return ((const uint8_t *)entry)[entry_bytes(entry) - 1];
 }
 
+enum value_type entry_cold_type(const struct entry *entry) {
+    return entry_kind_type((enum entry_kind)entry_locator(entry).kind);
+}
+
 struct entry *entry_new_direct(struct heap *heap, const struct entry_plan *plan) {
     struct measures measures = measure(plan);
     struct entry *entry = heap_packed_alloc(heap, measures.size_bytes);
@@ -150,7 +152,7 @@ struct entry *entry_rewrite_direct(struct heap *heap, struct entry *entry,
 /* Asserts that an entry made from the plan reads back with the plan's kind. */
 static inline void assert_kind(const struct entry_plan *plan) {
     ASSERT(plan->kind < ENTRY_KINDS);
-    ASSERT(plan->kind != KIND_RESERVED);
+    ASSERT(plan->kind != ENTRY_COLD || plan->value.length == sizeof(struct cold_locator));
     ASSERT(!plan->is_raw || plan->kind <= ENTRY_BLOCK);
 }
 
@@ -233,7 +235,7 @@ struct entry_plan entry_plan_of(const struct entry *entry) {
         .key = entry_key(entry),
     };
     if (entry_kind_is_sized(plan.kind)) {
-        plan.value = entry_content(entry);
+        plan.value = plan.kind == ENTRY_COLD ? entry_value(entry) : entry_content(entry);
     } else {
         plan.fixed = entry_fixed(entry);
     }

@@ -53,12 +53,13 @@ enum value_type {
     VALUE_TYPES = 32,
 };
 
-/* Strings have the kinds below 4, each type of collection has two: 2 * type + 2 is a pack, 2 * type
- * + 3 a large one, whose address the entry holds (core/store/type.h). A new type needs no names
- * here. Kind 2 is reserved for values on disk. */
+/* Strings and cold values have the kinds below 4. Each type of collection has two: 2 * type + 2 is
+ * a pack, 2 * type + 3 a large one, whose address the entry holds (core/store/type.h). A new type
+ * needs no names here. */
 enum entry_kind {
     ENTRY_BYTES = 0,   /* a string, in the entry */
     ENTRY_INTEGER = 1, /* a string that is the decimal text of this number */
+    ENTRY_COLD = 2,    /* a value of any type that is on disk: struct cold_locator */
     ENTRY_BLOCK = 3,   /* a string of BLOCK_BYTES_MIN bytes or more, or one that grew */
     ENTRY_LIST_PACK = 2 * VALUE_LIST + 2,          /* a list pack */
     ENTRY_LIST_SEQUENCE = 2 * VALUE_LIST + 3,      /* core/store/list/list_value.h */
@@ -131,13 +132,19 @@ static inline bool entry_has(const struct entry *entry, unsigned flag) {
     return (entry->head[0] & flag) != 0;
 }
 
-static inline bool entry_is_string(const struct entry *entry) {
-    return entry_kind_bits(entry) <= ENTRY_BLOCK;
+/* Whether the value is on disk. Only key, expiry, access data and type can be read then. */
+static inline bool entry_is_cold(const struct entry *entry) {
+    return entry_kind_bits(entry) == ENTRY_COLD;
 }
 
-/* A string that was changed in place. */
+/* Whether the value is a string in memory. */
+static inline bool entry_is_string(const struct entry *entry) {
+    return entry_kind_bits(entry) < ENTRY_COLD || entry_kind_bits(entry) == ENTRY_BLOCK;
+}
+
+/* A string, warm or cold, that was changed in place. */
 static inline bool entry_is_raw(const struct entry *entry) {
-    return entry_is_string(entry) && entry_has(entry, ENTRY_FLAG_RAW);
+    return entry_kind_bits(entry) <= ENTRY_BLOCK && entry_has(entry, ENTRY_FLAG_RAW);
 }
 
 static inline bool entry_is_escaped(const struct entry *entry) {
@@ -166,6 +173,7 @@ static inline bool entry_kind_is_sized(enum entry_kind kind) {
 }
 
 static inline enum value_type entry_kind_type(enum entry_kind kind) {
+    ASSERT_IN_TESTS(kind != ENTRY_COLD);
     return kind <= ENTRY_BLOCK ? VALUE_STRING : (enum value_type)(kind / 2 - 1);
 }
 
@@ -228,6 +236,7 @@ static inline struct span entry_value(const struct entry *entry) {
 
 /* The string, pack, number or address: the value without the byte of an escape. */
 static inline struct span entry_content(const struct entry *entry) {
+    ASSERT_IN_TESTS(!entry_is_cold(entry));
     struct span value = entry_value(entry);
     return span_of(value.bytes, value.length - entry_is_escaped(entry));
 }
@@ -303,6 +312,7 @@ struct entry *entry_with_expiry(struct heap *heap, struct entry *entry, int64_t 
 
 /* Typed views of the content. */
 static inline uint64_t entry_fixed(const struct entry *entry) {
+    ASSERT_IN_TESTS(!entry_is_cold(entry));
     uint64_t fixed;
     struct entry_layout layout = entry_layout(entry);
     memcpy(&fixed, (const char *)entry + layout.key_at + layout.key_length, sizeof(fixed));
@@ -335,6 +345,31 @@ static inline void entry_empty(struct entry *entry) {
 static inline void *entry_large(const struct entry *entry) {
     return (void *)(uintptr_t)entry_fixed(entry); // NOLINT
 }
+
+#define COLD_LOCATOR_KIND_MAX 127U
+#define COLD_LOCATOR_ELEMENTS_MAX 2047U
+#define COLD_LOCATOR_FILE_BITS 14
+
+/* The content of a cold entry: where the value is (core/store/cold/cold.h). */
+struct cold_locator {
+    uint32_t kind : 7;      /* of the warm entry */
+    uint32_t elements : 11; /* their number, up to COLD_LOCATOR_ELEMENTS_MAX */
+    uint32_t file : COLD_LOCATOR_FILE_BITS;
+    uint32_t offset;
+    uint32_t length;
+};
+_Static_assert(sizeof(struct cold_locator) == 12, "a locator has no padding");
+_Static_assert(ENTRY_KINDS <= COLD_LOCATOR_KIND_MAX, "all kinds fit a locator");
+
+static inline struct cold_locator entry_locator(const struct entry *entry) {
+    ASSERT(entry_is_cold(entry));
+    struct cold_locator locator;
+    memcpy(&locator, entry_value(entry).bytes, sizeof(locator));
+    return locator;
+}
+
+/* The type of a cold entry's value. */
+__attribute__((pure)) enum value_type entry_cold_type(const struct entry *entry);
 
 /* The content, for writing. */
 static inline unsigned char *entry_content_bytes(struct entry *entry) {

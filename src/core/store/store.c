@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
@@ -99,6 +100,9 @@ void store_free(struct store *store) {
     }
     store_drop_all_incoming(store);
     while (!store_bury_step(store, SIZE_MAX)) {
+    }
+    if (store->cold != NULL) {
+        cold_detach(store);
     }
     ASSERT(!watch_table_is_used(&store->watches));
     tracked_keys_drop_all(store);

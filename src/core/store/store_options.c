@@ -86,6 +86,26 @@ static const struct option rows[] = {
                 "later ticks: 0 is shortest, 100 evicts until memory fits.",
     },
     {
+        .name = "cold-size-max",
+        .type = OPTION_MEMORY,
+        .offset = offsetof(struct store_options, cold_size_max),
+        .min = 0,
+        .max = INT64_MAX,
+        .default_text = "0",
+        .help = "Disk space for values that do not fit into maxmemory. Idle values go to cold-dir, "
+                "and all keys stay in memory. The values may take two thirds of this size; then "
+                "maxmemory-policy applies. 0 keeps all values in memory. Needs appendonly yes.",
+    },
+    {
+        .name = "cold-dir",
+        .type = OPTION_STRING,
+        .flags = OPTION_IMMUTABLE,
+        .offset = offsetof(struct store_options, cold_dir),
+        .default_text = "cold",
+        .help = "The folder for cold-size-max, best on a local SSD. A relative path begins at dir. "
+                "Each start writes the files anew, so they need no backup.",
+    },
+    {
         .name = "lfu-log-factor",
         .type = OPTION_INTEGER,
         .offset = offsetof(struct store_options, lfu_log_factor),

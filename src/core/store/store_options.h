@@ -56,6 +56,10 @@ struct store_options {
     int64_t lfu_log_factor;
     int64_t lfu_decay_time; /* minutes */
 
+    int64_t cold_size_max; /* bytes of all cold files; 0: no value goes to disk */
+    char *cold_dir;
+    bool cold_spills_all; /* for tests */
+
     int64_t active_expire_effort; /* 1 to 10 */
 
     int64_t proto_max_bulk_len; /* bytes of the longest string value, and of one argument */

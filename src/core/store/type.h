@@ -150,7 +150,11 @@ extern const struct type sorted_type;
 /* NULL for strings and for types that do not exist. */
 extern const struct type *const value_types[VALUE_TYPES];
 
+/* The type of a warm or cold value. */
 static inline enum value_type value_type_of(const struct entry *entry) {
+    if (UNLIKELY(entry_is_cold(entry))) {
+        return entry_cold_type(entry);
+    }
     return entry_is_string(entry) ? VALUE_STRING : entry_kind_type(entry_kind(entry));
 }
 
@@ -159,8 +163,9 @@ static inline unsigned value_type_features(enum value_type type) {
     return value_types[type] == NULL ? 0 : value_types[type]->features;
 }
 
-/* Of a collection. */
+/* The row of a warm collection. */
 static inline const struct type *type_of(const struct entry *entry) {
+    ASSERT(!entry_is_cold(entry));
     return value_types[value_type_of(entry)];
 }
 

@@ -1,6 +1,7 @@
 #include "core/store/value.h"
 
 #include "base/io/background.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/cut.h"
 
@@ -45,6 +46,8 @@ size_t value_string_length(const struct entry *entry) {
         return number_decimal_length(entry_integer(entry));
     case ENTRY_BLOCK:
         return entry_block(entry)->length;
+    case ENTRY_COLD:
+        return entry_locator(entry).length;
     default:
         ASSERT(false);
     }
@@ -58,6 +61,7 @@ bool value_string_is_integer(const struct entry *entry, int64_t *number) {
     case ENTRY_BYTES:
         return number_parse(entry_value(entry), number);
     default:
+        ASSERT(!entry_is_cold(entry));
         return false;
     }
 }
@@ -121,12 +125,13 @@ static void block_free(struct store *store, struct block *block) {
     }
 }
 
-static void large_free(struct store *store, const struct entry *entry) {
+/* Frees a large collection, or buries it if it has more elements than at_once_max. */
+static void large_free(struct store *store, const struct entry *entry, size_t at_once_max) {
     const struct type *type = type_of(entry);
     if (cut_takes_large(store, entry)) {
         return;
     }
-    if (type->count(entry) > STORE_FREE_AT_ONCE_MAX) {
+    if (type->count(entry) > at_once_max) {
         store_bury_large(store, type, entry_large(entry));
     } else {
         size_t elements = SIZE_MAX;
@@ -135,9 +140,12 @@ static void large_free(struct store *store, const struct entry *entry) {
     }
 }
 
-static void collection_free(struct store *store, const struct entry *entry) {
-    if (entry_kind_is_large(entry_kind(entry))) {
-        large_free(store, entry);
+/* Frees what a collection or a cold entry refers to. */
+static void other_free(struct store *store, const struct entry *entry) {
+    if (entry_is_cold(entry)) {
+        cold_forget(store, entry);
+    } else if (entry_kind_is_large(entry_kind(entry))) {
+        large_free(store, entry, STORE_FREE_AT_ONCE_MAX);
     } else if (entry_is_shaped_hash(entry)) {
         shapes_release(&store->shapes, shaped_hash_shape(entry));
     }
@@ -148,13 +156,22 @@ static inline void content_free(struct store *store, struct entry *entry) {
     if (entry_kind_bits(entry) == ENTRY_BLOCK) {
         block_free(store, entry_block(entry));
     } else if (!entry_is_string(entry)) {
-        collection_free(store, entry);
+        other_free(store, entry);
     }
 }
 
 void value_free(struct store *store, struct entry *entry) {
     content_free(store, entry);
     entry_free(&store->heap, entry);
+}
+
+void value_free_at_once(struct store *store, struct entry *entry) {
+    if (entry_kind_is_large(entry_kind(entry))) {
+        large_free(store, entry, SIZE_MAX);
+        entry_free(&store->heap, entry);
+    } else {
+        value_free(store, entry);
+    }
 }
 
 size_t value_memory_bytes(const struct store *store, const struct entry *entry, size_t samples) {

@@ -16,6 +16,7 @@ const char *value_encoding(const struct entry *entry); /* "int", "embstr", "raw"
 
 /* The string's bytes; numbers are written to scratch[NUMBER_TEXT_BYTES_MAX]. */
 struct span value_string(const struct entry *entry, char *scratch);
+/* The length of a warm or cold string. */
 size_t value_string_length(const struct entry *entry);
 /* True if the string is an integer in Redis' sense; *number is it. */
 bool value_string_is_integer(const struct entry *entry, int64_t *number);
@@ -33,6 +34,8 @@ size_t value_content_bytes(const struct entry *entry, size_t enough);
 
 /* Frees what the entry points at and the entry; large ones by and by. */
 void value_free(struct store *store, struct entry *entry);
+/* The same without the graveyard, for a value whose size the caller has bounded. */
+void value_free_at_once(struct store *store, struct entry *entry);
 
 /* Bytes that the entry, its value and its share of the table take. samples elements of a
  * collection are looked at and scaled up; 0: all of them. Source: our own allocations. */

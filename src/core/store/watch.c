@@ -120,6 +120,10 @@ uint64_t watch_version(const struct watch_table *watches, uint32_t database, str
     return watch_of(watches, database, key)->version;
 }
 
+bool watch_has(const struct watch_table *watches, uint32_t database, struct span key) {
+    return find(watches, database, key) != NULL;
+}
+
 uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key) {
     return watch_of(watches, database, key)->touches;
 }

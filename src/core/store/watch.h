@@ -68,6 +68,8 @@ uint64_t watch_version(const struct watch_table *watches, uint32_t database, str
 /* A number that grows with every write to the key, also with one that WATCH ignores, such as XACK.
  * The key must be watched. */
 uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key);
+/* Whether a client watches the key, or waits for it. */
+bool watch_has(const struct watch_table *watches, uint32_t database, struct span key);
 
 /* What an effect does to a key. */
 enum watch_touch {

@@ -5,6 +5,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
+#include "node/server/cold_setup.h"
 #include "node/server/memory_limit.h"
 #include "node/server/server.h"
 #include "node/server/web/web.h"
@@ -79,6 +80,10 @@ static bool change_dir(void *context, struct buffer *error) {
     return check_log_folder(false, error);
 }
 
+static bool change_cold(void *context, struct buffer *error) {
+    return cold_setup_apply(context, error);
+}
+
 /* The log is switched behind the reply, as redis-server does, which rewrites first. */
 static bool change_appendonly(void *context, struct buffer *error) {
     const struct server *server = context;
@@ -87,7 +92,7 @@ static bool change_appendonly(void *context, struct buffer *error) {
         buffer_append_string(error, "The data set is being loaded.");
         return false;
     }
-    if (!check_log_folder(true, error)) {
+    if (!check_log_folder(true, error) || !change_cold(context, error)) {
         return false;
     }
     saving_request(saving, server->options->server.appendonly ? SAVING_LOG_ON : SAVING_LOG_OFF);
@@ -265,6 +270,7 @@ void option_changes_register(struct server *server) {
         {"replica-announce-port", change_identity},
         {"notify-keyspace-events", change_workers},
         {"maxmemory", change_maxmemory},
+        {"cold-size-max", change_cold},
         {"maxmemory-policy", change_workers},
         {"slowlog-log-slower-than", change_workers},
         {"slowlog-max-len", change_workers},

@@ -18,6 +18,7 @@
 #include "node/replication/link_clients.h"
 #include "node/replication/replicator.h"
 #include "node/scripts/scripts.h"
+#include "node/server/cold_setup.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
 #include "node/server/info/latency.h"
@@ -31,6 +32,7 @@
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
 #include "node/undo/undo.h"
+#include "node/worker/cold/cold_threads.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/hot_tracking.h"
@@ -209,6 +211,9 @@ void server_free(struct server *server) {
     cutting_turn_destroy(&server->node.cutting_turn);
     tls_free(server->node.tls);
     keyspace_free(server->node.keyspace);
+    if (node_cold(&server->node) != NULL) {
+        cold_threads_free(node_cold(&server->node));
+    }
     memory_free(server);
 }
 
@@ -503,6 +508,15 @@ static int load_users(struct server *server) {
     return is_done ? 0 : EX_CONFIG;
 }
 
+/* 0, or an exit code: the log says why values cannot go to disk. */
+static int open_cold(struct server *server) {
+    struct buffer error = BUFFER_EMPTY;
+    const bool is_done = cold_setup_apply(server, &error);
+    server_log_lines(LOG_WARNING, &error);
+    buffer_free(&error);
+    return is_done ? 0 : EX_CONFIG;
+}
+
 /* What the workers need before they run. The data is claimed before anything is done that its owner
  * could notice, should it be another server's. */
 static int open_all(struct server *server) {
@@ -510,6 +524,7 @@ static int open_all(struct server *server) {
     int code =
         check_client_ports(server->options) && load_tls(server) ? load_users(server) : EX_CONFIG;
     code = code != 0 ? code : persistence_claim(server);
+    code = code != 0 ? code : open_cold(server);
     code = code != 0 ? code : listen_all(server);
     if (code != 0) {
         return code;
@@ -543,6 +558,9 @@ static void close_all(struct server *server) {
     }
     cluster_close(server);
     remove_unix_socket(server);
+    if (node_cold(&server->node) != NULL) {
+        cold_threads_end(node_cold(&server->node));
+    }
     persistence_stop(server);
     free_replicator(server);
     if (server->pid_file != NULL) {

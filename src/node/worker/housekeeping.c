@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/transactions/resolver.h"
+#include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/databases.h"
@@ -107,6 +108,9 @@ void housekeeping_of_store(struct worker *worker, bool is_urgent) {
     }
     if (!list_is_empty(&worker_store(worker)->graveyard)) {
         store_bury_step(worker_store(worker), TICK_BURIED_ELEMENTS_MAX);
+    }
+    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+        spilling_step(worker);
     }
     if (UNLIKELY(node_has_flag(worker->node, NODE_IS_LOADING))) {
         loading_step(worker);

@@ -40,6 +40,7 @@ struct worker;
 struct disk;
 struct oplog;
 struct cluster;
+struct cold_space;
 struct scripts;
 struct cutting;
 struct loading;
@@ -109,6 +110,8 @@ struct node_state {
     const struct disk *log_memory; /* where the log is if it is in memory, or NULL */
     atomic_bool log_gates;         /* replies wait for the log: appendonly is on */
     uint64_t all_changed;          /* log position behind the last change of node scope */
+
+    _Atomic(struct cold_space *) cold; /* node_cold() */
 
     /* Work in all stores. */
     struct loading *loading;           /* what the node begins with, while it is loaded, or NULL */
@@ -274,6 +277,11 @@ static inline const struct node_state *node_state(const struct node *node) {
 static inline struct node_state *node_state_writable(struct node *node) {
     ASSERT(node_is_stopped(node));
     return &node->private_state;
+}
+
+/* The files of the values on disk, or NULL if cold-size-max has never been set. Any thread. */
+static inline struct cold_space *node_cold(const struct node *node) {
+    return atomic_load_explicit(&node_state(node)->cold, memory_order_acquire);
 }
 
 static inline bool node_has_flag(const struct node *node, enum node_flag flag) {

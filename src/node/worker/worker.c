@@ -912,6 +912,7 @@ void worker_free(struct worker *worker) {
     worker->node->workers[worker->index] = NULL;
     loop_timer_stop(worker->loop, &worker->cron);
     loop_timer_stop(worker->loop, &worker->removal_timer);
+    loop_timer_stop(worker->loop, &worker->cold_timer);
     loop_timer_stop(worker->loop, &worker->slow_timer);
     loop_timer_stop(worker->loop, &worker->deadline_timer);
     pubsub_free(worker->pubsub);

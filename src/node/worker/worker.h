@@ -69,6 +69,7 @@ struct tick_work {
     uint64_t buckets;             /* split, merged, searched for expired keys */
     uint64_t buried;
     uint64_t evictions;
+    uint64_t sweeps;    /* steps that spill values: cold/spilling.h */
     uint64_t cut_bytes; /* serialised for images, digests and MIGRATE */
 };
 
@@ -178,6 +179,7 @@ struct worker {
     struct list served;            /* waiters of other homes, served in this tick: serving.h */
     bool serving_needs_stop;       /* no request runs here until that has served ready keys */
     struct forwarding *forwarding; /* NULL until it is needed: node/forwarding/forwarding.h */
+    struct fetching *fetching;     /* NULL until a request needs a cold value */
     bool is_alone;                 /* all others stand still for it: worker_is_alone() */
 
     /* The changes of the running script, EXEC or large command, for its note: notes.h. */
@@ -215,6 +217,7 @@ struct worker {
     uint64_t slow_window_ms;      /* boot_ms at which those last ran */
     uint64_t drop_due_ms; /* when to look for keys of moved slots; 0: never. moved_slots.h */
     struct loop_timer removal_timer;  /* wakes the worker for the next piece: removal.h */
+    struct loop_timer cold_timer;     /* likewise: cold/spilling.h */
     struct loop_timer deadline_timer; /* wakes it when something is due: deadlines.h */
     int64_t deadline_us;
     bool deadline_is_over;

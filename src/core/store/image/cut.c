@@ -1,6 +1,7 @@
 #include "core/store/image/cut.h"
 
 #include "base/memory.h"
+#include "core/store/cold/cold.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "core/store/value.h"
@@ -336,10 +337,11 @@ static void write_element(struct span name, struct span value, void *chunk) {
 static void entry_visit(void *element, void *context) {
     const struct bucket_visit *visit = context;
     struct cut *cut = visit->cut;
-    const struct entry *entry = element;
+    const struct entry *entry = cold_borrow(cut->plan.store, element);
     cut->keys++;
-    if (is_long_string(entry) || is_long_collection(entry)) {
+    if (is_long_string(entry) || (entry == element && is_long_collection(entry))) {
         piecewise_begin(cut, visit->database, entry, visit->is_dropped);
+        cold_give_back(cut->plan.store, element, entry);
         return;
     }
     struct image_chunk *chunk = chunk_for(cut, visit->database);
@@ -353,6 +355,7 @@ static void entry_visit(void *element, void *context) {
     } else {
         image_write_entry(chunk, entry, cut->plan.has_access);
     }
+    cold_give_back(cut->plan.store, element, entry);
     if (cut->work != NULL) {
         cut->work->bytes += image_chunk_bytes(chunk) - before;
     }

@@ -201,9 +201,13 @@ void image_write_element(struct image_chunk *chunk, struct span name, struct spa
     if (chunk->is_in_stream && stream_type_is_of_8_8(name)) {
         chunk->rdb_version = RDB_VERSION_8_8;
     }
-    varint_append(&chunk->bytes, (uint64_t)name.length + 1);
-    buffer_append_span(&chunk->bytes, name);
-    write_span(&chunk->bytes, value);
+    image_append_element(&chunk->bytes, name, value);
+}
+
+void image_append_element(struct buffer *bytes, struct span name, struct span value) {
+    varint_append(bytes, (uint64_t)name.length + 1);
+    buffer_append_span(bytes, name);
+    write_span(bytes, value);
 }
 
 void image_write_elements_end(struct image_chunk *chunk) {

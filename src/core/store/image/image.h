@@ -129,6 +129,8 @@ void image_write_string_part(struct image_chunk *chunk, const struct image_key *
 void image_write_elements(struct image_chunk *chunk, const struct image_key *key, bool is_more);
 void image_write_element(struct image_chunk *chunk, struct span name, struct span value);
 void image_write_elements_end(struct image_chunk *chunk);
+/* Appends an element in the form that image_next_element() reads. */
+void image_append_element(struct buffer *bytes, struct span name, struct span value);
 void image_write_library(struct image_chunk *chunk, const struct library *library);
 void image_write_transaction_record(struct image_chunk *chunk, const struct record *record);
 

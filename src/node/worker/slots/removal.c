@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
+#include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/replica_expiry.h"
@@ -171,24 +172,23 @@ void removal_expire_step(struct worker *worker) {
 
 /* ---- eviction ---- */
 
-/* Whether the node uses more than maxmemory and so many bytes. The commands before may have changed
- * the stores that the worker has locked. */
-static bool is_short_of_memory(struct worker *worker, int64_t bytes) {
+/* The commands before may have changed the stores that the worker has locked. */
+bool removal_is_short_by(struct worker *worker, int64_t bytes) {
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         worker_publish_heap(worker->node->workers[locks_first(left)]);
     }
     return node_is_over_memory_by(worker->node, bytes);
 }
 
-/* As is_short_of_memory(), but measures the memory again before it answers true. Otherwise keys
+/* As removal_is_short_by(), but measures the memory again before it answers true. Otherwise keys
  * could be evicted, or a client get an OOM error, for memory that has been freed meanwhile. */
 static bool is_short_of_memory_now(struct worker *worker, int64_t bytes) {
-    if (LIKELY(!is_short_of_memory(worker, bytes))) {
+    if (LIKELY(!removal_is_short_by(worker, bytes))) {
         return false;
     }
     worker_publish_memory(worker);
     node_refresh_memory(worker->node);
-    return is_short_of_memory(worker, bytes);
+    return removal_is_short_by(worker, bytes);
 }
 
 bool removal_has_room_for(struct worker *worker, size_t size_bytes) {
@@ -277,12 +277,17 @@ static uint64_t tick_evictions_max(const struct store_options *options) {
     return most > TICK_EVICTIONS_MAX ? most : TICK_EVICTIONS_MAX;
 }
 
+/* Whether values can go to disk, so that no key may be evicted. */
+static bool can_spill(const struct node *node) {
+    return node_cold(node) != NULL && spilling_is_possible(node);
+}
+
 /* Evicts from the store until memory is short by no more than so many bytes. False: it still is,
  * and the store has nothing left to evict. */
 static bool evict_some(struct worker *worker, struct store *store, uint32_t steps_max,
                        int64_t bytes) {
     uint64_t tick_max = tick_evictions_max(store->options);
-    for (uint32_t i = 0; is_short_of_memory(worker, bytes); i++) {
+    for (uint32_t i = 0; removal_is_short_by(worker, bytes) && !can_spill(worker->node); i++) {
         if (worker->work.evictions >= tick_max) {
             worker->evicts_on = true;
             return true;
@@ -339,8 +344,16 @@ static int64_t slack_for_pins(const struct worker *worker) {
 
 enum removal_room removal_make_room(struct worker *worker) {
     const struct store_options *options = worker->node->store_options;
-    if (LIKELY(!is_short_of_memory_now(worker, 0)) || worker->is_paused ||
-        leaves_eviction(worker)) {
+    if (LIKELY(!is_short_of_memory_now(worker, 0))) {
+        return REMOVAL_ROOM;
+    }
+    if (node_cold(worker->node) != NULL) {
+        const enum removal_room room = spilling_make_room(worker);
+        if (room != REMOVAL_NO_ROOM) {
+            return room;
+        }
+    }
+    if (worker->is_paused || leaves_eviction(worker)) {
         return REMOVAL_ROOM;
     }
     /* A write that would have to wait for memory may use all evictions left in this tick. Otherwise
@@ -348,18 +361,18 @@ enum removal_room removal_make_room(struct worker *worker) {
     bool is_held = node_counted_memory(worker->node) > worker->memory_ceiling;
     for (struct worker *owner; (owner = best_owner(worker)) != NULL;) {
         if (!lock_or_ask(worker, owner)) {
-            return is_short_of_memory(worker, slack_of(options)) ? room_meanwhile(worker)
-                                                                 : REMOVAL_ROOM;
+            return removal_is_short_by(worker, slack_of(options)) ? room_meanwhile(worker)
+                                                                  : REMOVAL_ROOM;
         }
         if (evict(worker, owner, is_held ? UINT32_MAX : evictions_max(options), 0)) {
             enum removal_room room =
-                is_short_of_memory(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
+                removal_is_short_by(worker, 0) ? room_meanwhile(worker) : REMOVAL_ROOM;
             worker->evicts_on |= room == REMOVAL_ROOM_COMES;
             return room;
         }
     }
     /* Looks once more: another worker may have freed memory in the meantime. */
-    return is_short_of_memory(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+    return removal_is_short_by(worker, slack_for_pins(worker)) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
 }
 
 /* Wakes the other workers: their clients may wait for the memory that was freed here. */
@@ -393,7 +406,7 @@ void removal_evict_step(struct worker *worker) {
     removal_note_keys(worker);
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
-    if (is_short_of_memory_now(worker, bytes)) {
+    if (!can_spill(worker->node) && is_short_of_memory_now(worker, bytes)) {
         struct worker *owner = best_owner(worker);
         if (owner != NULL && lock_or_ask(worker, owner)) {
             evict(worker, owner, UINT32_MAX, bytes);

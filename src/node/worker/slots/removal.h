@@ -56,6 +56,8 @@ enum removal_room {
  * sets. */
 enum removal_room removal_make_room(struct worker *worker);
 
+/* Whether the node uses more than maxmemory and so many bytes, which may be negative. */
+bool removal_is_short_by(struct worker *worker, int64_t bytes);
 /* Whether so many more bytes fit below maxmemory, which is set. Evicts nothing. */
 bool removal_has_room_for(struct worker *worker, size_t size_bytes);
 

@@ -1,0 +1,51 @@
+/* Sweep: chooses the values that go to disk. The sweep walks round the store while memory is short,
+ * and spills about the idlest quarter of the warm bytes that it passes. So the values of
+ * neighbouring slots lie side by side in the files, and a cut can read them in runs.
+ *
+ * A value's score is its idle time on a logarithmic scale, or under LFU its rarity. A histogram of
+ * the scores that the sweep has passed lately gives the threshold.
+ *
+ * One thread: the store's.
+ */
+#ifndef TARN_STORE_COLD_SWEEP_H
+#define TARN_STORE_COLD_SWEEP_H
+
+#include "core/store/cold/cold_walk.h"
+
+#include <stdatomic.h>
+
+#define COLD_SCORES 256
+/* A step of the sweep ends once it has spilled so many bytes. */
+#define COLD_STEP_BYTES ((size_t)64 * 1024)
+
+struct cold_sweep {
+    struct cold_walk walk;
+    uint64_t score_bytes[COLD_SCORES]; /* halved each second and each round */
+    uint64_t samples;                  /* likewise */
+    int64_t halved_ms;
+    bool has_few_values; /* the last round found too few samples to wait for */
+    unsigned threshold;  /* the lowest score that is spilled */
+    int64_t threshold_ms;
+
+    /* Upper bounds of the bytes that could be spilled: those that a round has passed and left, and
+     * all that the heap has grown by since the round began. */
+    uint64_t spillable_bytes; /* by the last whole round */
+    uint64_t round_bytes;     /* by the running round */
+    size_t heap_bytes;        /* at the last review */
+    int64_t round_ended_ms;
+    atomic_bool is_exhausted;
+};
+
+/* One bounded step. The caller has asked cold_space_room(). Never inside a command. */
+void cold_sweep_step(struct store *store);
+
+/* Whether nine tenths of the store's memory cannot go to disk. Any thread. */
+bool cold_sweep_is_exhausted(const struct store *store);
+/* Brings that answer up to date with the growth of the heap. If keys are about to be evicted or
+ * refused (`is_pressing`), an old answer is dropped, so that a new round checks it. */
+void cold_sweep_review(struct store *store, bool is_pressing);
+
+/* Whether a cold entry was used so lately, or so often, that its value belongs in memory. */
+bool cold_sweep_wants(const struct store *store, const struct entry *entry);
+
+#endif

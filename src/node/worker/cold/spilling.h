@@ -1,0 +1,34 @@
+/* Spilling: keeps a node's memory below maxmemory by moving values to disk (core/store/cold/).
+ *
+ * A worker sweeps its own store while memory is within a margin below the limit. So most commands
+ * find room. A command that finds none sweeps itself, or waits for the disk. Spilling writes no
+ * effect, so it goes on at a start, on a replica, in a pause, and while the log fails.
+ *
+ * All functions need a node with a cold space (node_cold()). None may be called inside a command.
+ */
+#ifndef TARN_WORKER_SPILLING_H
+#define TARN_WORKER_SPILLING_H
+
+#include "node/worker/slots/removal.h"
+
+/* The margin is this part of maxmemory. */
+#define SPILLING_MARGIN_PART 32
+#define SPILLING_MARGIN_BYTES_MAX ((int64_t)64 * 1024 * 1024)
+/* The visiting values of one store take at most so many bytes between two commands. */
+#define SPILLING_VISITS_BYTES_MAX ((int64_t)256 * 1024)
+/* Steps of the sweep in one tick. */
+#define TICK_SWEEPS_MAX 8
+
+/* The housekeeping of the worker's own store: ends visits, sweeps, and compacts. */
+void spilling_step(struct worker *worker);
+
+/* Whether memory has reached the margin, so that one more warm value drives another one out. */
+bool spilling_is_due(struct worker *worker);
+/* Whether spilling can free memory, now or after a wait. If not, maxmemory-policy applies. */
+bool spilling_is_possible(const struct node *node);
+
+/* Spills a bounded amount while memory is above maxmemory. Evicts nothing. With REMOVAL_ROOM_COMES
+ * the worker has another tick within a millisecond. */
+enum removal_room spilling_make_room(struct worker *worker);
+
+#endif
