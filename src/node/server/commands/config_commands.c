@@ -7,6 +7,7 @@
 #include "node/scripts/scripts.h"
 #include "node/server/commands/server_commands.h"
 #include "node/server/info/figures.h"
+#include "node/server/info/info.h"
 #include "node/server/server_users.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/slots/slot_load.h"
@@ -164,6 +165,7 @@ static void resetstat_command(struct session *session) {
     for (uint32_t slot = 0; node->slot_loads != NULL && slot < SLOTS; slot++) {
         slot_load_forget(node, (uint16_t)slot);
     }
+    info_cold_reset(node);
     figures_reset(session_server(session)->samples);
     reply_ok(session->reply);
 }

@@ -1,6 +1,6 @@
 /* INFO: what the server tells of itself. Sections, fields and their order are Redis'. Our own are
- * the sections "waits", "forwarding" and "workers", and the fields that begin with "tarn_". A
- * section is a function, and a field a call in it: base/protocol/info_fields.h.
+ * the sections "cold", "waits", "forwarding" and "workers", and the fields that begin with "tarn_".
+ * A section is a function, and a field a call in it: base/protocol/info_fields.h.
  */
 #include "node/server/info/info.h"
 
@@ -36,6 +36,7 @@ static const struct section sections[] = {
      DEFAULT | SURVEYED},
     {"memory", "Memory", NULL, info_memory, TALLY_CONNECTIONS | TALLY_MEMORY, DEFAULT | SURVEYED},
     {"persistence", "Persistence", NULL, info_persistence, 0, DEFAULT | SURVEYED},
+    {"cold", "Cold", info_cold, NULL, 0, DEFAULT | SURVEYED},
     {"threads", "Threads", info_threads, NULL, 0, 0},
     {"stats", "Stats", NULL, info_stats, TALLY_TOPICS | TALLY_TRACKING | TALLY_SCRIPTS,
      DEFAULT | SURVEYED},
@@ -55,8 +56,18 @@ static const struct section sections[] = {
 
 #define SECTIONS_COUNT (sizeof(sections) / sizeof(sections[0]))
 
-static bool is_wanted(const struct section *section, const struct span *names, uint32_t count) {
-    const bool is_default = (section->uses & DEFAULT) != 0;
+/* A server that never had cold-size-max shows the section "cold" only on request. */
+static bool has_use(const struct section *section, const struct server *server,
+                    enum section_use use) {
+    return (section->uses & use) != 0 &&
+           (section->append != info_cold || node_cold(&server->node) != NULL);
+}
+
+/* Whether the arguments of INFO ask for the section. */
+static bool is_wanted(const struct section *section, const struct session *session) {
+    const struct span *names = session->args + 1;
+    const uint32_t count = session->args_count - 1;
+    const bool is_default = has_use(section, session_server(session), DEFAULT);
     if (count == 0) {
         return is_default;
     }
@@ -88,7 +99,7 @@ static bool is_there(const struct section *section, const struct server *server)
 
 void info_append_surveyed(struct buffer *info, struct server *server, const struct tally *tally) {
     for (size_t i = 0; i < SECTIONS_COUNT; i++) {
-        if ((sections[i].uses & SURVEYED) != 0 && is_there(&sections[i], server)) {
+        if (has_use(&sections[i], server, SURVEYED) && is_there(&sections[i], server)) {
             append_section(info, &sections[i], server, tally);
         }
     }
@@ -101,8 +112,7 @@ static void append_sections(struct buffer *info, const struct session *session) 
     size_t count = 0;
     unsigned parts = connection_sees_one_server(session->connection) ? TALLY_VISIBLE : 0;
     for (size_t i = 0; i < SECTIONS_COUNT; i++) {
-        if (is_there(&sections[i], server) &&
-            is_wanted(&sections[i], session->args + 1, session->args_count - 1)) {
+        if (is_there(&sections[i], server) && is_wanted(&sections[i], session)) {
             wanted[count++] = &sections[i];
             parts |= sections[i].parts;
         }
@@ -132,7 +142,7 @@ static void append_sentinel_sections(struct buffer *info, const struct session *
         {{.name = "sentinel", .title = "Sentinel", .uses = DEFAULT}, face_answers_sentinel},
     };
     for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
-        if (is_wanted(&own[i].section, session->args + 1, session->args_count - 1)) {
+        if (is_wanted(&own[i].section, session)) {
             buffer_format(info, "%s# %s\r\n", info->length == 0 ? "" : "\r\n",
                           own[i].section.title);
             own[i].append(session, info);

@@ -39,6 +39,10 @@ void info_stats(struct buffer *info, struct server *server, const struct tally *
 void info_tls(struct buffer *info, struct server *server);
 void info_cpu(struct buffer *info, struct server *server);
 void info_cluster(struct buffer *info, struct server *server);
+/* info_cold.c */
+void info_cold(struct buffer *info, struct server *server);
+/* CONFIG RESETSTAT for that section. */
+void info_cold_reset(const struct node *node);
 /* info_forwarding.c. Only for a node of a cluster. */
 void info_forwarding(struct buffer *info, struct server *server, const struct tally *tally);
 /* info_hot_keys.c */

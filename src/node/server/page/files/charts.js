@@ -22,6 +22,7 @@ const CAUSES = {
     loading: "loading",
     cluster: "the cluster",
     transaction: "a transaction",
+    cold: "values on disk",
 };
 
 /** @param {Sample} sample */
