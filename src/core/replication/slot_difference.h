@@ -8,6 +8,6 @@
 #include "core/store/store.h"
 
 /* Between the slot and store_incoming(). Appends the effects; answers the keys. */
-uint64_t slot_difference(const struct store *store, uint16_t slot, struct buffer *effects);
+uint64_t slot_difference(struct store *store, uint16_t slot, struct buffer *effects);
 
 #endif

@@ -1,5 +1,6 @@
 #include "core/undo/key_comparison.h"
 
+#include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/image/digest.h"
 
@@ -16,8 +17,11 @@ static bool differs_outside(const struct entry *past, const struct entry *live) 
     if (visible_type(past) != visible_type(live) || entry_expiry(past) != entry_expiry(live)) {
         return true;
     }
-    return !entry_is_expiring_hash(past) && !entry_is_expiring_hash(live) &&
-           value_type_of(past) != VALUE_STRING && value_elements(past) != value_elements(live);
+    if (value_type_of(past) == VALUE_STRING) {
+        return value_string_length(past) != value_string_length(live);
+    }
+    return !entry_is_expiring_hash(past) && !entry_is_expiring_hash(live) && !entry_is_cold(live) &&
+           value_elements(past) != value_elements(live);
 }
 
 static enum key_comparison_answer compare_strings(struct key_comparison *comparison,
@@ -25,9 +29,7 @@ static enum key_comparison_answer compare_strings(struct key_comparison *compari
     char digits[2][NUMBER_TEXT_BYTES_MAX];
     const struct span one = value_string(comparison->past, digits[0]);
     const struct span other = value_string(live, digits[1]);
-    if (one.length != other.length) {
-        return KEY_DIFFERS;
-    }
+    ASSERT(one.length == other.length);
     const size_t offset = comparison->offset;
     const size_t most =
         *work_left > (int64_t)BLOCK_BYTES_MIN ? (size_t)*work_left : BLOCK_BYTES_MIN;
@@ -72,9 +74,10 @@ static int64_t sum_piece(struct key_comparison_side *side, const struct entry *e
 
 /* The seed is the store's secret, so no client can make two values look equal. */
 static enum key_comparison_answer compare_collections(struct key_comparison *comparison,
-                                                      struct place *live, int64_t *work_left) {
-    const struct entry *entries[] = {comparison->past, place_entry(live)};
-    const struct summing summing = {.now_ms = comparison->now_ms, .seed = live->store->secret};
+                                                      const struct entry *live, uint64_t seed,
+                                                      int64_t *work_left) {
+    const struct entry *entries[] = {comparison->past, live};
+    const struct summing summing = {.now_ms = comparison->now_ms, .seed = seed};
     struct key_comparison_side *sides = comparison->sides;
     do {
         for (size_t i = 0; i < 2; i++) {
@@ -112,9 +115,14 @@ enum key_comparison_answer key_comparison_step(struct key_comparison *comparison
     if (comparison->tries == KEY_COMPARISON_TRIES || differs_outside(comparison->past, entry)) {
         return KEY_DIFFERS;
     }
-    const enum key_comparison_answer answer =
-        value_type_of(entry) == VALUE_STRING ? compare_strings(comparison, entry, work_left)
-                                             : compare_collections(comparison, live, work_left);
+    const struct entry *warm = cold_borrow(live->store, entry);
+    enum key_comparison_answer answer;
+    do {
+        answer = value_type_of(warm) == VALUE_STRING
+                     ? compare_strings(comparison, warm, work_left)
+                     : compare_collections(comparison, warm, live->store->secret, work_left);
+    } while (warm != entry && answer == KEY_COMPARISON_GOES_ON);
+    cold_give_back(live->store, entry, warm);
     return answer == KEY_COMPARISON_GOES_ON && !watch(comparison, live) ? KEY_DIFFERS : answer;
 }
 

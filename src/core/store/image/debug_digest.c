@@ -1,5 +1,6 @@
 #include "core/store/image/debug_digest.h"
 
+#include "core/store/cold/cold_pass.h"
 #include "core/store/value.h"
 
 void debug_digest_add(unsigned char digest[SHA1_BYTES], struct span bytes) {
@@ -59,8 +60,8 @@ void debug_digest_value(const struct entry *entry, unsigned char digest[SHA1_BYT
     }
 }
 
-static void entry_visit(void *element, void *context) {
-    const struct entry *entry = element;
+/* Adds one key with its value to the digest. */
+static void entry_visit(const struct entry *entry, void *context) {
     unsigned char *digest = context;
     unsigned char one[SHA1_BYTES] = {0};
     debug_digest_mix(one, entry_key(entry));
@@ -68,14 +69,14 @@ static void entry_visit(void *element, void *context) {
     debug_digest_add(digest, span_of(one, sizeof(one)));
 }
 
-static void add_database(const struct store *store, uint32_t database, unsigned char *digest) {
+/* Adds the store's keys of one database to the digest. */
+static void add_database(const struct store *store, uint32_t database, void *digest) {
+    struct cold_pass pass = {.store = store, .visit = entry_visit, .context = digest};
     for (uint32_t slot = store_next_slot(store, database, store->slot_first); slot < SLOTS;
          slot = store_next_slot(store, database, slot + 1)) {
-        const struct table *table = store_table(store, database, (uint16_t)slot);
-        for (uint32_t i = 0; i < table->bucket_count; i++) {
-            table_visit_bucket(table, i, entry_visit, digest);
-        }
+        cold_pass_add(&pass, store_table(store, database, (uint16_t)slot));
     }
+    cold_pass_finish(&pass);
 }
 
 void debug_digest_keyspace(const struct keyspace *keyspace, unsigned char digest[SHA1_BYTES]) {

@@ -1,5 +1,7 @@
 #include "core/store/image/digest.h"
 
+#include "core/store/cold/cold_pass.h"
+
 uint64_t digest_owner_seed(const struct digest_owner *owner, uint64_t seed) {
     enum value_type type = owner->type == VALUE_EXPIRING_HASH ? VALUE_HASH : owner->type;
     const uint64_t head[] = {owner->database, (uint64_t)type, (uint64_t)owner->expiry_ms};
@@ -60,20 +62,20 @@ struct slot_sum {
     uint32_t database;
 };
 
-static void entry_visit(void *element, void *context) {
+/* Adds one key to the slot's sum. */
+static void entry_visit(const struct entry *entry, void *context) {
     struct slot_sum *slot = context;
-    slot->sum += digest_entry(slot->database, element, slot->seed);
+    slot->sum += digest_entry(slot->database, entry, slot->seed);
 }
 
 uint64_t digest_batch_slot(const struct store *store, const struct slot_set *batch, uint16_t slot,
                            uint64_t seed) {
     const struct database_range range = store_batch_databases(store, batch, slot);
     struct slot_sum sum = {.seed = seed, .database = range.first};
+    struct cold_pass pass = {.store = store, .visit = entry_visit, .context = &sum};
     for (; sum.database < range.end; sum.database++) {
-        const struct table *table = store_table(store, sum.database, slot);
-        for (uint32_t i = 0; table != NULL && i < table->bucket_count; i++) {
-            table_visit_bucket(table, i, entry_visit, &sum);
-        }
+        cold_pass_add(&pass, store_table(store, sum.database, slot));
+        cold_pass_finish(&pass);
     }
     return sum.sum;
 }

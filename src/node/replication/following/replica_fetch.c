@@ -1,6 +1,7 @@
 #include "node/replication/following/replica_fetch.h"
 
 #include "base/memory.h"
+#include "core/store/cold/cold.h"
 #include "core/store/image/digest_keys.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/place.h"
@@ -34,6 +35,7 @@ struct reading {
     bool is_too_large;
 };
 
+/* Appends the payload of one key. A cold value stays cold. */
 static void read_value(struct reading *reading, const struct digest_key *key) {
     struct place place = {
         .key = key->key,
@@ -54,7 +56,9 @@ static void read_value(struct reading *reading, const struct digest_key *key) {
     if (!value.is_absent) {
         const struct entry *entry = table_cell_element(*place.cell);
         value.expiry_ms = entry_expiry(entry);
-        value_encode(entry, false, &reading->payloads);
+        const struct entry *warm = cold_borrow(place.store, entry);
+        value_encode(warm, false, &reading->payloads);
+        cold_give_back(place.store, entry, warm);
     }
     value.end = reading->payloads.length;
     reading->values =

@@ -2,6 +2,7 @@
 
 #include "base/hex.h"
 #include "base/logger.h"
+#include "core/store/cold/cold.h"
 #include "core/store/image/debug_digest.h"
 #include "node/snapshot/reload.h"
 #include "node/snapshot/saving.h"
@@ -25,7 +26,7 @@ void debug_digest_values(struct session *session) {
     for (uint32_t i = 2; i < session->args_count; i++) {
         struct span key = session->args[i];
         uint16_t slot = slot_of_key(key);
-        const struct store *store = keyspace_store(session_node(session)->keyspace, slot);
+        struct store *store = keyspace_store(session_node(session)->keyspace, slot);
         const struct table_cell *cell =
             store_find(store, session->connection->database, slot, store_hash(store, key), key);
         const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
@@ -33,7 +34,9 @@ void debug_digest_values(struct session *session) {
                           entry_expiry(entry) <= session->worker->now_ms;
         unsigned char digest[SHA1_BYTES] = {0};
         if (entry != NULL && !is_expired) {
-            debug_digest_value(entry, digest);
+            const struct entry *warm = cold_borrow(store, entry);
+            debug_digest_value(warm, digest);
+            cold_give_back(store, entry, warm);
         }
         reply_digest(session->reply, digest);
     }
