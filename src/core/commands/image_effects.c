@@ -1,6 +1,7 @@
 #include "core/commands/image_effects.h"
 
 #include "core/commands/stream/stream_effects.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -33,12 +34,18 @@ static enum effect_replay_status emit(struct call *call, const struct image_reco
                                                               .slot = record->slot});
 }
 
+/* The record's key, warm, or NULL. A key may go to disk between two of its records. */
 static struct entry *entry_of(const struct call *call, const struct image_record *record) {
-    const struct store *store = call_store(call, record->slot);
-    const struct span key = record->key.key;
-    const struct table_cell *cell =
-        store_find(store, record->database, record->slot, store_hash(store, key), key);
-    return cell == NULL ? NULL : table_cell_element(*cell);
+    struct place place = {.store = call_store(call, record->slot),
+                          .key = record->key.key,
+                          .database = record->database,
+                          .slot = record->slot};
+    place.hash = store_hash(place.store, place.key);
+    place_find(&place);
+    if (place_is_cold(&place)) {
+        cold_warm(&place);
+    }
+    return place.cell == NULL ? NULL : table_cell_element(*place.cell);
 }
 
 /* ---- strings and packs ---- */

@@ -6,6 +6,7 @@
 #include "core/commands/effect_codec.h"
 #include "core/execute/snapshot_save.h"
 #include "core/snapshot/snapshot_reader.h"
+#include "core/store/cold/cold.h"
 #include "core/store/payload/value_codec.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -238,6 +239,7 @@ static bool load_file(struct server *server, const struct disk *folder, const ch
 struct recording {
     struct worker *worker; /* records for all */
     const struct oplog *log;
+    struct store *store;
     struct place place; /* database and slot of what is visited */
     struct buffer payload;
 };
@@ -256,11 +258,14 @@ static void record(const struct recording *recording, const struct place *place,
     }
 }
 
+/* Logs one key with its whole value. */
 static void record_visit(void *element, void *context) {
     const struct entry *entry = element;
     struct recording *recording = context;
     buffer_clear(&recording->payload);
-    value_encode(entry, false, &recording->payload);
+    const struct entry *warm = cold_borrow(recording->store, entry);
+    value_encode(warm, false, &recording->payload);
+    cold_give_back(recording->store, entry, warm);
     recording->place.key = entry_key(entry);
     const struct effect effect = {
         .kind = EFFECT_VALUE_RESTORE,
@@ -271,7 +276,9 @@ static void record_visit(void *element, void *context) {
     record(recording, &recording->place, &effect);
 }
 
-static void record_store(struct recording *recording, const struct store *store) {
+/* Logs the store's keys in the database of recording->place. */
+static void record_store(struct recording *recording, struct store *store) {
+    recording->store = store;
     uint32_t database = recording->place.database;
     for (uint32_t slot = store_next_slot(store, database, store->slot_first); slot < SLOTS;
          slot = store_next_slot(store, database, slot + 1)) {
