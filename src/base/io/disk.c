@@ -207,6 +207,10 @@ static void file_read_ahead(struct disk_file *file, uint64_t offset, uint64_t le
     (void)posix_fadvise(file->fd, (off_t)offset, (off_t)length, POSIX_FADV_WILLNEED);
 }
 
+static int file_descriptor(const struct disk_file *file) {
+    return file->fd;
+}
+
 static int folder_rename(void *context, const char *from, const char *to) {
     const struct folder *folder = context;
     return status_of(renameat(folder->fd, from, folder->fd, to));
@@ -347,6 +351,7 @@ static void open_folder(struct disk *disk, int fd) {
         .map = file_map,
         .check_write_back = file_check_write_back,
         .read_ahead = file_read_ahead,
+        .descriptor = file_descriptor,
     };
 }
 

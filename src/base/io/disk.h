@@ -86,6 +86,8 @@ struct disk {
     int (*check_write_back)(struct disk_file *file);
     /* Asks the system to read this range into its cache, without waiting. */
     void (*read_ahead)(struct disk_file *file, uint64_t offset, uint64_t length);
+    /* The file's descriptor, for read_queue.h. NULL: the kernel does not know this disk's files. */
+    int (*descriptor)(const struct disk_file *file);
 };
 
 /* The real one: the folder `path`. If it is not there, it is made, and its name is synced. 0 or a

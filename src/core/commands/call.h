@@ -66,6 +66,8 @@ struct call_environment {
     struct call_observer observer;
     uint64_t hits; /* keyspace_hits and keyspace_misses of INFO */
     uint64_t misses;
+    /* Warms the cold value at the place without a read, if the value was fetched ahead; or NULL. */
+    bool (*warm_fetched)(struct call_environment *environment, const struct place *place);
 };
 
 /* State of a command that asks worker by worker (COMMAND_GATHERS): it runs once on each, in the

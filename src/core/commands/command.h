@@ -172,6 +172,9 @@ struct command {
     /* What happens to the keys when that depends on other arguments (KEY_VARIABLE_FLAGS): enum
      * key_flag; or NULL. */
     unsigned (*find_key_flags)(const struct span *args, uint32_t args_count);
+    /* Whether the command does without the value of this key, so that a cold value can stay on
+     * disk. NULL: the command needs all values. value_needs.h has the common cases. */
+    bool (*skips_value)(const struct span *args, uint32_t args_count, struct span key);
     enum command_channels channels;
     struct database_spec databases;
     const char *group; /* COMMAND DOCS: "string", "generic", ... */

@@ -5,6 +5,7 @@
 #include "base/io/files.h"
 #include "base/io/memory_disk.h"
 #include "base/memory.h"
+#include "core/store/cold/cold_space.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -81,11 +82,13 @@ uint64_t node_log_memory_all(const struct node *node) {
                : bytes + memory_disk_bytes(node_state(node)->log_memory);
 }
 
-/* Memory that workers allocate and that is not data: for images and for the log. The server's other
- * threads have an arena of their own, which memory_totals_read() tells apart. */
+/* Memory that workers allocate and that is not data: for images, for the log, and for reads of cold
+ * values. The server's other threads have an arena of their own, which memory_totals_read() tells
+ * apart. */
 static uint64_t own_bytes_of_workers(const struct node *node) {
     return atomic_load_explicit(&node->counters.cutting_bytes, memory_order_relaxed) +
            atomic_load_explicit(&node->counters.former_log_bytes, memory_order_relaxed) +
+           (node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.batch_bytes)) +
            node_log_memory_all(node);
 }
 

@@ -10,6 +10,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/cold_reads.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
@@ -696,6 +697,9 @@ void worker_tick(struct worker *worker) {
 
     release_stage(worker);
     mail_receive_stage(worker);
+    if (UNLIKELY(worker->cold_reads != NULL)) {
+        cold_reads_collect(worker);
+    }
     store_stage(worker, is_urgent || has_waited);
     if (UNLIKELY(has_waited)) {
         housekeeping_of_store(worker, true); /* While the store is still reserved. */
@@ -730,6 +734,9 @@ void worker_tick(struct worker *worker) {
     gate_append(worker);
     tracking_deliver(worker);
     deadlines_step(worker);
+    if (UNLIKELY(worker->cold_reads != NULL)) {
+        cold_reads_submit(worker);
+    }
 
     if (LIKELY(is_only)) {
         tick_work_leave(&worker->work, worker_store(worker));
@@ -908,6 +915,7 @@ void worker_free(struct worker *worker) {
     worker_listen_stop(worker);
     part(worker->node);
     forwarding_free(worker);
+    cold_reads_free(worker);
     trackers_free(worker->node);
     worker->node->workers[worker->index] = NULL;
     loop_timer_stop(worker->loop, &worker->cron);

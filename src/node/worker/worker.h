@@ -156,6 +156,7 @@ struct worker {
     bool evicts_on;                /* memory is short, and the next tick shall evict more */
     uint64_t memory_ceiling;       /* while evictions go on: commands may take no more */
     bool may_hold;                 /* log or image may have no room in this tick */
+    bool may_fetch;                /* the node had cold values at the tick's begin */
     bool log_has_failed;           /* at the tick's begin: nothing new can be appended for now */
     bool private_may_refuse;       /* admission_may_refuse() */
     struct oplog_batch batch;      /* effects that are not appended yet */
@@ -180,6 +181,7 @@ struct worker {
     bool serving_needs_stop;       /* no request runs here until that has served ready keys */
     struct forwarding *forwarding; /* NULL until it is needed: node/forwarding/forwarding.h */
     struct fetching *fetching;     /* NULL until a request needs a cold value */
+    struct cold_reads *cold_reads; /* NULL until the first read: cold/cold_reads.h */
     bool is_alone;                 /* all others stand still for it: worker_is_alone() */
 
     /* The changes of the running script, EXEC or large command, for its note: notes.h. */

@@ -85,7 +85,7 @@ void cold_record_read(const struct cold_record *record, char *target) {
     read_run(&read, 1);
 }
 
-static int compare_places(const void *one, const void *other) {
+int cold_read_compare(const void *one, const void *other) {
     const struct cold_record *first = &((const struct cold_read *)one)->record;
     const struct cold_record *second = &((const struct cold_read *)other)->record;
     if (first->file != second->file) {
@@ -107,7 +107,7 @@ static size_t run_count(const struct cold_read *reads, size_t count) {
 
 void cold_read_all(struct cold_read *reads, size_t count) {
     if (count > 1) {
-        qsort(reads, count, sizeof(*reads), compare_places);
+        qsort(reads, count, sizeof(*reads), cold_read_compare);
     }
     for (size_t i = 0; i < count;) {
         const size_t together = run_count(reads + i, count - i);

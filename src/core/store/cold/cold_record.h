@@ -36,6 +36,8 @@ struct cold_read {
     char *target;
 };
 
+/* For qsort(): orders two of struct cold_read by file and offset. */
+int cold_read_compare(const void *one, const void *other);
 /* Reads many values. Sorts the array by place, and reads neighbouring records together. */
 void cold_read_all(struct cold_read *reads, size_t count);
 

@@ -17,6 +17,7 @@
 #ifndef TARN_STORE_COLD_SPACE_H
 #define TARN_STORE_COLD_SPACE_H
 
+#include "base/histogram.h"
 #include "base/io/disk.h"
 #include "base/io/mutex.h"
 #include "base/list.h"
@@ -59,6 +60,7 @@ struct cold_figures {
     atomic_uint_least64_t record_bytes; /* of all records, live or dead */
     atomic_uint_least64_t file_bytes;   /* set aside on the disk */
     atomic_uint_least64_t files;
+    atomic_uint_least64_t batch_bytes; /* memory of values that were fetched ahead */
     /* Since the start. */
     atomic_uint_least64_t spills;         /* values that were written */
     atomic_uint_least64_t warmings;       /* values that a command or an effect needed */
@@ -71,6 +73,9 @@ struct cold_figures {
     atomic_uint_least64_t written_bytes;
     atomic_uint_least64_t write_errors;
     atomic_uint_least64_t compacted_bytes;
+    /* The durations of the reads that workers have started: their sum, and their histogram. */
+    atomic_uint_least64_t read_us;
+    atomic_uint_least64_t read_us_counts[HISTOGRAM_BUCKETS];
 };
 
 static inline void cold_count(atomic_uint_least64_t *figure, int64_t change) {

@@ -101,6 +101,7 @@ struct request_list {
     struct span *spans;
     struct block **blocks;        /* parallel to the last request's args, if it has_blocks */
     struct long_restore *restore; /* the last request is a RESTORE that has begun; or NULL */
+    struct fetch *fetch;          /* cold values for these requests, or NULL: cold/fetching.h */
     struct request items[REQUESTS_MAX];
 };
 
