@@ -299,7 +299,7 @@ static inline void server_remove_folder(const char *folder) {
         "log/*",           "log",           "log.old/*", "log.old",     "server.log",
         "socket",          "dump.snapshot", "dump.rdb",  "dump.rdb.id", "divergence/*",
         "divergence",      "cluster/*",     "cluster",   "temp-*",      "undo/former-*/*/*",
-        "undo/former-*/*", "undo/*",        "undo"};
+        "undo/former-*/*", "undo/*",        "undo",      "cold/*",      "cold"};
     char path[128];
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++) {
         snprintf(path, sizeof(path), "%s/%s", folder, patterns[i]);
