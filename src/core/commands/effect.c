@@ -8,6 +8,7 @@
 #include "core/commands/log_export.h"
 #include "core/commands/stream/stream_effects.h"
 #include "core/store/cold/cold.h"
+#include "core/store/cold/cold_drill.h"
 #include "core/store/features.h"
 #include "core/store/image/cut.h"
 #include "core/store/payload/value_codec.h"
@@ -615,6 +616,7 @@ int64_t effect_apply(struct place *place, const struct effect *effect) {
     }
     cut_before_change(place->store, place->database, place->slot, place->hash);
     bool is_new = place->cell == NULL;
+    cold_drill_note(place->store, place->database, place->slot, place->hash);
     int64_t outcome = apply(place, effect);
     place->change_count = place->store->change_count;
     if (UNLIKELY(maxmemory_policy_is_lrm(place->store->options->maxmemory_policy)) && !is_new) {
@@ -698,8 +700,11 @@ bool effect_flip_bit(struct place *place, uint64_t bit) {
     if (entry == NULL) {
         return false;
     }
-    return value_type_of(entry) == VALUE_STRING ? flip_in_string(place, bit)
-                                                : flip_in_collection(place, bit);
+    const bool is_string = value_type_of(entry) == VALUE_STRING;
+    if (entry_is_cold(entry)) {
+        cold_warm(place);
+    }
+    return is_string ? flip_in_string(place, bit) : flip_in_collection(place, bit);
 }
 
 /* ---- node scope ---- */

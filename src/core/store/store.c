@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/store/cold/cold.h"
+#include "core/store/cold/cold_drill.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/image/cut.h"
@@ -166,6 +167,7 @@ struct table_cell *store_add(struct store *store, uint32_t database_index, uint1
     database->group_keys[index / STORE_GROUP_SLOTS]++;
     database->keys++;
     store->change_count++;
+    cold_drill_note(store, database_index, slot, hash);
     if (entry_has(entry, ENTRY_FLAG_EXPIRY)) {
         store_expiry_changed(store, database_index, slot, ENTRY_NO_EXPIRY, entry_expiry(entry));
     }

@@ -106,6 +106,14 @@ static const struct option rows[] = {
                 "Each start writes the files anew, so they need no backup.",
     },
     {
+        .name = "cold-spills-all",
+        .type = OPTION_BOOL,
+        .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,
+        .offset = offsetof(struct store_options, cold_spills_all),
+        .default_text = "no",
+        .help = "For test builds: each value goes to cold-dir as soon as its command has ended.",
+    },
+    {
         .name = "lfu-log-factor",
         .type = OPTION_INTEGER,
         .offset = offsetof(struct store_options, lfu_log_factor),

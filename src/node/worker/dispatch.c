@@ -6,6 +6,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/notes.h"
@@ -123,6 +124,9 @@ __attribute__((always_inline)) static inline int64_t finish(struct worker *worke
     if (UNLIKELY(duration_us >= worker->note_from_us)) {
         tell_monitors(worker, connection, command);
         note_duration(worker, connection, command, duration_us);
+    }
+    if (TARN_CHECKS && node_cold(worker->node) != NULL) {
+        spilling_drill(worker);
     }
     return duration_us;
 }

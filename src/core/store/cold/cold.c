@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/store/cold/cold_codec.h"
+#include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_store.h"
 #include "core/store/slot_memory.h"
 #include "core/store/value.h"
@@ -21,6 +22,7 @@ void cold_attach(struct store *store, struct cold_space *space) {
 
 void cold_detach(struct store *store) {
     struct cold_store *cold = store->cold;
+    cold_drill_end(store);
     cold_compaction_free(&cold->compaction);
     cold_visits_end(store, COLD_MEMORY_IS_FREE, 0);
     ASSERT(cold->keys == 0 && cold->files_count == 0);
@@ -152,6 +154,23 @@ size_t cold_spillable_bytes(const struct store *store, uint32_t database,
     return entry_kind_is_large(entry_kind(entry)) ? value_memory_bytes(store, entry, 1) : bytes;
 }
 
+struct sought {
+    const struct store *store;
+    uint64_t hash;
+};
+
+static bool has_hash(const void *entry, const void *wanted) {
+    const struct sought *sought = wanted;
+    return store_hash(sought->store, entry_key(entry)) == sought->hash;
+}
+
+struct table_cell *cold_find_hash(const struct store *store, uint32_t database, uint16_t slot,
+                                  uint64_t hash) {
+    const struct table *table = store_table(store, database, slot);
+    const struct sought sought = {.store = store, .hash = hash};
+    return table == NULL ? NULL : table_find(table, hash, has_hash, &sought);
+}
+
 void cold_put_locator(struct store *store, uint16_t slot, struct table_cell *cell,
                       const struct cold_locator *locator) {
     struct entry *warm = table_cell_element(*cell);
@@ -189,6 +208,7 @@ void cold_put_value(const struct place *place, struct span value) {
     store_charge(store, place->slot);
     table_cell_move(place->cell, cold_codec_decode(store, entry, value));
     count_entry(store, place->slot, entry, -1);
+    cold_drill_note(store, place->database, place->slot, place->hash);
     entry_free(&store->heap, entry);
 }
 

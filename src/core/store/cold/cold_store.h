@@ -30,6 +30,7 @@ struct cold_store {
     struct cold_visits visits;
     struct cold_sweep sweep;
     struct cold_compaction compaction;
+    struct cold_drill *drill; /* NULL outside of tests */
 };
 
 /* Appends a live record, and sets the locator's file, offset and length. */
@@ -40,6 +41,9 @@ void cold_record_drop(struct cold_store *cold, const struct cold_locator *locato
 /* Ends the open file: the next record begins a new one. */
 void cold_seal(struct cold_store *cold);
 
+/* The cell of a key with this hash, or NULL. */
+struct table_cell *cold_find_hash(const struct store *store, uint32_t database, uint16_t slot,
+                                  uint64_t hash);
 /* Frees the warm value in the cell, and puts the locator of a live record in its place. */
 void cold_put_locator(struct store *store, uint16_t slot, struct table_cell *cell,
                       const struct cold_locator *locator);

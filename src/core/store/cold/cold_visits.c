@@ -36,24 +36,6 @@ void cold_visit_begin(const struct place *place, struct span value) {
     store->cold->visits.value_bytes += value.length;
 }
 
-struct sought {
-    const struct store *store;
-    uint64_t hash;
-};
-
-static bool has_hash(const void *entry, const void *wanted) {
-    const struct sought *sought = wanted;
-    return store_hash(sought->store, entry_key(entry)) == sought->hash;
-}
-
-/* The cell of the visiting key, or NULL. Another key with the same hash does no harm: a value
- * returns only to a record with equal bytes. */
-static struct table_cell *find_cell(const struct store *store, const struct visit *visit) {
-    const struct table *table = store_table(store, visit->database, visit->slot);
-    const struct sought sought = {.store = store, .hash = visit->hash};
-    return table == NULL ? NULL : table_find(table, visit->hash, has_hash, &sought);
-}
-
 /* Whether a spillable entry has the value of the visit's record. */
 static bool is_unchanged(const struct store *store, const struct visit *visit,
                          const struct entry *entry) {
@@ -71,7 +53,8 @@ static bool is_unchanged(const struct store *store, const struct visit *visit,
 /* Returns the value to its record. False: the value has gone, has changed, or has to stay. */
 static bool try_return(struct store *store, const struct visit *visit) {
     struct cold_figures *figures = &store->cold->space->figures;
-    struct table_cell *cell = find_cell(store, visit);
+    /* Another key with the same hash does no harm: a value returns only to equal bytes. */
+    struct table_cell *cell = cold_find_hash(store, visit->database, visit->slot, visit->hash);
     if (cell == NULL ||
         cold_spillable_bytes(store, visit->database, table_cell_element(*cell)) == 0) {
         return false;

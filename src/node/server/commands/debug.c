@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/commands/command_help.h"
+#include "core/store/cold/cold.h"
 #include "core/store/value.h"
 #include "node/moves/moves.h"
 #include "node/server/commands/server_commands.h"
@@ -33,20 +34,24 @@ static void reply_usage_error(struct session *session) {
 
 /* ---- keys ---- */
 
-/* The key's entry and its store. NULL: the reply says that there is none. */
-static struct entry *find_key(struct session *session, struct span key, struct store **store) {
-    uint16_t slot = slot_of_key(key);
-    *store = keyspace_store(session_node(session)->keyspace, slot);
-    const struct table_cell *cell =
-        store_find(*store, session->connection->database, slot, store_hash(*store, key), key);
-    struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
+/* Finds the key's place, and warms a cold value. NULL: the reply says that there is no such key. */
+static struct entry *find_key(struct session *session, struct span key, struct place *place) {
+    *place = (struct place){
+        .key = key, .database = session->connection->database, .slot = slot_of_key(key)};
+    place->store = keyspace_store(session_node(session)->keyspace, place->slot);
+    place->hash = store_hash(place->store, key);
+    place_find(place);
+    const struct entry *entry = place_entry(place);
     bool is_expired = entry != NULL && entry_has(entry, ENTRY_FLAG_EXPIRY) &&
                       entry_expiry(entry) <= session->worker->now_ms;
     if (entry == NULL || is_expired) {
         reply_error(session->reply, "ERR no such key");
         return NULL;
     }
-    return entry;
+    if (entry_is_cold(entry)) {
+        cold_warm(place);
+    }
+    return place_entry(place);
 }
 
 /* Bytes that a string takes in Redis' own files, uncompressed. */
@@ -60,23 +65,24 @@ static size_t string_serialized_bytes(const struct entry *entry) {
 }
 
 static void object_command(struct session *session) {
-    struct store *store = NULL;
-    const struct entry *entry = find_key(session, session->args[2], &store);
+    struct place place;
+    const struct entry *entry = find_key(session, session->args[2], &place);
     if (entry == NULL) {
         return;
     }
-    size_t serialized = value_type_of(entry) == VALUE_STRING ? string_serialized_bytes(entry)
-                                                             : value_memory_bytes(store, entry, 0);
+    size_t serialized = value_type_of(entry) == VALUE_STRING
+                            ? string_serialized_bytes(entry)
+                            : value_memory_bytes(place.store, entry, 0);
     char text[256];
     snprintf(text, sizeof(text),
              "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%u lru_seconds_idle:%llu",
              (const void *)entry, value_encoding(entry), serialized, entry_access(entry),
-             (unsigned long long)store_idle_seconds(store, entry));
+             (unsigned long long)store_idle_seconds(place.store, entry));
     reply_status(session->reply, text);
 }
 
 static void flip_bit_command(struct session *session) {
-    struct store *store = NULL;
+    struct place place;
     int64_t bit = 0;
     if (!session_integer(session, 3, &bit, NULL)) {
         return;
@@ -85,18 +91,9 @@ static void flip_bit_command(struct session *session) {
         reply_error(session->reply, "ERR value is out of range, must be positive");
         return;
     }
-    if (find_key(session, session->args[2], &store) == NULL) {
+    if (find_key(session, session->args[2], &place) == NULL) {
         return;
     }
-    struct span key = session->args[2];
-    struct place place = {
-        .store = store,
-        .key = key,
-        .hash = store_hash(store, key),
-        .database = session->connection->database,
-        .slot = slot_of_key(key),
-    };
-    place_find(&place);
     if (effect_flip_bit(&place, (uint64_t)bit)) {
         reply_ok(session->reply);
     } else {
@@ -292,8 +289,8 @@ static void htstats_command(struct session *session) {
 }
 
 static void htstats_key_command(struct session *session) {
-    struct store *store = NULL;
-    const struct entry *entry = find_key(session, session->args[2], &store);
+    struct place place;
+    const struct entry *entry = find_key(session, session->args[2], &place);
     if (entry == NULL) {
         return;
     }

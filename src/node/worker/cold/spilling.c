@@ -1,6 +1,7 @@
 #include "node/worker/cold/spilling.h"
 
 #include "core/store/cold/cold_compaction.h"
+#include "core/store/cold/cold_drill.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
 
@@ -81,8 +82,17 @@ static bool sweep(struct worker *worker, struct store *store) {
     return true;
 }
 
+void spilling_drill(struct worker *worker) {
+    for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
+        cold_drill_step(worker_store(worker->node->workers[locks_first(left)]));
+    }
+}
+
 void spilling_step(struct worker *worker) {
     struct store *store = worker_store(worker);
+    if (TARN_CHECKS) {
+        (worker->cron_is_due ? cold_drill_renew : cold_drill_step)(store);
+    }
     review(worker, store);
     bool goes_on = spilling_is_due(worker) && sweep(worker, store);
     /* Compaction has to keep up with the sweep. */

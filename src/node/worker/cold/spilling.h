@@ -21,6 +21,8 @@
 
 /* The housekeeping of the worker's own store: ends visits, sweeps, and compacts. */
 void spilling_step(struct worker *worker);
+/* After each command of a test build: a step of the drill in all usable stores (cold_drill.h). */
+void spilling_drill(struct worker *worker);
 
 /* Whether memory has reached the margin, so that one more warm value drives another one out. */
 bool spilling_is_due(struct worker *worker);
