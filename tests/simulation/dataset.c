@@ -6,6 +6,7 @@
 #include "core/store/image/digest.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/cutting.h"
+#include "tests/simulation/drill.h"
 
 /* Time does not pass while something runs. */
 static int64_t no_clock(void) {
@@ -38,6 +39,7 @@ struct dataset *dataset_new(const struct dataset_plan *plan) {
         worker->executor.clock_us = no_clock;
         random_seed(&worker->random, plan->seed + i);
         gate_configure(worker);
+        drill_attach(worker_store(worker));
     }
     dataset_set_time(dataset, plan->now_ms);
     return dataset;
@@ -48,7 +50,9 @@ void dataset_free(struct dataset *dataset) {
     if (node_state(node)->cutting != NULL) {
         cutting_end(node_state(node)->cutting);
     }
+    struct cold_space *spaces[sizeof(node->workers) / sizeof(node->workers[0])] = {NULL};
     for (uint32_t i = 0; i < node->worker_count; i++) {
+        spaces[i] = drill_space_of(node->keyspace->stores[i]);
         worker_free(node->workers[i]);
     }
     slow_log_free(&node->slow_log);
@@ -56,6 +60,9 @@ void dataset_free(struct dataset *dataset) {
     users_free(&node_state_writable(node)->users);
     stop_destroy(&node->stop);
     keyspace_free(node->keyspace);
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        drill_space_free(spaces[i]);
+    }
     command_table_free((struct command_table *)(uintptr_t)node->commands);
     store_options_clear(&dataset->store_options);
     worker_options_clear(&dataset->options);
@@ -67,6 +74,7 @@ void dataset_set_time(struct dataset *dataset, int64_t now_ms) {
         struct worker *worker = dataset->node.workers[i];
         worker->now_ms = now_ms;
         store_tick(worker_store(worker), now_ms);
+        drill_step(worker_store(worker));
     }
 }
 
@@ -159,6 +167,7 @@ void dataset_run(struct worker *worker, const struct dataset_command *command) {
     executor_run(&worker->executor, &call);
     ASSERT(reply_bytes(&reply) != 0);
     reply_free(&reply);
+    drill_step(worker_store(worker));
 }
 
 /* ---- digests ---- */

@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
+#include "core/store/cold/cold.h"
 #include "core/store/image/digest.h"
 
 #include <stdio.h>
@@ -56,6 +57,9 @@ struct place world_key_place(struct store *store, size_t key, char name[WORLD_NA
 uint64_t world_key_digest(struct store *store, size_t key) {
     char name[WORLD_NAME_BYTES];
     struct place place = world_key_place(store, key, name);
+    if (place_is_cold(&place)) {
+        cold_warm(&place);
+    }
     return place_entry(&place) == NULL ? 0 : digest_entry(0, place_entry(&place), DIGEST_SEED);
 }
 

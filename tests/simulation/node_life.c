@@ -9,6 +9,7 @@
 #include "node/config/options.h"
 #include "node/server/start_step.h"
 #include "node/snapshot/log_folder.h"
+#include "tests/simulation/drill.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -33,7 +34,7 @@ void node_kill(struct node *node) {
     node_saving_end(node);
     simulated_disk_start(node->simulated);
     applier_free(node->applier);
-    store_free(node->store);
+    drill_store_free(node->store);
     memory_free(node->change);
     node->change = NULL;
     node->is_up = false;
@@ -348,7 +349,7 @@ void node_start(struct node *node) {
     }
     memcpy(node->dir, node->start_dir, sizeof(node->dir));
     memcpy(node->saved_dir, node->start_dir, sizeof(node->saved_dir));
-    node->store = world_store_new(world);
+    node->store = drill_attach(world_store_new(world));
     node->applier = applier_new(node->store);
     node->lineage.count = 0;
     start.load.store = node->store;

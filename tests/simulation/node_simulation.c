@@ -18,6 +18,7 @@
 #include "core/execute/snapshot_load.h"
 #include "core/oplog/segments.h"
 #include "node/config/data_folder.h"
+#include "tests/simulation/drill.h"
 #include "tests/simulation/seeds.h"
 
 #include <errno.h>
@@ -191,6 +192,7 @@ static void rare_step(struct world *world) {
 
 static void step(struct world *world) {
     struct node *node = any_node(world);
+    drill_step(node->is_up ? node->store : NULL);
     world->now_ms += (int64_t)world_below(world, 20);
     uint64_t dice = world_below(world, 100);
     if (dice < 20) {

@@ -29,6 +29,7 @@
 #include "core/store/value.h"
 #include "node/replication/following/heal_step.h"
 #include "tests/simulation/disk.h"
+#include "tests/simulation/drill.h"
 #include "tests/simulation/seeds.h"
 
 #include <stdio.h>
@@ -168,13 +169,13 @@ static uint64_t below(struct world *world, uint64_t bound) {
 /* ---- the primary's data ---- */
 
 static struct store *store_make(struct world *world) {
-    return store_new(&(struct store_plan){
+    return drill_attach(store_new(&(struct store_plan){
         .options = &world->options,
         .secret = SECRET,
         .seed = 1,
         .slot_count = SLOTS,
         .database_count = DATABASES,
-    });
+    }));
 }
 
 static void mark_add(struct world *world, uint64_t position) {
@@ -537,7 +538,7 @@ static void primary_restart(struct world *world) {
     oplog_close(world->oplog);
     oplog_batch_clear(&world->batch);
     digesting_end(&world->digesting);
-    store_free(world->store);
+    drill_store_free(world->store);
     simulated_disk_start(world->simulated);
     if (below(world, 2) == 0) {
         simulated_disk_lose_power(world->simulated);
@@ -1039,6 +1040,8 @@ static void link_fill(struct replica *replica) {
 
 static void link_step(struct replica *replica, bool has_faults) {
     struct world *world = replica->world;
+    drill_step(world->store);
+    drill_step(replica->store);
     if (replica->feed == NULL) {
         if (!has_faults || world->now_ms >= replica->back_ms) {
             link_open(replica);
@@ -1068,7 +1071,7 @@ static void replica_restart(struct replica *replica) {
     digesting_end(&replica->digesting);
     if (replica->store != NULL) {
         applier_free(replica->applier);
-        store_free(replica->store);
+        drill_store_free(replica->store);
     }
     replica->store = store_make(world);
     replica->applier = applier_new(replica->store);
@@ -1120,13 +1123,13 @@ static void world_close(struct world *world) {
         buffer_free(&replica->to_primary.bytes);
         digesting_end(&replica->digesting);
         applier_free(replica->applier);
-        store_free(replica->store);
+        drill_store_free(replica->store);
     }
     digesting_end(&world->digesting);
     digest_rounds_free(world->rounds);
     oplog_close(world->oplog);
     oplog_batch_free(&world->batch);
-    store_free(world->store);
+    drill_store_free(world->store);
     simulated_disk_free(world->simulated);
     memory_free(world);
 }

@@ -6,8 +6,10 @@
 #include "core/commands/effect_codec.h"
 #include "core/oplog/divergence.h"
 #include "core/oplog/recovery.h"
+#include "core/store/cold/cold.h"
 #include "core/store/value.h"
 #include "node/replication/feeding/feeding_step.h"
+#include "tests/simulation/drill.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -43,11 +45,11 @@ bool shard_node_runs(const struct shard_node *node) {
 static const struct store_options store_options = {0};
 
 static struct store *store_make(void) {
-    return store_new(&(struct store_plan){.options = &store_options,
-                                          .secret = 1,
-                                          .seed = 1,
-                                          .slot_count = SLOTS,
-                                          .database_count = 1});
+    return drill_attach(store_new(&(struct store_plan){.options = &store_options,
+                                                       .secret = 1,
+                                                       .seed = 1,
+                                                       .slot_count = SLOTS,
+                                                       .database_count = 1}));
 }
 
 static struct place place_of(const struct shard_node *node, const char *key) {
@@ -60,6 +62,9 @@ static struct place place_of(const struct shard_node *node, const char *key) {
 
 struct span shard_value(const struct shard_node *node, const char *key, char *scratch) {
     struct place place = place_of(node, key);
+    if (place_is_cold(&place)) {
+        cold_warm(&place);
+    }
     const struct entry *entry = place_entry(&place);
     return entry == NULL ? span_of("", 0) : value_string(entry, scratch);
 }
@@ -70,6 +75,7 @@ static void emit(struct shard_node *node, const char *key, struct effect effect,
         .effect = effect, .key = place.key, .slot = place.slot, .is_joined = is_joined};
     effect_write(&node->shard->batch.bytes, &record);
     effect_apply(&place, &effect);
+    drill_step(node->store);
 }
 
 static void put(struct shard_node *node, const char *key, struct span value, bool is_joined) {
@@ -161,7 +167,7 @@ static void load(struct shard_node *node) {
     struct replay replay = {.node = node, .frames = BUFFER_EMPTY};
     if (node->store != NULL) {
         applier_free(node->applier);
-        store_free(node->store);
+        drill_store_free(node->store);
     }
     node->store = store_make();
     node->applier = applier_new(node->store);
@@ -471,7 +477,7 @@ void shard_free(struct shard *shard) {
             oplog_close(node->oplog);
         }
         applier_free(node->applier);
-        store_free(node->store);
+        drill_store_free(node->store);
         buffer_free(&node->waiting);
         simulated_disk_free(node->simulated);
         simulated_disk_free(node->simulated_kept);
@@ -807,6 +813,7 @@ void shard_link_step(struct shard_node *replica, bool has_faults) {
         return;
     }
     shard_apply(replica, shard_below(shard, 4));
+    drill_step(replica->store);
     uint64_t dice = shard_below(shard, SILENCE_STEPS);
     if (dice == 0 && (has_faults || !may_link(replica))) {
         shard_link_close(replica);
