@@ -9,7 +9,8 @@ static const struct {
     [WAIT_FOR_QUORUM] = {"quorum", "Replicas confirm late. INFO replication shows which one lags."},
     [WAIT_FOR_MOVE] = {"move", "Slots or keys are moving to another node, and their writes are "
                                "held. CLUSTER GETSLOTMIGRATIONS shows the moves of slots."},
-    [WAIT_FOR_MEMORY] = {"memory", "Writes wait for evictions. Raise maxmemory."},
+    [WAIT_FOR_MEMORY] = {"memory", "Writes wait for evictions: raise maxmemory. With cold-size-max "
+                                   "they wait until values are on disk: use a faster disk."},
     [WAIT_FOR_SNAPSHOT] = {"snapshot", "A snapshot or a replica's copy is written too slowly for "
                                        "the writes. Look at the disk, or at the replica's link."},
     [WAIT_FOR_PAUSE] = {"pause", "CLIENT PAUSE, FAILOVER or SHUTDOWN held the clients. CLIENT "

@@ -99,11 +99,12 @@ static const struct option rows[] = {
     {
         .name = "cold-dir",
         .type = OPTION_STRING,
-        .flags = OPTION_IMMUTABLE,
+        .flags = OPTION_PROTECTED,
         .offset = offsetof(struct store_options, cold_dir),
         .default_text = "cold",
         .help = "The folder for cold-size-max, best on a local SSD. A relative path begins at dir. "
-                "Each start writes the files anew, so they need no backup.",
+                "Each start writes the files anew, so they need no backup. Once cold-size-max "
+                "has been set, another folder needs a restart.",
     },
     {
         .name = "cold-spills-all",

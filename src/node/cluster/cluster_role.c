@@ -13,6 +13,7 @@
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
+#include "node/worker/cold/cold_status.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
 #include "node/worker/worker.h"
@@ -253,7 +254,7 @@ static void disk_measure(struct cluster_role *role) {
     if (now_ms(role) >= role->disk_look_ms) {
         role->disk_look_ms = now_ms(role) + DISK_LOOK_MS;
         role->is_disk_low = weakness_disk_is_low(file_system_free("."), file_system_size("."),
-                                                 node_heap_bytes(&role->server->node));
+                                                 cold_status_data_bytes(&role->server->node));
     }
 }
 

@@ -115,6 +115,12 @@ const char *config_file(const struct config *config) {
     return config->file;
 }
 
+bool config_is_default(const struct config *config, const char *name) {
+    const struct config_entry *entry = config_find(config, span_of_string(name));
+    ASSERT(entry != NULL);
+    return option_is_default(entry->row, entry->place);
+}
+
 bool config_is_sensitive(const struct config *config, struct span name) {
     const struct config_entry *entry = config_find(config, name);
     return entry != NULL && (entry->row->flags & OPTION_SENSITIVE) != 0;

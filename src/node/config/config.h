@@ -85,6 +85,9 @@ void config_on_change(struct config *config, const char *name, config_change fun
 bool config_set(struct config *config, const struct span *pairs, size_t count, bool local,
                 struct buffer *error);
 
+/* Whether the option, which must exist, has its default value. */
+bool config_is_default(const struct config *config, const char *name);
+
 /* True when the option's value must not be logged (CONFIG SET requirepass in SLOWLOG, MONITOR). */
 bool config_is_sensitive(const struct config *config, struct span name);
 

@@ -189,7 +189,8 @@ static void new_file_row(const struct walk *walk, const struct option *row) {
         return;
     }
     file_help(row, text);
-    if (strcmp(row->name, "save") == 0 && walk->config->options->server.appendonly) {
+    if (strcmp(row->name, "save") == 0 && walk->config->options->server.appendonly &&
+        walk->config->options->store.cold_size_max == 0) {
         buffer_format(
             text,
             "# Default: %s\n"

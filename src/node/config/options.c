@@ -725,7 +725,8 @@ static const struct option rows[] = {
         .words_per_line = SAVE_WORDS,
         .default_text = "3600 1 300 100 60 10000",
         .help = "Saves after so many seconds if there were at least so many changes: a snapshot, "
-                "and of it an RDB file. Several pairs may be given; empty saves only when asked.",
+                "and of it an RDB file. Several pairs may be given; empty saves only when asked. "
+                "The default rules do not apply with cold-size-max.",
     },
     {
         .name = "dbfilename",

@@ -101,6 +101,7 @@ struct server_options {
     enum append_fsync appendfsync;
     enum log_direct log_direct;
     struct save_points save;
+    bool save_is_suspended; /* no option: the default rules do not apply with cold-size-max */
     char *dbfilename;
     bool stop_writes_on_bgsave_error;
     char *appendfilename; /* what a redis-server left behind */
@@ -147,6 +148,11 @@ bool server_options_check_log_file(const struct server_options *options, struct 
 
 /* Looks the group with this name up. False: the system has none. */
 bool options_find_group(const char *name, gid_t *group);
+
+/* Whether any save rule is in force. */
+static inline bool options_have_save_rules(const struct server_options *options) {
+    return options->save.count > 0 && !options->save_is_suspended;
+}
 
 /* The options of all layers. */
 struct options {

@@ -17,6 +17,7 @@
 #define SERVER_ID_LENGTH 40
 
 struct cluster_seat;
+struct cold_setup;
 struct config;
 struct failover;
 struct figures_samples;
@@ -57,6 +58,7 @@ struct server {
     struct figures_samples *samples;
     struct latency *latency;
     struct memory_limit *memory_limit;
+    struct cold_setup *cold_setup;
     size_t memory_at_start_bytes;
     struct persistence *persistence; /* the main thread's */
     _Atomic(struct saving *) saving; /* NULL until all is loaded */

@@ -1,11 +1,94 @@
 #include "node/server/cold_setup.h"
 
+#include "base/logger.h"
+#include "base/units.h"
 #include "core/store/cold/cold.h"
 #include "core/store/cold/cold_drill.h"
+#include "node/config/data_folder.h"
+#include "node/server/cold_budget.h"
+#include "node/server/server.h"
+#include "node/worker/cold/cold_status.h"
 #include "node/worker/cold/cold_threads.h"
+#include "node/worker/cold/spilling.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
+
+/* A trouble counts as over after this time, so a node at its limit does not flood the log. */
+#define CALM_US ((int64_t)SECONDS_PER_MINUTE * US_PER_SECOND)
+#define NO_MAXMEMORY "cold-size-max has no effect without maxmemory: all values stay in memory."
+
+/* ---- checks ---- */
+
+/* Checks a cold-size-max that is not 0 against the other options. False: `error` says why not. */
+static bool check_size(const struct options *options, uint32_t workers, struct buffer *error) {
+    if (!options->server.appendonly) {
+        buffer_append_string(error, "cold-size-max needs appendonly yes: values on disk are "
+                                    "rebuilt from the snapshot and the log");
+        return false;
+    }
+    const int64_t bytes_min = workers * COLD_SETUP_WORKER_BYTES_MIN;
+    if (options->store.cold_size_max < bytes_min) {
+        buffer_format(error,
+                      "cold-size-max must be 0, or at least %" PRId64 "mb with this number "
+                      "of workers",
+                      bytes_min >> 20);
+        return false;
+    }
+    return true;
+}
+
+/* Returns true if there is no reason against cold-dir. Otherwise appends the reason to `error`. */
+static bool accept_folder(const struct options *options, const char *reason, struct buffer *error) {
+    if (reason != NULL) {
+        buffer_format(error, "Cannot use cold-dir '%s': %s", options->store.cold_dir, reason);
+    }
+    return reason == NULL;
+}
+
+/* Writes the path of the current folder. */
+static void find_home(char home[PATH_MAX]) {
+    if (getcwd(home, PATH_MAX) == NULL) {
+        memcpy(home, ".", sizeof("."));
+    }
+}
+
+void cold_setup_check(const struct options *options, struct buffer *notes, struct buffer *error) {
+    if (options->store.cold_size_max == 0) {
+        return;
+    }
+    char home[PATH_MAX];
+    char path[PATH_MAX];
+    find_home(home);
+    if (!check_size(options, server_worker_count(&options->server), error) ||
+        !accept_folder(options, cold_folder_find(home, options->store.cold_dir, path), error)) {
+        buffer_append_byte(error, '\n');
+    }
+    if (options->store.maxmemory_setting == 0) {
+        buffer_append_string(notes, NO_MAXMEMORY "\n");
+    }
+}
+
+/* Checks the options of a node that has a cold space. False: `error` says why not. */
+static bool check_in_use(const struct server *server, struct buffer *error) {
+    const struct cold_setup *setup = server->cold_setup;
+    const struct options *options = server->options;
+    if (!options->server.appendonly && cold_status_live_bytes(&server->node) != 0) {
+        buffer_append_string(error, "values on disk need appendonly yes. Set cold-size-max 0 "
+                                    "first, and wait until tarn_cold_bytes in INFO is 0");
+        return false;
+    }
+    if (options->store.cold_size_max == 0 || strcmp(options->store.cold_dir, setup->option) == 0) {
+        return true;
+    }
+    buffer_format(error, "cold-dir '%s' is in use. Another folder needs a restart", setup->option);
+    return false;
+}
+
+/* ---- the options ---- */
 
 /* Whether the node runs the drill of tests. The variable reaches all servers that a test suite
  * starts, also through tools, and changes no config file. */
@@ -14,31 +97,18 @@ static bool drills(const struct node *node) {
     return node->store_options->cold_spills_all || (wanted != NULL && strcmp(wanted, "yes") == 0);
 }
 
-/* Opens and claims cold-dir, and removes old cold files. Returns 0 or a negative errno. */
-static int open_folder(struct disk *disk, const char *path) {
-    int error = disk_open(disk, path);
-    if (error != 0) {
-        return error;
-    }
-    error = disk->lock(disk->context);
-    error = error != 0 ? error : cold_space_clean(disk);
-    if (error != 0) {
-        disk_close(disk);
-    }
-    return error;
-}
-
 /* Makes the node's space. False: `error` says why not. */
-static bool open_space(struct node *node, struct buffer *error) {
-    const char *path = node->store_options->cold_dir;
+static bool open_space(struct server *server, struct buffer *error) {
+    struct node *node = &server->node;
+    struct cold_setup *setup = server->cold_setup;
+    const char *option = node->store_options->cold_dir;
     struct disk disk;
-    const int status = open_folder(&disk, path);
-    if (status != 0) {
-        buffer_format(error, "Cannot use cold-dir '%s': %s", path,
-                      status == -EBUSY ? "the folder is in use, and cold values need their own"
-                                       : strerror(-status));
+    const char *reason = cold_folder_find(setup->home, option, setup->path);
+    reason = reason != NULL ? reason : cold_folder_open(&disk, setup->path);
+    if (!accept_folder(server->options, reason, error)) {
         return false;
     }
+    snprintf(setup->option, sizeof(setup->option), "%s", option);
     struct cold_space *space = cold_threads_start(&(struct cold_space_plan){
         .disk = &disk,
         .secret = node->keyspace->secret,
@@ -56,6 +126,8 @@ static bool open_space(struct node *node, struct buffer *error) {
         }
     }
     atomic_store(&node_state_writable(node)->cold, space);
+    server_reserve_descriptors(server);
+    cold_setup_watch(server);
     return true;
 }
 
@@ -63,11 +135,12 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
     struct node *node = &server->node;
     ASSERT(node_is_stopped(node));
     int64_t size_max = node->store_options->cold_size_max;
-    if (size_max != 0 && !server->options->server.appendonly) {
-        buffer_append_string(error, "cold-size-max needs appendonly yes: values on disk are "
-                                    "rebuilt from the snapshot and the log");
+    if ((size_max != 0 && !check_size(server->options, node->worker_count, error)) ||
+        (node_cold(node) != NULL && !drills(node) && !check_in_use(server, error))) {
         return false;
     }
+    server->options->server.save_is_suspended =
+        size_max != 0 && config_is_default(server->config, "save");
     if (drills(node) && !TARN_CHECKS) {
         buffer_append_string(error, "cold-spills-all needs a build with --enable-checks");
         return false;
@@ -75,11 +148,92 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
     if (drills(node) && size_max == 0) {
         size_max = COLD_DRILL_SIZE_MAX;
     }
-    if (size_max != 0 && node_cold(node) == NULL && !open_space(node, error)) {
+    if (size_max != 0 && node_cold(node) == NULL && !open_space(server, error)) {
         return false;
     }
     if (node_cold(node) != NULL) {
         atomic_store(&node_cold(node)->size_max, (uint64_t)size_max);
     }
     return true;
+}
+
+bool cold_setup_begin(struct server *server, struct buffer *error) {
+    struct cold_setup *setup = server->cold_setup;
+    find_home(setup->home);
+    saving_file_name(server->options->server.dbfilename, setup->snapshot_name);
+    if (cold_folder_find(setup->home, server->options->store.cold_dir, setup->path) == NULL) {
+        cold_folder_clean(setup->path);
+    }
+    return cold_setup_apply(server, error);
+}
+
+/* ---- over time ---- */
+
+void cold_setup_watch(struct server *server) {
+    const struct node *node = &server->node;
+    const struct cold_setup *setup = server->cold_setup;
+    const struct cold_budget_paths paths = {
+        .cold = setup->path, .home = setup->home, .snapshot_name = setup->snapshot_name};
+    struct cold_budget budget;
+    if (node_cold(node) == NULL || !cold_budget_measure(&paths, &budget)) {
+        return;
+    }
+    const bool takes_all = atomic_load(&server->saving) == NULL || node_shows_as_replica(node);
+    atomic_store(&node_cold(node)->disk_room,
+                 takes_all ? cold_budget_room_max(&budget)
+                           : cold_budget_room(&budget, node_heap_bytes(node)));
+}
+
+/* Logs once each way in which the options do not suit values on disk. */
+static void advise(struct server *server, const struct cold_space *space) {
+    struct cold_setup *setup = server->cold_setup;
+    const struct options *options = server->options;
+    if (options->store.maxmemory == 0 && !setup->has_told_no_maxmemory) {
+        log_warning(NO_MAXMEMORY);
+    }
+    setup->has_told_no_maxmemory = options->store.maxmemory == 0;
+    if (options->server.save.count > 0 && !setup->has_told_save) {
+        setup->has_told_save = true;
+        log_notice("%s",
+                   options->server.save_is_suspended
+                       ? "The default save rules do not apply with cold-size-max. The log has "
+                         "every write. BGSAVE still writes an RDB file."
+                       : "Each save reads all values on disk, and writes them twice. The log has "
+                         "every write: set save \"\" unless your backups need the RDB file.");
+    }
+    const uint64_t size_max = cold_figure(&space->size_max);
+    if (cold_space_limit(space) < size_max && setup->told_size_max != size_max) {
+        setup->told_size_max = size_max;
+        log_notice("The disk leaves less room for cold files than cold-size-max: %" PRIu64 " MiB "
+                   "at present.",
+                   cold_space_limit(space) >> 20);
+    }
+}
+
+/* Logs when memory is full and no value can go to disk, and when that is over. The writer's thread
+ * logs failed writes itself. */
+static void tell_status(struct server *server, int64_t now_us) {
+    const struct node *node = &server->node;
+    struct cold_setup *setup = server->cold_setup;
+    const enum cold_status status = cold_status_of(node);
+    if (cold_status_advice(status) != NULL && status != COLD_STATUS_WRITE_ERROR &&
+        node_is_over_memory_by(node, -node->store_options->maxmemory / SPILLING_MARGIN_PART)) {
+        if ((setup->told_statuses & 1U << status) == 0) {
+            log_warning("No more values can go to disk, so maxmemory-policy applies. %s",
+                        cold_status_advice(status));
+        }
+        setup->told_statuses |= 1U << status;
+        setup->troubled_us = now_us;
+    } else if (status == COLD_STATUS_OK && setup->told_statuses != 0 &&
+               now_us - setup->troubled_us > CALM_US) {
+        setup->told_statuses = 0;
+        log_notice("There is room for values on disk again.");
+    }
+}
+
+void cold_setup_cron(struct server *server, int64_t now_us) {
+    if (server->options->store.cold_size_max != 0) {
+        advise(server, node_cold(&server->node));
+        tell_status(server, now_us);
+    }
 }

@@ -271,6 +271,8 @@ void option_changes_register(struct server *server) {
         {"notify-keyspace-events", change_workers},
         {"maxmemory", change_maxmemory},
         {"cold-size-max", change_cold},
+        {"cold-dir", change_cold},
+        {"save", change_cold},
         {"maxmemory-policy", change_workers},
         {"slowlog-log-slower-than", change_workers},
         {"slowlog-max-len", change_workers},

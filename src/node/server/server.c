@@ -67,12 +67,15 @@ void server_draw_id(char text[SERVER_ID_LENGTH + 1]) {
     text[SERVER_ID_LENGTH] = '\0';
 }
 
+/* The periodic work of worker 0 for the whole server. */
 static void cron(struct node *node) {
     struct saving *saving = atomic_load(&node->server->saving);
     if (saving != NULL) {
         saving_cron(saving);
     }
-    figures_sample(node->server->samples, node, clock_monotonic_us());
+    const int64_t now_us = clock_monotonic_us();
+    figures_sample(node->server->samples, node, now_us);
+    cold_setup_cron(node->server, now_us);
 }
 
 static void note_latency(struct node *node, const char *event, int64_t duration_ms) {
@@ -83,8 +86,7 @@ static void log_grew(struct node *node) {
     loop_wake(node->server->replicator->loop);
 }
 
-/* How many workers the options ask for. */
-static uint32_t worker_count(const struct server_options *options) {
+uint32_t server_worker_count(const struct server_options *options) {
     uint32_t count = options->workers != 0 ? (uint32_t)options->workers : processors_count();
     return count < OPTIONS_WORKERS_MAX ? count : OPTIONS_WORKERS_MAX;
 }
@@ -100,7 +102,7 @@ static void node_init(struct server *server) {
     const struct options *options = server->options;
     uint64_t seeds[2];
     random_seed_bytes(seeds, sizeof(seeds));
-    node->worker_count = worker_count(&options->server);
+    node->worker_count = server_worker_count(&options->server);
     node->keyspace =
         keyspace_new(&options->store, node->worker_count, database_count(options), seeds);
     node->commands = config_command_table(server->config);
@@ -139,6 +141,7 @@ struct whole {
     struct figures_samples samples;
     struct latency latency;
     struct memory_limit memory_limit;
+    struct cold_setup cold_setup;
     struct replication replication;
     struct replica replica;
     struct failover failover;
@@ -151,6 +154,7 @@ static struct server *parts_new(void) {
     server->samples = &whole->samples;
     server->latency = &whole->latency;
     server->memory_limit = &whole->memory_limit;
+    server->cold_setup = &whole->cold_setup;
     server->replication = &whole->replication;
     server->replica = &whole->replica;
     server->failover = &whole->failover;
@@ -245,8 +249,12 @@ int64_t server_reserve_descriptors(const struct server *server) {
     /* Two nodes may dial each other at once. Most clusters are small, so maxclients is not lowered
      * for these links. */
     uint64_t links = server->options->cluster.enabled ? 2 * MAP_NODES_MAX : 0;
-    uint64_t limit = network_raise_descriptor_limit((uint64_t)wanted + RESERVED_DESCRIPTORS +
-                                                    links + web_descriptors(server->options));
+    uint64_t cold_files = node_cold(&server->node) == NULL
+                              ? 0
+                              : (uint64_t)server->node.worker_count * COLD_SETUP_WORKER_DESCRIPTORS;
+    uint64_t limit =
+        network_raise_descriptor_limit((uint64_t)wanted + RESERVED_DESCRIPTORS + links +
+                                       cold_files + web_descriptors(server->options));
     if (limit >= (uint64_t)wanted + RESERVED_DESCRIPTORS) {
         return wanted;
     }
@@ -511,7 +519,7 @@ static int load_users(struct server *server) {
 /* 0, or an exit code: the log says why values cannot go to disk. */
 static int open_cold(struct server *server) {
     struct buffer error = BUFFER_EMPTY;
-    const bool is_done = cold_setup_apply(server, &error);
+    const bool is_done = cold_setup_begin(server, &error);
     server_log_lines(LOG_WARNING, &error);
     buffer_free(&error);
     return is_done ? 0 : EX_CONFIG;
@@ -620,6 +628,7 @@ int server_start(struct server *server) {
     if (code != 0) {
         goto fail_after_workers;
     }
+    cold_setup_watch(server);
     cluster_loaded(server);
     web_set_phase(server->web, WEB_RUNNING);
     if (has_port) {
@@ -690,6 +699,7 @@ void server_wait(struct server *server) {
         if (signal_number == 0) {
             tls_check_files(server->node.tls, clock_wall_ms());
             memory_limit_watch(server->memory_limit);
+            cold_setup_watch(server);
         } else if (signal_number == SIGHUP) {
             reload(server);
         } else if (signal_number == SIGTERM || signal_number == SIGINT) {

@@ -39,6 +39,8 @@ int server_stop(struct server *server);
 /* Opens the sockets that the options ask for and gives them to worker 0, before it starts or while
  * it stands still. False: the log says why, and none is open. */
 bool server_listen_tcp(struct server *server);
+/* How many workers the options ask for. */
+uint32_t server_worker_count(const struct server_options *options);
 /* Raises the limit of open files so that maxclients fit. Answers how many clients do. */
 int64_t server_reserve_descriptors(const struct server *server);
 /* Opens the log as the options say. False: errno says why not. */

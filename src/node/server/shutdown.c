@@ -312,7 +312,7 @@ bool shutdown_prepare(struct server *server, int signal_number) {
     struct shutdown_step step;
     shutdown_step_init(&step, &(struct shutdown_wish){
                                   .flags = flags,
-                                  .has_save_rules = options->save.count > 0,
+                                  .has_save_rules = options_have_save_rules(options),
                                   .has_timeout = options->shutdown_timeout > 0,
                                   .may_follow = server->seat != NULL || node_is_led(&server->node),
                               });

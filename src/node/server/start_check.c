@@ -6,6 +6,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/client_ports.h"
 #include "node/config/config_users.h"
+#include "node/server/cold_setup.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving.h"
 
@@ -170,6 +171,7 @@ bool start_check(const struct config *config, const struct options *options, str
     users_check(config, error);
     folders_check(&options->server, error);
     paths_check(&options->server, notes, error);
+    cold_setup_check(options, notes, error);
     network_check(options, error);
     client_ports_check(options, cluster_bus_port(options), error);
     tls_check(&options->tls, error);

@@ -8,9 +8,11 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/snapshot/rdb_format.h"
+#include "core/store/cold/cold_space.h"
 #include "node/config/config.h"
 #include "node/snapshot/log_folder.h"
 #include "node/snapshot/saving_rules.h"
+#include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -356,10 +358,16 @@ static struct saving_facts facts_read(const struct saving *saving) {
         .is_replica = node_state(&saving->server->node)->is_replica,
         .is_at_home = saving->dir != NULL && strcmp(saving->dir, saving->start_dir) == 0,
         .now_ms = clock_boot_ms(),
-        .store_bytes = node_heap_bytes(&saving->server->node),
+        .store_bytes = cold_status_data_bytes(&saving->server->node),
     };
 }
 
+/* Counts the writes so far that had to read their value from disk first. */
+static uint64_t cold_changes(const struct node *node) {
+    return node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.changes);
+}
+
+/* Carries out the actions of the step until the end. */
 static void thread_main(void *context) {
     struct saving *saving = context;
     mutex_lock(&saving->mutex);
@@ -374,9 +382,13 @@ static void thread_main(void *context) {
             continue;
         }
         struct saving_outcome outcome = {.is_done = false};
+        const uint64_t cold_changes_before = cold_changes(&saving->server->node);
         mutex_unlock(&saving->mutex);
         carry_out(saving, &action, &outcome);
         mutex_lock(&saving->mutex);
+        if (action.kind == SAVING_TAKE_SNAPSHOT && outcome.is_done && outcome.is_for_start) {
+            saving->cold_changes_base = cold_changes_before;
+        }
         if (action.kind != SAVING_TELL) {
             saving_step_done(&saving->step, &action, &outcome);
         }
@@ -498,7 +510,7 @@ int64_t saving_last_saved_s(struct saving *saving) {
 
 bool saving_rests(const struct saving *saving, int64_t now_ms) {
     ASSERT_HELD(&saving->mutex);
-    return saving_step_rests(&saving->step, node_heap_bytes(&saving->server->node), now_ms);
+    return saving_step_rests(&saving->step, cold_status_data_bytes(&saving->server->node), now_ms);
 }
 
 /* Bytes of the log that the last snapshot does not hold. */
@@ -522,7 +534,9 @@ static struct saving_figures figures_read(const struct saving *saving, uint64_t 
         .now_ms = now_ms,
         /* The workers publish their counts late, so the sum may still be below the base. */
         .changes = changes > saving->changes_base ? changes - saving->changes_base : 0,
-        .store_bytes = node_heap_bytes(node),
+        .store_bytes = cold_status_data_bytes(node),
+        .cold_keys = node_cold(node) == NULL ? 0 : cold_figure(&node_cold(node)->figures.keys),
+        .cold_changes = cold_changes(node) - saving->cold_changes_base,
         .grown_bytes = grown_bytes,
         .spare_bytes = saving_disk_spare(saving),
         .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),

@@ -83,9 +83,10 @@ struct saving {
     pthread_cond_t changed;
 
     /* With the mutex. */
-    struct saving_step step; /* last_end and failed_bytes are read by the thread, too */
-    int64_t last_saved_s;    /* the wall clock */
-    uint64_t changes_base;   /* the node's changes when the snapshot of last_saved_s began */
+    struct saving_step step;    /* last_end and failed_bytes are read by the thread, too */
+    int64_t last_saved_s;       /* the wall clock */
+    uint64_t changes_base;      /* the node's changes when the snapshot of last_saved_s began */
+    uint64_t cold_changes_base; /* cold_figures.changes when the last snapshot for a start began */
     uint64_t early_buckets;
     uint64_t writes_held;
     uint64_t keys_total;

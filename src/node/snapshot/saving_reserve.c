@@ -16,6 +16,7 @@
 #include "base/io/files.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/worker/cold/cold_status.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -176,7 +177,7 @@ void saving_reserve_drop(struct saving *saving) {
 
 void saving_reserve_lend(struct saving *saving) {
     if (saving->log_kind == SAVING_LOG_KEPT && saving->step.failed_bytes != 0 &&
-        node_heap_bytes(&saving->server->node) < saving->disk.reserve_bytes) {
+        cold_status_data_bytes(&saving->server->node) < saving->disk.reserve_bytes) {
         saving_reserve_drop(saving);
         saving_want_trim(saving); /* It is set aside anew behind the snapshot. */
     }

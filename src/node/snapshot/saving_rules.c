@@ -4,7 +4,8 @@
 
 bool saving_rules_refuse_writes(const struct saving_step *step,
                                 const struct server_options *options) {
-    return step->is_missing && options->save.count > 0 && options->stop_writes_on_bgsave_error;
+    return step->is_missing && options_have_save_rules(options) &&
+           options->stop_writes_on_bgsave_error;
 }
 
 static bool is_resting(const struct saving_step *step, const struct saving_figures *figures) {
@@ -28,7 +29,8 @@ static int64_t due_rule_seconds(const struct saving_step *step, const struct sav
 /* Whether a save is due. Refused writes make no changes that a rule could count. */
 static bool save_asks(const struct saving_step *step, const struct server_options *options,
                       const struct saving_figures *figures) {
-    if (step->snapshots.is_running || is_resting(step, figures)) {
+    if (!options_have_save_rules(options) || step->snapshots.is_running ||
+        is_resting(step, figures)) {
         return false;
     }
     return saving_rules_refuse_writes(step, options) ||
@@ -69,6 +71,16 @@ static bool is_pausing(const struct saving_step *step, const struct server_optio
            figures->grown_bytes < figures->spare_bytes;
 }
 
+/* Whether a start would have to read too many values from disk to replay the log. These snapshots
+ * are paced like those for the log's growth. */
+static bool cold_asks(const struct saving_step *step, const struct server_options *options,
+                      const struct saving_figures *figures) {
+    const uint64_t part = figures->cold_keys / SAVING_COLD_PART;
+    const uint64_t threshold = part > SAVING_COLD_CHANGES_MIN ? part : SAVING_COLD_CHANGES_MIN;
+    const uint64_t thresholds = is_pausing(step, options, figures) ? SAVING_LIMIT_THRESHOLDS : 1;
+    return figures->grown_bytes > 0 && figures->cold_changes >= thresholds * threshold;
+}
+
 /* Whether a snapshot is due so that old log can be removed. */
 static bool growth_asks(const struct saving_step *step, const struct server_options *options,
                         const struct saving_figures *figures) {
@@ -78,9 +90,12 @@ static bool growth_asks(const struct saving_step *step, const struct server_opti
     if (figures->disk_asks) {
         return true;
     }
-    return options->auto_aof_rewrite_percentage > 0 &&
-           (double)figures->grown_bytes >= growth_threshold(step, options) &&
-           !is_pausing(step, options, figures);
+    if (options->auto_aof_rewrite_percentage == 0) {
+        return false;
+    }
+    return cold_asks(step, options, figures) ||
+           ((double)figures->grown_bytes >= growth_threshold(step, options) &&
+            !is_pausing(step, options, figures));
 }
 
 static enum saving_job switch_asked(const struct saving_step *step,

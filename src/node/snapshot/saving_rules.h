@@ -3,6 +3,8 @@
  *   the option save           a snapshot, after so many changes in so many seconds
  *   writes are refused        a snapshot, since only a good one ends that
  *   auto-aof-rewrite-...      a snapshot for the log's sake, once the log has grown by so much
+ *   values on disk            a snapshot for the log's sake, once writes have changed a tenth of
+ *                             the cold values. A start has to read each of these values again
  *   appendonly                the log is switched again if that failed
  *
  * Snapshots for the log's growth are paced. The threshold is the growth that the options ask for.
@@ -25,6 +27,8 @@
 #define SAVING_LIMIT_THRESHOLDS 4
 #define SAVING_LIMIT_BYTES ((uint64_t)1 << 30)
 #define SAVING_LIMIT_MIN_SIZES 16
+#define SAVING_COLD_PART 10
+#define SAVING_COLD_CHANGES_MIN ((uint64_t)1000000)
 /* Save rules are wasteful if they write this many times as much as the log ... */
 #define SAVING_WASTE_FACTOR 3
 /* ... and the snapshot's file has at least this size. */
@@ -33,10 +37,12 @@
 struct saving_figures {
     int64_t now_ms;       /* the boot clock */
     uint64_t changes;     /* since the last good snapshot began */
-    uint64_t store_bytes; /* that the data takes in memory */
-    uint64_t grown_bytes; /* of the log, since the last good snapshot */
-    uint64_t spare_bytes; /* by which the log can grow before room is short */
-    bool disk_asks;       /* the log comes near its maximum, and a snapshot would help */
+    uint64_t store_bytes; /* that the data takes in memory and in cold files */
+    uint64_t cold_keys;
+    uint64_t cold_changes; /* of cold values, since the last good snapshot began */
+    uint64_t grown_bytes;  /* of the log, since the last good snapshot */
+    uint64_t spare_bytes;  /* by which the log can grow before room is short */
+    bool disk_asks;        /* the log comes near its maximum, and a snapshot would help */
     bool is_replica;
     bool has_log;    /* of any kind */
     bool has_log_on; /* as appendonly wants it */

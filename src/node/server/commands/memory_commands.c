@@ -2,6 +2,7 @@
 #include "base/memory.h"
 #include "node/server/info/info.h"
 #include "node/server/info/memory_figures.h"
+#include "node/worker/cold/cold_status.h"
 
 #include <stdio.h>
 
@@ -138,6 +139,7 @@ static bool is_waste(uint64_t more, uint64_t less) {
     return more > less + DOCTOR_WASTE_BYTES_MIN && memory_figures_ratio(more, less) > DOCTOR_RATIO;
 }
 
+/* MEMORY DOCTOR. */
 static void doctor_command(struct session *session) {
     struct memory_figures figures;
     memory_figures_read(session_server(session), &figures);
@@ -166,8 +168,12 @@ static void doctor_command(struct session *session) {
                                     "they read, or ask for much at once; CLIENT LIST shows "
                                     "which.\n");
     }
+    const char *cold_advice = cold_status_advice(cold_status_of(session_node(session)));
+    if (cold_advice != NULL) {
+        buffer_format(&text, " * Values on disk: %s\n", cold_advice);
+    }
     struct buffer report = BUFFER_EMPTY;
-    if (figures.used < DOCTOR_BYTES_MIN) {
+    if (figures.used < DOCTOR_BYTES_MIN && cold_advice == NULL) {
         buffer_append_string(&report, "There is too little data here to judge by.\n");
     } else if (text.length == 0) {
         buffer_append_string(&report, "Memory is used as it should be.\n");

@@ -143,12 +143,66 @@ START_TEST(frequent_saves_that_write_three_times_the_log_are_wasteful) {
 }
 END_TEST
 
+START_TEST(changes_of_a_tenth_of_the_cold_values_ask_for_a_snapshot) {
+    static const uint64_t rows[][2] = {{1000, 1000000}, {50000000, 5000000}};
+    for (size_t i = 0; i < UNIT_COUNT(rows); i++) {
+        struct bench bench;
+        bench_init(&bench, 100000 * MIB);
+        bench.figures.cold_keys = rows[i][0];
+        bench.figures.cold_changes = rows[i][1] - 1;
+        ck_assert_int_eq(asked(&bench, MIB), SAVING_JOBS);
+        bench.figures.cold_changes++;
+        ck_assert_int_eq(asked(&bench, MIB), SAVING_REWRITE);
+        take(&bench, SAVING_REWRITE);
+        ck_assert_int_eq(asked(&bench, MIB), SAVING_JOBS);
+        bench.figures.cold_changes *= SAVING_LIMIT_THRESHOLDS;
+        ck_assert_int_eq(asked(&bench, MIB), SAVING_REWRITE);
+        bench.options.auto_aof_rewrite_percentage = 0;
+        ck_assert_int_eq(asked(&bench, MIB), SAVING_JOBS);
+    }
+}
+END_TEST
+
+START_TEST(the_snapshots_of_a_bulk_load_write_less_than_twice_its_data) {
+    struct bench bench;
+    bench_init(&bench, 0);
+    uint64_t written = 0;
+    for (uint64_t loaded = 0; loaded < 1000000 * MIB; loaded += 100 * MIB) {
+        bench.figures.now_ms += PAUSE_MS;
+        if (asked(&bench, loaded - bench.step.raw_bytes) == SAVING_REWRITE) {
+            bench.step.raw_bytes = loaded;
+            take(&bench, SAVING_REWRITE);
+            written += loaded;
+            ck_assert_uint_lt(written, 2 * loaded);
+        }
+    }
+    ck_assert_uint_gt(written, 0);
+}
+END_TEST
+
+START_TEST(suspended_save_rules_neither_save_nor_refuse_writes) {
+    struct bench bench;
+    bench_init(&bench, MIB);
+    bench.options.save = (struct save_points){.count = 1};
+    bench.options.stop_writes_on_bgsave_error = true;
+    bench.step.is_missing = true;
+    ck_assert_int_eq(asked(&bench, 1), SAVING_SNAPSHOT);
+    ck_assert(saving_rules_refuse_writes(&bench.step, &bench.options));
+    bench.options.save_is_suspended = true;
+    ck_assert_int_eq(asked(&bench, 1), SAVING_JOBS);
+    ck_assert(!saving_rules_refuse_writes(&bench.step, &bench.options));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         growth_waits_ten_times_as_long_as_the_last_snapshot_took,
         the_pause_ends_at_the_limit_that_bounds_a_restart,
         a_short_disk_and_save_rules_do_not_wait_for_the_pause,
         frequent_saves_that_write_three_times_the_log_are_wasteful,
+        changes_of_a_tenth_of_the_cold_values_ask_for_a_snapshot,
+        the_snapshots_of_a_bulk_load_write_less_than_twice_its_data,
+        suspended_save_rules_neither_save_nor_refuse_writes,
     };
     return unit_run(unit_suite("saving_rules", tests, UNIT_COUNT(tests)));
 }

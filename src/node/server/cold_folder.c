@@ -1,0 +1,103 @@
+#include "node/server/cold_folder.h"
+
+#include "core/store/cold/cold_space.h"
+#include "core/undo/bases.h"
+#include "node/config/data_folder.h"
+
+#include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The server renames or empties these folders, or refuses foreign files there. */
+static const char *const taken_folders[] = {SAVING_LOG,        SAVING_LOG_TEMPORARY, SAVING_LOG_OLD,
+                                            SAVING_DIVERGENCE, CLUSTER_FOLDER,       BASES_FOLDER};
+
+/* Writes "folder/name". Returns 0 or an errno. */
+static int join(const char *folder, const char *name, char path[PATH_MAX]) {
+    const int length =
+        snprintf(path, PATH_MAX, "%s/%s", strcmp(folder, "/") == 0 ? "" : folder, name);
+    return length < PATH_MAX ? 0 : ENAMETOOLONG;
+}
+
+/* As realpath(), but the last part of the name may be missing. Returns 0 or an errno. */
+static int resolve(const char *home, const char *name, char path[PATH_MAX]) {
+    char whole[PATH_MAX];
+    char copy[PATH_MAX];
+    char above[PATH_MAX];
+    const int error = join(name[0] == '/' ? "" : home, name, whole);
+    if (error != 0 || realpath(whole, path) != NULL) {
+        return error;
+    }
+    memcpy(copy, whole, strlen(whole) + 1);
+    if (errno != ENOENT || realpath(dirname(copy), above) == NULL) {
+        return errno;
+    }
+    return join(above, basename(whole), path);
+}
+
+/* Whether the path is `home` itself, or lies in one of the taken folders. */
+static bool is_taken(const char *home, const char *path) {
+    for (size_t i = 0; i < sizeof(taken_folders) / sizeof(taken_folders[0]); i++) {
+        char taken[PATH_MAX] = "";
+        if (resolve(home, taken_folders[i], taken) == 0 &&
+            strncmp(path, taken, strlen(taken)) == 0 && strcspn(path + strlen(taken), "/") == 0) {
+            return true;
+        }
+    }
+    return strcmp(path, home) == 0;
+}
+
+/* Whether the folder can be written, or else be made. Returns 0 or an errno. */
+static int check_access(const char *path) {
+    struct stat status;
+    if (lstat(path, &status) != 0) {
+        char copy[PATH_MAX];
+        memcpy(copy, path, strlen(path) + 1);
+        return access(dirname(copy), W_OK | X_OK) == 0 ? 0 : errno;
+    }
+    return !S_ISDIR(status.st_mode) ? ENOTDIR : access(path, W_OK | X_OK) == 0 ? 0 : errno;
+}
+
+const char *cold_folder_find(const char *home, const char *option, char path[PATH_MAX]) {
+    path[0] = '\0';
+    int error = resolve(home, option, path);
+    if (error == 0 && is_taken(home, path)) {
+        return "the server keeps other files there, and cold values need a folder of their own";
+    }
+    error = error != 0 ? error : check_access(path);
+    return error == 0 ? NULL : strerror(error);
+}
+
+const char *cold_folder_open(struct disk *disk, const char *path) {
+    int error = disk_open(disk, path);
+    if (error != 0) {
+        return strerror(-error);
+    }
+    error = disk->lock(disk->context);
+    error = error != 0 ? error : cold_space_clean(disk);
+    if (error == 0) {
+        return NULL;
+    }
+    disk_close(disk);
+    return error == -EBUSY ? "the folder is in use by another server" : strerror(-error);
+}
+
+static void clean_found(void *has_files, const char *name) {
+    *(bool *)has_files |= strstr(name, ".cold") != NULL;
+}
+
+void cold_folder_clean(const char *path) {
+    struct disk disk;
+    if (access(path, F_OK) != 0 || disk_open(&disk, path) != 0) {
+        return;
+    }
+    bool has_files = false;
+    (void)disk.list(disk.context, clean_found, &has_files);
+    if (has_files && disk.lock(disk.context) == 0) {
+        (void)cold_space_clean(&disk);
+    }
+    disk_close(&disk);
+}

@@ -1,0 +1,23 @@
+/* Cold folder: the place of cold-dir, and the rules for that place. `home` is the absolute path of
+ * `dir` at the server's start. Any thread.
+ */
+#ifndef TARN_SERVER_COLD_FOLDER_H
+#define TARN_SERVER_COLD_FOLDER_H
+
+#include "base/io/disk.h"
+
+#include <limits.h>
+
+/* Finds the absolute path, without links, for this value of cold-dir. The folder itself need not
+ * exist yet. Returns NULL, or the reason why cold files cannot lie there. */
+const char *cold_folder_find(const char *home, const char *option, char path[PATH_MAX]);
+
+/* Makes or opens the folder, claims it, and removes old cold files. Returns NULL, or the reason for
+ * a failure. */
+const char *cold_folder_open(struct disk *disk, const char *path);
+
+/* Removes the cold files that a killed server has left, unless another server uses the folder. A
+ * folder without cold files is not touched. */
+void cold_folder_clean(const char *path);
+
+#endif
