@@ -2,6 +2,7 @@
 
 #include "base/numbers.h"
 #include "core/commands/command.h"
+#include "core/commands/value_needs.h"
 #include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 
@@ -52,6 +53,16 @@ static void let_hash_go(struct call *call, struct place *place) {
     }
 }
 
+/* Warms the cold value at the place, if the command needs the value. Waits for the disk unless the
+ * value was fetched ahead. */
+static __attribute__((noinline)) void warm(const struct call *call, const struct place *place) {
+    struct call_environment *environment = call->environment;
+    if (value_is_needed(call->command, call->args, call->args_count, place->key) &&
+        (environment->warm_fetched == NULL || !environment->warm_fetched(environment, place))) {
+        cold_warm(place);
+    }
+}
+
 void call_place(struct call *call, struct span key, struct place *place) {
     place->key = key;
     place->database = call->database;
@@ -78,7 +89,7 @@ void call_place(struct call *call, struct span key, struct place *place) {
                    expiring_value_is_past(entry, call_past_ms(call))) {
             let_hash_go(call, place);
         } else if (UNLIKELY(entry_is_cold(entry))) {
-            cold_warm(place);
+            warm(call, place);
         }
     }
     if (UNLIKELY(call->reader != 0)) {

@@ -4,6 +4,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/bitmap/bits.h"
 #include "core/commands/string/string.h"
+#include "core/commands/value_needs.h"
 
 bool bitmap_parse_offset(struct call *call, uint32_t i, unsigned field_bits, uint64_t *offset) {
     struct span text = call->args[i];
@@ -385,6 +386,11 @@ static void bitop(struct call *call) {
 
 /* ---- rows ---- */
 
+/* The target of BITOP follows the operation. */
+static bool bitop_skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    return value_skip_first(args + 1, args_count - 1, key);
+}
+
 const struct command bitmap_commands[] = {
     {
         .name = "bitcount",
@@ -405,6 +411,7 @@ const struct command bitmap_commands[] = {
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 2, .step = 1},
                  {.flags = KEY_RO | KEY_ACCESS, .begin = 3, .last = -1, .step = 1}},
         .run = bitop,
+        .skips_value = bitop_skips_value,
         .group = "bitmap",
         .since = "2.6.0",
         .complexity = "O(N) with N the bytes of all strings",

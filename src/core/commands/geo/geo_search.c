@@ -5,6 +5,7 @@
 #include "core/commands/sort/sort_items.h"
 #include "core/commands/sorted_set/sorted.h"
 #include "core/commands/sorted_set/sorted_result.h"
+#include "core/commands/value_needs.h"
 #include "core/store/features.h"
 
 /* The form of a command: where its arguments stand, and which options it takes. */
@@ -529,6 +530,7 @@ const struct command geo_search_commands[] = {
         .keys = {SOURCE(1), TARGET("STORE", 6), TARGET("STOREDIST", 6)},
         .find_keys = find_keys,
         .run = georadius,
+        .skips_value = value_skip_all_but_first,
         .group = "geo",
         .since = "3.2.0",
         .complexity = COMPLEXITY,
@@ -560,6 +562,7 @@ const struct command geo_search_commands[] = {
         .keys = {SOURCE(1), TARGET("STORE", 5), TARGET("STOREDIST", 5)},
         .find_keys = find_keys,
         .run = georadiusbymember,
+        .skips_value = value_skip_all_but_first,
         .group = "geo",
         .since = "3.2.0",
         .complexity = COMPLEXITY,
@@ -602,6 +605,7 @@ const struct command geo_search_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, SOURCE(2)},
         .run = geosearchstore,
+        .skips_value = value_skip_first,
         .group = "geo",
         .since = "6.2.0",
         .complexity = COMPLEXITY,

@@ -2,6 +2,7 @@
 
 #include "core/commands/effect_codec.h"
 #include "core/commands/stream/stream_effects.h"
+#include "core/commands/value_needs.h"
 #include "core/commands/wait.h"
 #include "core/store/list/list_value.h"
 #include "core/store/payload/value_codec.h"
@@ -67,7 +68,7 @@ static void write_stub(struct buffer *out, const struct place *place, const stru
         write_element(out, place, EFFECT_STREAM_GROUP_CREATE, none, buffer_span(&numbers));
         buffer_free(&numbers);
     } else if (type == VALUE_JSON) {
-        write_element(out, place, EFFECT_JSON_PUT, none, type_of(entry)->empty);
+        write_element(out, place, EFFECT_JSON_PUT, none, value_types[type]->empty);
     } else if (type == VALUE_STRING || type == VALUE_HASH || type == VALUE_EXPIRING_HASH) {
         write_element(out, place, type == VALUE_STRING ? EFFECT_VALUE_PUT : EFFECT_HASH_PUT, none,
                       none);
@@ -256,6 +257,14 @@ static void await(struct call *call) {
 
 /* ---- rows ---- */
 
+/* Three views show nothing of a value that can be cold. */
+static bool fetch_skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    (void)args_count;
+    (void)key;
+    const int view = args[2].length == 1 ? args[2].bytes[0] : 0;
+    return view == CARRIAGE_STUB || view == CARRIAGE_MARK || view == CARRIAGE_TRACK;
+}
+
 const struct command carriage_commands[CARRIAGE_COMMANDS] = {
     {
         .name = CARRIAGE_FETCH,
@@ -263,6 +272,7 @@ const struct command carriage_commands[CARRIAGE_COMMANDS] = {
         .flags = COMMAND_READONLY | COMMAND_SKIP_MONITOR,
         .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS),
         .run = fetch,
+        .skips_value = fetch_skips_value,
     },
     {
         .name = CARRIAGE_APPLY,
@@ -277,5 +287,6 @@ const struct command carriage_commands[CARRIAGE_COMMANDS] = {
         .flags = COMMAND_BLOCKING | COMMAND_SKIP_MONITOR,
         .keys = {{.flags = KEY_RO, .begin = AWAIT_FIRST_KEY, .last = -1, .step = 1, .limit = 2}},
         .run = await,
+        .skips_value = value_skip_all,
     },
 };

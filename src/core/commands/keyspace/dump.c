@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/restoring.h"
 #include "core/commands/string/string.h"
+#include "core/commands/value_needs.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -271,7 +272,8 @@ static unsigned restore_features(const struct span *args, uint32_t args_count) {
 #define RESTORE_ROW                                                                                \
     .arity = -4, .rules = RULE_RESTORES, .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,     \
     .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = KEY, .step = 1}}, .run = restore,             \
-    .find_features = restore_features, .complexity = "O(N) with N the bytes of the value",         \
+    .skips_value = value_skip_all, .find_features = restore_features,                              \
+    .complexity = "O(N) with N the bytes of the value",                                            \
     .syntax = "key ttl(integer) serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] "           \
               "[FREQ frequency(integer)]"
 

@@ -1,6 +1,7 @@
 #include "core/commands/keyspace/expire.h"
 
 #include "core/commands/keyspace/keys.h"
+#include "core/commands/value_needs.h"
 
 /* ---- EXPIRE and its kin ---- */
 
@@ -184,6 +185,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}},
         .run = expire,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
@@ -197,6 +199,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}},
         .run = expireat,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.2.0",
         .complexity = "O(1)",
@@ -210,6 +213,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .step = 1}},
         .run = expiretime,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "7.0.0",
         .complexity = "O(1)",
@@ -223,6 +227,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}},
         .run = persist,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.2.0",
         .complexity = "O(1)",
@@ -236,6 +241,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}},
         .run = pexpire,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
@@ -249,6 +255,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RW | KEY_UPDATE, .begin = 1, .step = 1}},
         .run = pexpireat,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
@@ -262,6 +269,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .step = 1}},
         .run = pexpiretime,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "7.0.0",
         .complexity = "O(1)",
@@ -275,6 +283,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .step = 1}},
         .run = pttl,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
@@ -289,6 +298,7 @@ const struct command expire_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO | KEY_ACCESS, .begin = 1, .step = 1}},
         .run = ttl,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",

@@ -3,13 +3,22 @@
 #include "core/commands/arguments.h"
 #include "core/commands/keyspace/keys.h"
 #include "core/commands/note.h"
+#include "core/commands/value_needs.h"
+#include "core/store/cold/cold.h"
 #include "core/store/payload/value_codec.h"
 
 /* ---- deleting and asking ---- */
 
+_Static_assert(NOTE_ELEMENTS_MIN < COLD_LOCATOR_ELEMENTS_MAX, "a locator counts far enough");
+
 /* Whether the key is a collection whose deletion leaves a note in the log. */
 static bool is_large_collection(struct place *place) {
     const struct entry *entry = place_entry(place);
+    if (entry_is_cold(entry)) {
+        const struct cold_locator locator = entry_locator(entry);
+        return value_type_of(entry) != VALUE_STRING &&
+               (locator.elements > NOTE_ELEMENTS_MIN || locator.length > NOTE_COLLECTION_BYTES_MIN);
+    }
     return !entry_is_string(entry) &&
            (type_of(entry)->count(entry) > NOTE_ELEMENTS_MIN ||
             value_memory_bytes(place->store, entry, 1) > NOTE_COLLECTION_BYTES_MIN);
@@ -303,6 +312,9 @@ static void copy(struct call *call) {
 /* Moves a key between a spread and a whole database by one effect in each. A move of the key's slot
  * carries only the effect in the spread database. */
 static void move_by_copy(struct call *call, struct place *source, struct place *target) {
+    if (entry_is_cold(place_entry(source))) {
+        cold_warm(source);
+    }
     const struct entry *entry = place_entry(source);
     const uint32_t access = entry_access(entry);
     const uint32_t before = enter_database(call, target->database);
@@ -363,6 +375,12 @@ static void move(struct call *call) {
 
 /* ---- rows ---- */
 
+/* Within a slot the entry only gets another name. The log of another slot needs the value. */
+static bool rename_skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    return value_skip_all_but_first(args, args_count, key) ||
+           slot_of_key(args[1]) == slot_of_key(args[2]);
+}
+
 static const char *const tips_of_sums[] = {"request_policy:multi_shard", "response_policy:agg_sum",
                                            NULL};
 
@@ -376,6 +394,7 @@ const struct command generic_commands[] = {
                  {.flags = KEY_OW | KEY_UPDATE, .begin = 2, .step = 1}},
         .databases = {.first = 4, .keyword = "db"},
         .run = copy,
+        .skips_value = value_skip_all_but_first,
         .group = "generic",
         .since = "6.2.0",
         .complexity = "O(N) with N the elements of a collection; O(1) for strings",
@@ -390,6 +409,7 @@ const struct command generic_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RM | KEY_DELETE, .begin = 1, .last = -1, .step = 1}},
         .run = del,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(N) with N the number of keys; large values are freed by and by",
@@ -405,6 +425,7 @@ const struct command generic_commands[] = {
         .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
         .rules = RULE_READS_IN_STEPS,
         .run = exists,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(N) with N the number of keys",
@@ -420,6 +441,7 @@ const struct command generic_commands[] = {
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_UPDATE, .begin = 1, .step = 1}},
         .databases = {.first = 2},
         .run = move,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
@@ -434,6 +456,7 @@ const struct command generic_commands[] = {
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_OW | KEY_UPDATE, .begin = 2, .step = 1}},
         .run = rename_command,
+        .skips_value = rename_skips_value,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1); O(N) with N the elements of a collection that changes its slot",
@@ -448,6 +471,7 @@ const struct command generic_commands[] = {
         .keys = {{.flags = KEY_RW | KEY_ACCESS | KEY_DELETE, .begin = 1, .step = 1},
                  {.flags = KEY_OW | KEY_INSERT, .begin = 2, .step = 1}},
         .run = renamenx,
+        .skips_value = rename_skips_value,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1); O(N) with N the elements of a collection that changes its slot",
@@ -461,6 +485,7 @@ const struct command generic_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO, .begin = 1, .last = -1, .step = 1}},
         .run = touch,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "3.2.1",
         .complexity = "O(N) with N the number of keys",
@@ -475,6 +500,7 @@ const struct command generic_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RO, .begin = 1, .step = 1}},
         .run = type,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
@@ -489,6 +515,7 @@ const struct command generic_commands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = {{.flags = KEY_RM | KEY_DELETE, .begin = 1, .last = -1, .step = 1}},
         .run = del,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "4.0.0",
         .complexity = "O(N) with N the number of keys; large values are freed by and by",

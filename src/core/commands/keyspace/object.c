@@ -1,6 +1,7 @@
 #include "core/commands/keyspace/generic.h"
 
 #include "core/commands/command_help.h"
+#include "core/commands/value_needs.h"
 
 /* The entry of argument 2; NULL, and the reply says so, when there is none. */
 static struct entry *object_of(struct call *call) {
@@ -104,6 +105,7 @@ static const struct command object_subcommands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = OBJECT_KEY,
         .run = object_freq,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "4.0.0",
         .complexity = "O(1)",
@@ -125,6 +127,7 @@ static const struct command object_subcommands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = OBJECT_KEY,
         .run = object_idletime,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.2.3",
         .complexity = "O(1)",
@@ -139,6 +142,7 @@ static const struct command object_subcommands[] = {
         .categories = CATEGORY_KEYSPACE,
         .keys = OBJECT_KEY,
         .run = object_refcount,
+        .skips_value = value_skip_all,
         .group = "generic",
         .since = "2.2.3",
         .complexity = "O(1)",

@@ -8,6 +8,7 @@
 #include "core/commands/collection.h"
 #include "core/commands/hyperloglog/cardinality.h"
 #include "core/commands/set/set.h"
+#include "core/commands/value_needs.h"
 #include "core/store/features.h"
 #include "core/store/value.h"
 
@@ -455,6 +456,7 @@ const struct command set_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sdiffstore,
+        .skips_value = value_skip_first,
         .group = "set",
         .since = "1.0.0",
         .complexity = COMPLEXITY_OF_OTHERS,
@@ -493,6 +495,7 @@ const struct command set_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sinterstore,
+        .skips_value = value_skip_first,
         .group = "set",
         .since = "1.0.0",
         .complexity = COMPLEXITY_OF_INTERSECTIONS,
@@ -531,6 +534,7 @@ const struct command set_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1}, KEYS_OF_SETS(2)},
         .run = sunionstore,
+        .skips_value = value_skip_first,
         .group = "set",
         .since = "1.0.0",
         .complexity = COMPLEXITY_OF_OTHERS,

@@ -4,6 +4,7 @@
 #include "core/commands/collection.h"
 #include "core/commands/sort/sort_items.h"
 #include "core/commands/sort/sort_pattern.h"
+#include "core/commands/value_needs.h"
 #include "core/store/features.h"
 #include "core/store/value.h"
 
@@ -387,6 +388,11 @@ static bool reads_any_key(const struct span *args, uint32_t args_count) {
     return false;
 }
 
+/* STORE overwrites its key. A pattern may name that key as well. */
+static bool skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    return value_skip_all_but_first(args, args_count, key) && !reads_any_key(args, args_count);
+}
+
 /* ---- rows ---- */
 
 #define SORT_CATEGORIES (CATEGORY_SET | CATEGORY_SORTED_SET | CATEGORY_LIST | CATEGORY_DANGEROUS)
@@ -420,6 +426,7 @@ const struct command sort_commands[] = {
         .find_keys = find_keys,
         .reads_any_key = reads_any_key,
         .run = sort_command,
+        .skips_value = skips_value,
         .group = "generic",
         .since = "1.0.0",
         .complexity = SORT_COMPLEXITY,

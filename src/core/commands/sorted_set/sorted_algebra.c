@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/sorted_set/sorted_merge.h"
+#include "core/commands/value_needs.h"
 #include "core/store/features.h"
 #include "core/store/value.h"
 
@@ -244,6 +245,7 @@ const struct command sorted_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zdiffstore,
+        .skips_value = value_skip_first,
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = COMPLEXITY_OF_DIFFERENCE,
@@ -281,6 +283,7 @@ const struct command sorted_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zinterstore,
+        .skips_value = value_skip_first,
         .group = "sorted-set",
         .since = "2.0.0",
         .complexity = COMPLEXITY_OF_INTERSECTION,
@@ -306,6 +309,7 @@ const struct command sorted_algebra_commands[] = {
         .features = FEATURES_COLLECTIONS,
         .keys = DESTINATION_AND_SOURCES,
         .run = zunionstore,
+        .skips_value = value_skip_first,
         .group = "sorted-set",
         .since = "2.0.0",
         .complexity = COMPLEXITY_OF_UNION,

@@ -1,6 +1,7 @@
 #include "core/commands/sorted_set/sorted.h"
 
 #include "core/commands/sorted_set/sorted_result.h"
+#include "core/commands/value_needs.h"
 #include "core/store/features.h"
 
 /* The options of one command. */
@@ -241,6 +242,7 @@ const struct command sorted_walk_commands[] = {
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .step = 1},
                  {.flags = KEY_RO | KEY_ACCESS, .begin = 2, .step = 1}},
         .run = zrangestore,
+        .skips_value = value_skip_first,
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = "O(log(N)+M) with N the size of the sorted set and M the number of members "

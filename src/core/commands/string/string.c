@@ -2,6 +2,7 @@
 
 #include "core/commands/arguments.h"
 #include "core/commands/string/string_options.h"
+#include "core/commands/value_needs.h"
 
 #define SET_ALLOWED (SET_NX | SET_XX | SET_COMPARISONS | SET_GET | SET_KEEPTTL | SET_EXPIRIES)
 #define GETEX_ALLOWED (SET_PERSIST | SET_EXPIRIES)
@@ -318,6 +319,12 @@ static unsigned set_key_flags(const struct span *args, uint32_t args_count) {
     return KEY_OW | KEY_UPDATE;
 }
 
+/* SET needs the old value only for GET and the comparisons. */
+static bool set_skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    (void)key;
+    return (set_key_flags(args, args_count) & KEY_ACCESS) == 0;
+}
+
 const struct command string_commands[] = {
     {
         .name = "get",
@@ -394,6 +401,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_SAMPLED,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .last = -1, .step = 2}},
         .run = mset,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "1.0.1",
         .complexity = "O(N) with N the number of keys",
@@ -407,6 +415,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_MOVABLE_KEYS,
         .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = 1, .keynum_first = 1, .keynum_step = 2}},
         .run = msetex,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "8.4.0",
         .complexity = "O(N) with N the number of keys",
@@ -421,6 +430,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
         .keys = {{.flags = KEY_OW | KEY_INSERT, .begin = 1, .last = -1, .step = 2}},
         .run = msetnx,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "1.0.1",
         .complexity = "O(N) with N the number of keys",
@@ -434,6 +444,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_SAMPLED,
         .keys = COMMAND_FIRST_KEY(KEY_OW | KEY_UPDATE),
         .run = psetex,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "2.6.0",
         .complexity = "O(1)",
@@ -451,6 +462,7 @@ const struct command string_commands[] = {
                   .step = 1,
                   .notes = "RW and ACCESS due to the optional `GET` argument"}},
         .run = set,
+        .skips_value = set_skips_value,
         .find_key_flags = set_key_flags,
         .group = "string",
         .since = "1.0.0",
@@ -467,6 +479,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_SAMPLED,
         .keys = COMMAND_FIRST_KEY(KEY_OW | KEY_UPDATE),
         .run = setex,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "2.0.0",
         .complexity = "O(1)",
@@ -481,6 +494,7 @@ const struct command string_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_FAST,
         .keys = COMMAND_FIRST_KEY(KEY_OW | KEY_INSERT),
         .run = setnx,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "1.0.0",
         .complexity = "O(1)",

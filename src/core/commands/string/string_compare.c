@@ -74,6 +74,12 @@ static unsigned delex_key_flags(const struct span *args, uint32_t args_count) {
     return args_count == 2 ? KEY_RM | KEY_DELETE : KEY_RW | KEY_ACCESS | KEY_DELETE;
 }
 
+/* DELEX needs the value only for a condition. */
+static bool delex_skips_value(const struct span *args, uint32_t args_count, struct span key) {
+    (void)key;
+    return (delex_key_flags(args, args_count) & KEY_ACCESS) == 0;
+}
+
 const struct command string_compare_commands[] = {
     {
         .name = "delex",
@@ -83,6 +89,7 @@ const struct command string_compare_commands[] = {
         .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_DELETE | KEY_VARIABLE_FLAGS),
         .find_key_flags = delex_key_flags,
         .run = delex,
+        .skips_value = delex_skips_value,
         .group = "string",
         .since = "8.4.0",
         .complexity = "O(1); O(N) for IFDEQ and IFDNE, with N the length of the string",

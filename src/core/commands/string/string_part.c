@@ -1,6 +1,7 @@
 #include "core/commands/string/string.h"
 
 #include "core/commands/arguments.h"
+#include "core/commands/value_needs.h"
 
 /* ---- reading ---- */
 
@@ -170,6 +171,7 @@ const struct command string_part_commands[] = {
         .flags = COMMAND_READONLY | COMMAND_FAST,
         .keys = COMMAND_FIRST_KEY(KEY_RO),
         .run = string_length,
+        .skips_value = value_skip_all,
         .group = "string",
         .since = "2.2.0",
         .complexity = "O(1)",
