@@ -296,6 +296,12 @@ bool participant_will_pin(const struct connection *connection) {
     return participant_has_part(connection) && connection->outlet->participant->step == STEP_PIN;
 }
 
+bool participant_runs_queue(const struct connection *connection) {
+    const enum step step = connection->outlet->participant->step;
+    return step == STEP_READ || step == STEP_LOOK || step == STEP_RUN || step == STEP_DECIDE ||
+           step == STEP_COMMIT;
+}
+
 bool participant_needs_admission(const struct connection *connection) {
     const enum step step = connection->outlet->participant->step;
     return step == STEP_PIN || step == STEP_READ || step == STEP_CHECK;

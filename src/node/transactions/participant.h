@@ -107,6 +107,8 @@ static inline const struct map_shard *participant_shard(const struct node *node)
  * way. */
 bool participant_needs_admission(const struct connection *connection);
 bool participant_will_pin(const struct connection *connection);
+/* Whether the step runs the commands of its queue. */
+bool participant_runs_queue(const struct connection *connection);
 /* Whether the step may write to the log, whatever its queue has. */
 bool participant_writes_records(const struct connection *connection);
 /* For PIN, behind EXEC's own admission by the map. */

@@ -6,6 +6,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
@@ -668,6 +669,17 @@ static bool make_room(struct worker *worker, struct connection *connection,
     return admission == ADMISSION_GRANTED || (admission == ADMISSION_HELD && is_stopped);
 }
 
+/* Whether the next request can run without a read of the disk. False: *outcome says how the request
+ * waits. Comes after make_room(), which may spill. */
+static inline bool has_values(struct worker *worker, struct connection *connection, bool is_stopped,
+                              enum dispatch_outcome *outcome) {
+    if (LIKELY(!worker->may_fetch)) {
+        return true;
+    }
+    *outcome = fetching_prepare(worker, connection, is_stopped);
+    return *outcome == DISPATCH_DONE;
+}
+
 /* What becomes of a request that was admitted. */
 static enum dispatch_outcome proceed(struct worker *worker, struct connection *connection,
                                      const struct request *request, bool is_stopped,
@@ -689,6 +701,9 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     }
     if (route->kind == ROUTE_STOP) {
         return DISPATCH_STOP;
+    }
+    if (route->kind != ROUTE_IN_STEPS && !has_values(worker, connection, is_stopped, &outcome)) {
+        return outcome;
     }
     if (LIKELY(connection->gather.store_count == 0)) { /* A gather's parts are one command. */
         connection_count_command(connection, request->command);
@@ -760,8 +775,9 @@ static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
                                                    const struct request *request, bool is_stopped) {
     struct reply_mark mark = reply_mark_here(&connection->reply);
     enum dispatch_outcome outcome;
-    if (LIKELY(worker->node->store_options->maxmemory == 0) ||
-        make_room(worker, connection, request, is_stopped, &outcome)) {
+    if ((LIKELY(worker->node->store_options->maxmemory == 0) ||
+         make_room(worker, connection, request, is_stopped, &outcome)) &&
+        has_values(worker, connection, is_stopped, &outcome)) {
         struct queued_command command = command_of(connection, request);
         connection_count_command(connection, request->command);
         gate_begin_group(worker);
@@ -770,7 +786,7 @@ static inline enum dispatch_outcome dispatch_plain(struct worker *worker,
         run_data(worker, connection, &command, request);
         note_sizes(worker, connection, &command, request->bytes,
                    reply_bytes(&connection->reply) - bytes_before);
-    } else if (outcome == DISPATCH_HOLD) {
+    } else if (outcome != DISPATCH_DONE) {
         return outcome;
     }
     end_reply(worker, connection, mark);

@@ -1,7 +1,7 @@
 /* Dispatch: what becomes of one request.
  *
  *   route (route.h) -> admit (admission.h) -> queue, inside MULTI
- *                                          -> make room -> run -> bookkeeping -> reply
+ *                                          -> make room -> fetch -> run -> bookkeeping -> reply
  *
  * A plain request, see admission_is_plain(), goes straight to making room.
  */
@@ -19,6 +19,7 @@ enum dispatch_outcome {
     DISPATCH_SUSPEND, /* CLIENT PAUSE holds it */
     DISPATCH_BLOCK,   /* its reply comes later, and it is copied: blocking.h */
     DISPATCH_HOLD,    /* it waits for worker.hold_cause, and is tried again with the next tick */
+    DISPATCH_FETCH,   /* its connection is parked until cold values are read: cold/fetching.h */
 };
 
 /* Runs the connection's next request if its route lets it run on this worker now. is_stopped: all

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/transactions/resolver.h"
+#include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
@@ -57,6 +58,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
         return;
     }
     trim(connection);
+    fetching_sweep(connection);
     if (connection->forwarder != NULL) {
         forwarder_sweep(connection);
     }

@@ -1,5 +1,7 @@
 #include "node/worker/steps.h"
 
+#include "node/worker/cold/fetching.h"
+
 struct steps {
     struct worker *worker;
     uint16_t slots[STEPS_KEYS_MAX]; /* of the keys so far */
@@ -29,7 +31,7 @@ static unsigned versions_of(const struct steps *steps, uint32_t first, uint32_t 
 }
 
 /* Locks the store of the key in argument i. Releases the others first if another worker asks for
- * one, or if it has to wait. */
+ * one, or if it has to wait. A cold value ends the run, because fetching needs all stores. */
 static bool reach(void *context, struct call *call, uint32_t i) {
     struct steps *steps = context;
     struct worker *worker = steps->worker;
@@ -47,6 +49,9 @@ static bool reach(void *context, struct call *call, uint32_t i) {
     call->first_key = i;
     call->first_slot = slot;
     call->first_hash = hash_bytes(call->args[i], worker->node->keyspace->secret);
+    if (UNLIKELY(worker->may_fetch) && !steps->is_refused) {
+        steps->is_refused = fetching_is_needed(worker, call);
+    }
     return !steps->is_refused;
 }
 

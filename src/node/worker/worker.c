@@ -11,6 +11,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/cold_reads.h"
+#include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
@@ -257,6 +258,8 @@ static void run_requests(struct worker *worker, struct connection *connection) {
         case DISPATCH_HOLD:
             hold(worker, connection);
             return;
+        case DISPATCH_FETCH:
+            return;
         case DISPATCH_BLOCK:
             list->next++;
             worker->work.requests++;
@@ -302,6 +305,9 @@ void worker_run_stopped(struct worker *worker, struct connection *connection) {
         outcome =
             must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
         worker->running = NULL;
+    }
+    if (outcome == DISPATCH_FETCH) {
+        return;
     }
     /* A CLIENT PAUSE that was served by this same stop holds it, a key is held since, an image has
      * no room for it, or it is to be forwarded now: it waits at home. */
@@ -697,8 +703,8 @@ void worker_tick(struct worker *worker) {
 
     release_stage(worker);
     mail_receive_stage(worker);
-    if (UNLIKELY(worker->cold_reads != NULL)) {
-        cold_reads_collect(worker);
+    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+        fetching_begin_tick(worker);
     }
     store_stage(worker, is_urgent || has_waited);
     if (UNLIKELY(has_waited)) {
@@ -717,6 +723,9 @@ void worker_tick(struct worker *worker) {
     stop_stage(worker);
     if (UNLIKELY(worker->node->cluster != NULL)) {
         cluster_check_lease(worker);
+    }
+    if (UNLIKELY(worker->fetching != NULL)) {
+        fetching_settle(worker);
     }
     if (UNLIKELY(!list_is_empty(&worker->served))) {
         serving_send(worker);
@@ -873,6 +882,7 @@ static void list_empty(struct list *list) {
 /* Connections of any home leave the places where they wait to run here. */
 static void drop_travellers(struct worker *worker) {
     mailbox_take_all(&worker->travellers);
+    fetching_end(worker);
     list_empty(&worker->readable);
     list_empty(&worker->runnable);
     list_empty(&worker->held);

@@ -2,6 +2,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/http.h"
+#include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/worker.h"
@@ -10,6 +11,9 @@
 
 /* Forgets the requests, and frees what they hold. */
 void request_list_clear(struct request_list *list) {
+    if (UNLIKELY(list->fetch != NULL)) {
+        fetching_drop(list);
+    }
     if (UNLIKELY(list->restore != NULL)) {
         long_restore_drop(list->restore);
         list->restore = NULL;
@@ -62,6 +66,7 @@ struct request_list *worker_borrow_list(struct worker *worker) {
     list->spans = NULL;
     list->blocks = NULL;
     list->restore = NULL;
+    list->fetch = NULL;
     return list;
 }
 

@@ -1,0 +1,399 @@
+#include "node/worker/cold/fetching.h"
+
+#include "core/commands/value_needs.h"
+#include "node/transactions/participant.h"
+#include "node/worker/cluster.h"
+#include "node/worker/cold/cold_reads.h"
+#include "node/worker/databases.h"
+#include "node/worker/gate.h"
+#include "node/worker/mail.h"
+#include "node/worker/slots/removal.h"
+
+#define KEYS_AT_ONCE 64
+
+/* The cold values of one list of requests. */
+struct fetch {
+    struct list link;              /* in fetching.queued or fetching.reading */
+    struct connection *connection; /* NULL: the connection was freed during the read */
+    struct cold_batch *batch;      /* for the requests before `end` */
+    struct cold_batch *supplement; /* values that these requests have lacked later; or NULL */
+    uint32_t end;
+    uint32_t held_index; /* of the request that has waited last */
+};
+
+struct fetching {
+    struct list arrivals; /* by run_link: connections that this tick has parked */
+    struct list parked;   /* by run_link */
+    struct list queued;   /* fetches that wait for FETCHING_WORKER_BYTES */
+    struct list reading;
+    size_t reading_bytes;
+};
+
+/* ---- fetched values ---- */
+
+/* The record's value, or NULL. `fetch` may be NULL. */
+static const char *fetch_find(const struct fetch *fetch, const struct cold_record *record) {
+    const char *value = fetch == NULL ? NULL : cold_batch_find(fetch->batch, record);
+    return value == NULL && fetch != NULL && fetch->supplement != NULL
+               ? cold_batch_find(fetch->supplement, record)
+               : value;
+}
+
+/* The batch that the connection waits for, or has waited for last. */
+static struct cold_batch *fetch_last_batch(const struct fetch *fetch) {
+    return fetch->supplement != NULL ? fetch->supplement : fetch->batch;
+}
+
+/* Frees the fetch with its batches. */
+static void fetch_free(struct fetch *fetch) {
+    cold_batch_free(fetch->batch);
+    cold_batch_free(fetch->supplement);
+    memory_free(fetch);
+}
+
+/* The fetch of the connection whose request runs on the worker, or NULL. */
+static const struct fetch *running_fetch(const struct worker *worker) {
+    const struct connection *running = worker->running;
+    return running == NULL || running->requests == NULL ? NULL : running->requests->fetch;
+}
+
+/* For call_place(): warms the value if the running connection has fetched it. */
+static bool warm_fetched(struct call_environment *environment, const struct place *place) {
+    const struct fetch *fetch =
+        running_fetch(LIST_ENTRY(environment, struct worker, executor.environment));
+    return fetch != NULL &&
+           (cold_batch_warm(fetch->batch, place) ||
+            (fetch->supplement != NULL && cold_batch_warm(fetch->supplement, place)));
+}
+
+/* ---- the search for cold values ---- */
+
+struct search {
+    struct worker *worker;
+    const struct fetch *fetch; /* the search leaves its values out; or NULL */
+    struct cold_batch *batch;  /* takes the records. NULL: the search ends at the first record */
+    uint32_t database;
+    bool is_ahead; /* the search has passed the request that has to wait */
+    bool is_over;
+};
+
+/* Adds a record to the search's batch, or ends the search at a limit. */
+static void search_add(struct search *search, const struct cold_record *record) {
+    search->is_over =
+        search->batch == NULL ||
+        (search->is_ahead
+             ? cold_batch_bytes(search->batch) + record->length > FETCHING_AHEAD_BYTES_MAX
+             : cold_batch_bytes(search->batch) >= FETCHING_REQUEST_BYTES);
+    if (!search->is_over) {
+        cold_batch_add(search->batch, record);
+    }
+}
+
+/* Looks a key up, and adds its record if the value is cold. The key of a later request is left out
+ * if its store is busy. */
+static inline void search_key(struct search *search, struct span key, uint16_t slot,
+                              uint64_t hash) {
+    struct worker *worker = search->worker;
+    if (!worker_has_slot(worker, slot) &&
+        !(search->is_ahead && locks_try(worker, node_store_bit(worker->node, slot)))) {
+        return;
+    }
+    const struct store *store = keyspace_store(worker->node->keyspace, slot);
+    const struct table_cell *cell = store_find(store, search->database, slot, hash, key);
+    const struct entry *entry = cell == NULL ? NULL : table_cell_element(*cell);
+    if (entry == NULL || !entry_is_cold(entry) ||
+        (entry_has(entry, ENTRY_FLAG_EXPIRY) && entry_expiry(entry) <= worker->now_ms)) {
+        return;
+    }
+    const struct cold_record record = cold_record_of(store, entry);
+    if (fetch_find(search->fetch, &record) == NULL) {
+        search_add(search, &record);
+    }
+}
+
+/* Searches the keys of a data command, or the declared keys of a script. */
+static void search_keys(struct search *search, const struct queued_command *command) {
+    const struct command *row = command->command->command;
+    uint32_t few[KEYS_AT_ONCE];
+    uint32_t *indexes = few;
+    const int count = command_keys(row, command->args, command->args_count, few, KEYS_AT_ONCE);
+    if (count > KEYS_AT_ONCE) {
+        indexes = memory_alloc((size_t)count * sizeof(*indexes));
+        command_keys(row, command->args, command->args_count, indexes, count);
+    }
+    for (int i = 0; i < count && !search->is_over; i++) {
+        const struct span key = command->args[indexes[i]];
+        if (value_is_needed(row, command->args, command->args_count, key)) {
+            search_key(search, key, slot_of_key(key),
+                       hash_bytes(key, search->worker->node->keyspace->secret));
+        }
+    }
+    if (indexes != few) {
+        memory_free(indexes);
+    }
+}
+
+/* Searches one command. SELECT counts for the commands behind it. */
+static void search_command(struct search *search, const struct connection *connection,
+                           const struct queued_command *command) {
+    const struct command *row = command->command->command;
+    if (row->skips_value == value_skip_all || !command_arity_fits(row, command->args_count)) {
+        return;
+    }
+    if (row->session == NULL || (row->rules & RULE_RUNS_SCRIPT) != 0) {
+        search_keys(search, command);
+    }
+    search->database = databases_behind(connection, command, search->database);
+}
+
+/* Searches the queue of EXEC, unless EXEC is not going to run the queue. */
+static void search_queue(struct search *search, const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    if (!connection_in_multi(connection) || transaction->is_aborted ||
+        (transaction->is_part && !participant_runs_queue(connection))) {
+        return;
+    }
+    for (uint32_t i = 0; i < transaction->commands_count && !search->is_over; i++) {
+        search_command(search, connection, &transaction->commands[i]);
+    }
+}
+
+/* Searches one request, whose command is known and fits its arity. The commands of a later EXEC are
+ * still requests. */
+static inline void search_request(struct search *search, const struct connection *connection,
+                                  const struct request *request) {
+    const struct command *row = request->command->command;
+    struct span *args = request_args(connection, request);
+    if (LIKELY(request_has_one_key(request))) {
+        if (value_is_needed(row, args, request->args_count, args[request->first_key])) {
+            search_key(search, args[request->first_key], request->first_slot, request->first_hash);
+        }
+    } else if ((row->rules & RULE_RUNS_QUEUE) == 0) {
+        search_command(search, connection,
+                       &(struct queued_command){.command = request->command,
+                                                .args = args,
+                                                .args_count = request->args_count});
+    } else if (!search->is_ahead) {
+        search_queue(search, connection);
+    }
+}
+
+/* Searches the requests behind the next one. Returns the index of the first request that the search
+ * has not finished. */
+static uint32_t search_ahead(struct search *search, const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    search->is_ahead = true;
+    for (uint32_t i = list->next + 1; i < list->count; i++) {
+        const struct request *request = &list->items[i];
+        if (request->is_known && request->command != NULL &&
+            command_arity_fits(request->command->command, request->args_count)) {
+            search_request(search, connection, request);
+        }
+        if (search->is_over) {
+            return i;
+        }
+    }
+    return list->count;
+}
+
+bool fetching_is_needed(struct worker *worker, const struct call *call) {
+    const struct span key = call->args[call->first_key];
+    struct search search = {
+        .worker = worker, .fetch = running_fetch(worker), .database = call->database};
+    if (value_is_needed(call->command, call->args, call->args_count, key)) {
+        search_key(&search, key, call->first_slot, call->first_hash);
+    }
+    return search.is_over;
+}
+
+/* ---- waiting ---- */
+
+static void fetch_done(struct worker *worker, void *context);
+
+/* Has the fetch's last batch read. */
+static void fetch_start(struct worker *worker, struct fetch *fetch) {
+    list_push_back(&worker->fetching->reading, &fetch->link);
+    worker->fetching->reading_bytes += cold_batch_bytes(fetch_last_batch(fetch));
+    cold_batch_start(worker, fetch_last_batch(fetch), fetch_done, fetch);
+}
+
+/* Starts the queued fetches in their order, as far as the worker's budget allows. */
+static void start_queued(struct worker *worker) {
+    struct fetching *fetching = worker->fetching;
+    while (!list_is_empty(&fetching->queued) && fetching->reading_bytes < FETCHING_WORKER_BYTES) {
+        fetch_start(worker, LIST_ENTRY(list_pop_front(&fetching->queued), struct fetch, link));
+    }
+}
+
+/* The values are read: the connection goes on. */
+static void fetch_done(struct worker *worker, void *context) {
+    struct fetch *fetch = context;
+    list_remove(&fetch->link);
+    worker->fetching->reading_bytes -= cold_batch_bytes(fetch_last_batch(fetch));
+    if (fetch->connection == NULL) {
+        fetch_free(fetch);
+    } else {
+        mail_send(worker, fetch->connection, worker->index);
+    }
+    start_queued(worker);
+}
+
+/* Whether the worker may touch the connection's socket and output. */
+static bool is_at_home(const struct worker *worker, const struct connection *connection) {
+    return connection->home == worker && !connection->is_away;
+}
+
+/* Parks the fetch's connection on this worker, and has the last batch read. */
+static void park(struct worker *worker, struct fetch *fetch) {
+    ASSERT_IN_TESTS(locks_is_own_thread(worker));
+    if (worker->fetching == NULL) {
+        worker->fetching = memory_alloc_zeroed(sizeof(*worker->fetching));
+        list_init(&worker->fetching->arrivals);
+        list_init(&worker->fetching->parked);
+        list_init(&worker->fetching->queued);
+        list_init(&worker->fetching->reading);
+    }
+    struct connection *connection = fetch->connection;
+    ASSERT(!list_is_linked(&connection->run_link));
+    waits_hold(worker, connection, WAIT_FOR_COLD);
+    list_push_back(&worker->fetching->arrivals, &connection->run_link);
+    if (is_at_home(worker, connection)) {
+        connection_mark_output(connection);
+    }
+    if (cold_batch_bytes(fetch_last_batch(fetch)) <= FETCHING_SMALL_BYTES_MAX) {
+        fetch_start(worker, fetch);
+    } else {
+        list_push_back(&worker->fetching->queued, &fetch->link);
+        start_queued(worker);
+    }
+}
+
+/* Fetches for the next request and those behind it. An earlier batch stays while some of its
+ * requests are still to run. Out of line, so that a warm request saves few registers. */
+__attribute__((noinline)) static enum dispatch_outcome
+fetch_begin(struct worker *worker, struct connection *connection, bool is_stopped) {
+    struct request_list *list = connection->requests;
+    const struct request *request = &list->items[list->next];
+    /* Other clients wait for a stop, and for the pins of a step. */
+    if (!is_stopped && !request->is_step && worker_make_room(worker) == REMOVAL_ROOM_COMES) {
+        worker->hold_cause = WAIT_FOR_MEMORY;
+        return DISPATCH_HOLD;
+    }
+    if (list->fetch != NULL && list->next >= list->fetch->end) {
+        fetching_drop(list);
+    } else if (list->fetch != NULL) {
+        cold_batch_free(list->fetch->supplement);
+        list->fetch->supplement = NULL;
+    }
+    struct search search = {.worker = worker,
+                            .fetch = list->fetch,
+                            .batch = cold_batch_new(),
+                            .database = connection->database};
+    search_request(&search, connection, request);
+    if (cold_batch_bytes(search.batch) == 0) { /* Making room has evicted the key. */
+        cold_batch_free(search.batch);
+        return DISPATCH_DONE;
+    }
+    const uint32_t end = search_ahead(&search, connection);
+    if (list->fetch == NULL) {
+        list->fetch = memory_alloc(sizeof(*list->fetch));
+        *list->fetch = (struct fetch){.connection = connection, .batch = search.batch, .end = end};
+    } else {
+        list->fetch->supplement = search.batch;
+    }
+    list->fetch->held_index = list->next;
+    park(worker, list->fetch);
+    return DISPATCH_FETCH;
+}
+
+enum dispatch_outcome fetching_prepare(struct worker *worker, struct connection *connection,
+                                       bool is_stopped) {
+    const struct request_list *list = connection->requests;
+    if (list->fetch != NULL && list->fetch->held_index == list->next) {
+        return DISPATCH_DONE;
+    }
+    struct search search = {
+        .worker = worker, .fetch = list->fetch, .database = connection->database};
+    search_request(&search, connection, &list->items[list->next]);
+    return search.is_over ? fetch_begin(worker, connection, is_stopped) : DISPATCH_DONE;
+}
+
+/* ---- the tick ---- */
+
+/* Every worker gets warm_fetched(), because a connection takes its values along when it travels. */
+void fetching_begin_tick(struct worker *worker) {
+    worker->may_fetch = cold_figure(&node_cold(worker->node)->figures.keys) != 0;
+    worker->executor.environment.warm_fetched = warm_fetched;
+    if (worker->cold_reads != NULL) {
+        cold_reads_collect(worker);
+    }
+}
+
+/* Whether the connection's output can wait for the replies that follow. Pushes cannot. */
+static bool output_can_wait(const struct connection *connection) {
+    return connection_output_bytes(connection) < CONNECTION_OUTPUT_CHECK_BYTES &&
+           !connection->closes && !connection->is_gated && connection->passed_bytes == 0 &&
+           (connection->flags & CONNECTION_QUORUM) == 0 && connection->face != FACE_TUNNEL &&
+           connection->subscriptions == NULL && connection->tracker == NULL;
+}
+
+/* Earlier replies pass the lease and the gate in the tick that made them. Only their write waits. */
+void fetching_settle(struct worker *worker) {
+    for (struct list *link; (link = list_pop_front(&worker->fetching->arrivals)) != NULL;) {
+        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        list_push_back(&worker->fetching->parked, link);
+        const bool may_leave = cluster_may_leave(worker, connection);
+        if (!is_at_home(worker, connection)) {
+            gate_carry(worker, connection);
+        } else if (may_leave && output_can_wait(connection)) {
+            list_remove(&connection->write_link);
+            (void)gate_holds(worker, connection);
+        }
+    }
+}
+
+/* A batch holds its files, and a blocked connection may wait for ever. */
+void fetching_sweep(struct connection *connection) {
+    struct request_list *list = connection->requests;
+    if (list == NULL || list->fetch == NULL) {
+        return;
+    }
+    if (list_is_linked(&list->fetch->link)) {
+        connection_mark_output(connection);
+    } else if (connection_is_kept(connection)) {
+        fetching_drop(list);
+    }
+}
+
+/* ---- the end ---- */
+
+/* A read that is under way keeps its memory, so it counts against the budget until its end. */
+void fetching_drop(struct request_list *list) {
+    if (list_is_linked(&list->fetch->link)) {
+        list->fetch->connection = NULL;
+    } else {
+        fetch_free(list->fetch);
+    }
+    list->fetch = NULL;
+}
+
+/* Frees the fetches of the list, and unparks their connections. */
+static void end_fetches(struct list *fetches) {
+    for (struct list *link; (link = list_pop_front(fetches)) != NULL;) {
+        struct fetch *fetch = LIST_ENTRY(link, struct fetch, link);
+        if (fetch->connection != NULL) {
+            list_remove(&fetch->connection->run_link);
+            fetch->connection->requests->fetch = NULL;
+        }
+        fetch_free(fetch);
+    }
+}
+
+void fetching_end(struct worker *worker) {
+    if (worker->fetching != NULL) {
+        end_fetches(&worker->fetching->queued);
+        end_fetches(&worker->fetching->reading);
+        memory_free(worker->fetching);
+        worker->fetching = NULL;
+    }
+}
