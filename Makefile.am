@@ -221,7 +221,7 @@ nobase_dist_doc_DATA = \
 	src/node/cluster/README.md src/node/config/README.md src/node/moves/README.md \
 	src/node/moves/migrate/README.md src/node/replication/README.md src/node/scripts/README.md \
 	src/node/server/README.md src/node/snapshot/README.md src/node/undo/README.md \
-	src/node/worker/README.md src/node/worker/access/README.md \
+	src/node/worker/README.md src/node/worker/access/README.md src/node/worker/cold/README.md \
 	src/node/worker/tracking/README.md src/tools/README.md \
 	utils/container/kubernetes.yaml
 

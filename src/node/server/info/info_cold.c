@@ -39,6 +39,7 @@ void info_cold(struct buffer *info, struct server *server) {
     info_unsigned(info, "tarn_cold_file_bytes", cold_figure(&space->figures.file_bytes));
     info_unsigned(info, "tarn_cold_files", cold_figure(&space->figures.files));
     info_unsigned(info, "tarn_cold_limit_bytes", cold_space_limit(space));
+    info_unsigned(info, "tarn_cold_fetched_bytes", cold_figure(&space->figures.batch_bytes));
     for (size_t i = 0; i < COUNTERS_COUNT; i++) {
         info_unsigned(info, counters[i].field, cold_figure(counter_at(space, i)));
     }

@@ -337,7 +337,7 @@ static bool output_can_wait(const struct connection *connection) {
            connection->subscriptions == NULL && connection->tracker == NULL;
 }
 
-/* Earlier replies pass the lease and the gate in the tick that made them. Only their write waits. */
+/* Earlier replies pass the lease and the gate in their own tick. Only their write waits. */
 void fetching_settle(struct worker *worker) {
     for (struct list *link; (link = list_pop_front(&worker->fetching->arrivals)) != NULL;) {
         struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
