@@ -179,6 +179,11 @@ static int file_set_direct(struct disk_file *file, bool is_direct) {
     if (system.f_type != EXT4_SUPER_MAGIC && system.f_type != XFS_SUPER_MAGIC) {
         return -EOPNOTSUPP;
     }
+    /* A read that updates the access time can wait for the journal, even in a read queue. Only the
+     * file's owner may switch that off. */
+    if (is_direct && fcntl(file->fd, F_SETFL, flags | O_DIRECT | O_NOATIME) == 0) {
+        return 0;
+    }
     return status_of(fcntl(file->fd, F_SETFL, is_direct ? flags | O_DIRECT : flags & ~O_DIRECT));
 }
 
