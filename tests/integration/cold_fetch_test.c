@@ -151,6 +151,9 @@ START_TEST(commands_that_need_no_value_read_nothing) {
     client_send(rig.client, "GET {key:0}x");
     expect_value(rig.client, 0);
     ck_assert_int_eq(info(rig.client, "tarn_cold_reads"), 1);
+    ck_assert_int_eq(info(rig.client, "tarn_cold_timed_reads"), 1);
+    ck_assert_int_ge(info(rig.client, "tarn_cold_read_p99_usec"),
+                     info(rig.client, "tarn_cold_read_usec"));
     rig_stop(&rig);
 }
 END_TEST

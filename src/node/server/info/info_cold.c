@@ -1,6 +1,7 @@
 /* INFO's section on values on disk. */
 #include "core/store/cold/cold_space.h"
 #include "node/server/info/info.h"
+#include "node/worker/cold/cold_reads.h"
 #include "node/worker/cold/cold_status.h"
 
 /* The figures that CONFIG RESETSTAT sets to 0. */
@@ -26,6 +27,16 @@ static atomic_uint_least64_t *counter_at(struct cold_space *space, size_t index)
     return (atomic_uint_least64_t *)(void *)((char *)&space->figures + counters[index].offset);
 }
 
+/* Appends how long the workers' reads have taken. */
+static void info_durations(struct buffer *info, const struct cold_space *space) {
+    struct histogram durations_us;
+    cold_reads_durations(space, &durations_us);
+    info_unsigned(info, "tarn_cold_timed_reads", durations_us.total);
+    info_unsigned(info, "tarn_cold_read_usec", cold_figure(&space->figures.read_us));
+    info_unsigned(info, "tarn_cold_read_p50_usec", histogram_quantile(&durations_us, 0.5));
+    info_unsigned(info, "tarn_cold_read_p99_usec", histogram_quantile(&durations_us, 0.99));
+}
+
 void info_cold(struct buffer *info, struct server *server) {
     const struct node *node = &server->node;
     struct cold_space empty = {.last_serial = 0};
@@ -43,10 +54,19 @@ void info_cold(struct buffer *info, struct server *server) {
     for (size_t i = 0; i < COUNTERS_COUNT; i++) {
         info_unsigned(info, counters[i].field, cold_figure(counter_at(space, i)));
     }
+    info_durations(info, space);
 }
 
 void info_cold_reset(const struct node *node) {
-    for (size_t i = 0; node_cold(node) != NULL && i < COUNTERS_COUNT; i++) {
-        atomic_store(counter_at(node_cold(node), i), 0);
+    struct cold_space *space = node_cold(node);
+    if (space == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < COUNTERS_COUNT; i++) {
+        atomic_store(counter_at(space, i), 0);
+    }
+    atomic_store(&space->figures.read_us, 0);
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        atomic_store(&space->figures.read_us_counts[i], 0);
     }
 }

@@ -213,6 +213,16 @@ static void lane_end(struct lane *lane, int64_t now_us) {
     batch_advance(lane->worker, batch);
 }
 
+void cold_reads_durations(const struct cold_space *space, struct histogram *durations_us) {
+    *durations_us = (struct histogram){.total = 0};
+    for (uint32_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        const uint64_t count = cold_figure(&space->figures.read_us_counts[i]);
+        if (count != 0) {
+            histogram_add(durations_us, histogram_bucket_max(i), count);
+        }
+    }
+}
+
 /* On a reader thread: reads the lane's values, and sends the lane back to its worker. */
 static void lane_job_run(struct cold_job *job) {
     struct lane *lane = LIST_ENTRY(job, struct lane, job);

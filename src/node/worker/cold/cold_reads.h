@@ -13,6 +13,7 @@
 #ifndef TARN_WORKER_COLD_READS_H
 #define TARN_WORKER_COLD_READS_H
 
+#include "base/histogram.h"
 #include "core/store/cold/cold.h"
 
 /* Reads of the disk that one tick starts. */
@@ -44,6 +45,10 @@ bool cold_batch_warm(const struct cold_batch *batch, const struct place *place);
 /* At any time; NULL is allowed. If the worker that has started the batch frees it, `done` is not
  * called any more. If another thread does, `done` may still be called. */
 void cold_batch_free(struct cold_batch *batch);
+
+/* The durations of all workers' reads in microseconds, from a read's start until its worker has the
+ * result. The histogram's maximum is the end of a bucket. Any thread. */
+void cold_reads_durations(const struct cold_space *space, struct histogram *durations_us);
 
 /* ---- for the tick of a worker that has worker.cold_reads ---- */
 
