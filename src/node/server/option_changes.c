@@ -231,7 +231,7 @@ static bool change_workers(void *context, struct buffer *error) {
 static bool change_maxmemory(void *context, struct buffer *error) {
     const struct server *server = context;
     memory_limit_apply(server->memory_limit);
-    return change_workers(context, error);
+    return change_cold(context, error) && change_workers(context, error);
 }
 
 void option_changes_register(struct server *server) {
