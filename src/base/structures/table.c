@@ -1,6 +1,7 @@
 #include "base/structures/table.h"
 
 #include "base/memory.h"
+#include "base/structures/table_order.h"
 #include "base/units.h"
 
 #include <string.h>
@@ -335,6 +336,30 @@ void table_step_buckets(const struct table *table, uint32_t buckets[2]) {
     uint32_t last = table->bucket_count - 1;
     buckets[1] = last;
     buckets[0] = last == 0 ? 0 : last - (UINT32_C(1) << (31 - __builtin_clz(last)));
+}
+
+/* Whether the buckets of these hashes ascend in a table of this size. */
+static bool has_order(const struct table *table, const uint64_t *hashes) {
+    for (uint32_t i = 1; i < table->element_count; i++) {
+        if (table_bucket_index(table, hashes[i - 1]) > table_bucket_index(table, hashes[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void table_restore_order(struct table *table, struct heap *heap,
+                         const struct table_elements *elements, const uint64_t *hashes) {
+    struct table wanted = *table;
+    while (!has_order(&wanted, hashes)) {
+        wanted.bucket_count++;
+        if (table_wants_step(&wanted)) {
+            return;
+        }
+    }
+    while (table->bucket_count < wanted.bucket_count) {
+        split(table, heap, elements);
+    }
 }
 
 /* ---- walking ---- */

@@ -1,6 +1,9 @@
 #include "core/store/cold/cold_codec.h"
 
+#include "base/memory.h"
+#include "base/structures/table_order.h"
 #include "base/varint.h"
+#include "core/store/fields.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
 #include "core/store/json/json_value.h"
@@ -89,6 +92,25 @@ static void decode_elements(struct store *store, struct table_cell *cell, struct
     }
 }
 
+/* Gives a decoded collection its former order, because clients pair the replies of HKEYS and
+ * HVALS. The elements of the table come first among `elements`. */
+static void restore_order(struct store *store, const struct entry *entry, struct span elements) {
+    struct table *table = type_of(entry)->table(entry);
+    if (table == NULL || table->element_count < 2) {
+        return;
+    }
+    uint64_t *hashes = memory_alloc_zeroed(table->element_count * sizeof(*hashes));
+    struct span name;
+    struct span value;
+    for (uint32_t i = 0; i < table->element_count && image_next_element(&elements, &name, &value);
+         i++) {
+        hashes[i] = fields_hash(store, name);
+    }
+    const struct table_elements fields = fields_elements(store);
+    table_restore_order(table, &store->heap, &fields, hashes);
+    memory_free(hashes);
+}
+
 struct entry *cold_codec_decode(struct store *store, const struct entry *cold, struct span value) {
     const enum entry_kind kind = (enum entry_kind)entry_locator(cold).kind;
     struct entry_plan plan = entry_plan_of(cold);
@@ -104,6 +126,7 @@ struct entry *cold_codec_decode(struct store *store, const struct entry *cold, s
     table_cell_move(&cell, entry_new(&store->heap, &plan));
     if (entry_kind_is_large(kind)) {
         decode_elements(store, &cell, value);
+        restore_order(store, table_cell_element(cell), value);
     }
     shaped_hash_enter(store, &cell);
     return table_cell_element(cell);
