@@ -12,6 +12,18 @@ static bool is_in_image(const struct replay *replay, uint16_t slot, uint64_t pos
            position < replay->image_position(replay->context, slot);
 }
 
+/* The first slot, from this slot on, that a flush or swap of the two databases concerns. A cut must
+ * also hear of empty slots, because the cut may be in a table that has lost its last key. */
+static uint32_t next_concerned(const struct store *store, const uint32_t databases[2],
+                               uint32_t slot) {
+    if (store->open_cut != NULL) {
+        return slot;
+    }
+    uint32_t one = store_next_slot(store, databases[0], slot);
+    uint32_t other = one == slot ? slot : store_next_slot(store, databases[1], slot);
+    return one < other ? one : other;
+}
+
 /* A flush or swap, slot by slot, for those whose image is older. */
 static enum effect_replay_status
 apply_to_slots(struct replay *replay, const struct effect_record *record, uint64_t position) {
@@ -19,19 +31,21 @@ apply_to_slots(struct replay *replay, const struct effect_record *record, uint64
     uint64_t number = (uint64_t)record->effect.number;
     bool is_flush = record->effect.kind == EFFECT_DATABASE_FLUSH;
     uint64_t first = is_flush ? number : number >> 32;
-    uint64_t second = is_flush ? 0 : number & UINT32_MAX;
+    uint64_t second = is_flush ? number : number & UINT32_MAX;
     if (first >= store->database_count || second >= store->database_count) {
         return EFFECT_REPLAY_WRONG_DATABASE;
     }
-    for (uint32_t i = 0; i < store->slot_count; i++) {
-        uint16_t slot = (uint16_t)(store->slot_first + i);
+    const uint32_t databases[2] = {(uint32_t)first, (uint32_t)second};
+    const uint32_t end = store->slot_first + store->slot_count;
+    for (uint32_t i = store->slot_first; (i = next_concerned(store, databases, i)) < end; i++) {
+        uint16_t slot = (uint16_t)i;
         if (is_in_image(replay, slot, position)) {
             continue;
         }
         if (is_flush) {
-            store_flush_slot(store, (uint32_t)first, slot);
+            store_flush_slot(store, databases[0], slot);
         } else {
-            store_swap_slot(store, (uint32_t)first, (uint32_t)second, slot);
+            store_swap_slot(store, databases[0], databases[1], slot);
         }
     }
     return EFFECT_REPLAY_DONE;

@@ -203,6 +203,7 @@ struct entry *store_take(struct store *store, uint32_t database_index, uint16_t 
     database->keys--;
     store->change_count++;
     take_steps(store, table);
+    ASSERT(table->element_count > 0 || table->root == NULL); /* A burial skips empty slots. */
     return entry;
 }
 
@@ -446,20 +447,23 @@ void store_drop_all_incoming(struct store *store) {
     }
 }
 
-uint32_t store_next_slot(const struct store *store, uint32_t database_index, uint32_t slot) {
-    const struct database *database = store->databases[database_index];
-    if (database == NULL) {
-        return SLOTS;
-    }
-    uint32_t index = slot < store->slot_first ? 0 : slot - store->slot_first;
-    while (index < store->slot_count) {
+/* The index of the database's first slot with keys, from this index on. SLOTS: there is none. */
+static uint32_t next_non_empty(const struct store *store, const struct database *database,
+                               uint32_t index) {
+    while (database != NULL && index < store->slot_count) {
         uint64_t word = database->non_empty[index / 64] >> index % 64;
         if (word != 0) {
-            return store->slot_first + index + (uint32_t)__builtin_ctzll(word);
+            return index + (uint32_t)__builtin_ctzll(word);
         }
         index = (index / 64 + 1) * 64;
     }
     return SLOTS;
+}
+
+uint32_t store_next_slot(const struct store *store, uint32_t database_index, uint32_t slot) {
+    uint32_t index = next_non_empty(store, store->databases[database_index],
+                                    slot < store->slot_first ? 0 : slot - store->slot_first);
+    return index == SLOTS ? SLOTS : store->slot_first + index;
 }
 
 const struct table *store_random_table(const struct store *store, uint32_t database_index,
@@ -542,10 +546,10 @@ static bool grave_drain(struct burial *burial, size_t elements) {
 
 /* Goes on with the database's next slot that holds something. False: there is none left. */
 static bool grave_next_slot(const struct store *store, struct grave *grave) {
-    while (grave->database != NULL && grave->slot_next < store->slot_count) {
+    while ((grave->slot_next = next_non_empty(store, grave->database, grave->slot_next)) < SLOTS) {
         grave->charged = grave->slot_next;
         grave->table = grave->database->slots[grave->slot_next++];
-        if (grave->table.root != NULL) {
+        if (grave->table.root != NULL) { /* A cut may have taken the table. */
             return true;
         }
     }
