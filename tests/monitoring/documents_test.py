@@ -60,6 +60,19 @@ HEALTHY = {
     "tarn_forward_timeouts_total": "5+0",
     "tarn_prepared_transaction_age_seconds": "1+0",
 }
+# What such a node has with values on disk. Its memory is always full.
+COLD = {
+    **HEALTHY,
+    "redis_memory_max_bytes": "1000+0",
+    "tarn_cold_enabled": "1+0",
+    'tarn_cold_status{status="ok"}': "1+0",
+    "tarn_cold_bytes": "8000+0",
+    "tarn_cold_share_bytes": "10000+0",
+    "tarn_cold_timed_reads_total": "0+1000",
+    "tarn_cold_read_seconds_total": "0+5",
+    "tarn_cold_read_errors_total": "5+0",
+    "tarn_cold_write_errors_total": "5+0",
+}
 # For each alert, the one series that differs.
 TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnDown": ("up", "0+0"),
@@ -71,6 +84,11 @@ TROUBLES: Dict[str, Tuple[str, str]] = {
     "TarnHotKey": ("tarn_hot_key_commands_per_second", "50000+0"),
     "TarnMemoryNearLimit": ("redis_memory_max_bytes", "1000+0"),
     "TarnContainerMemory": ("tarn_memory_limit_used_bytes", "1600+0"),
+    "TarnColdKeysFillMemory": ('tarn_cold_status{status="memory_full"}', "1+0"),
+    "TarnColdNearLimit": ("tarn_cold_bytes", "9500+0"),
+    "TarnColdReadsSlow": ("tarn_cold_read_seconds_total", "0+30"),
+    "TarnColdReadsFailing": ("tarn_cold_read_errors_total", "5+1"),
+    "TarnColdWritesFailing": ("tarn_cold_write_errors_total", "5+1"),
     "TarnSnapshotFailed": ("redis_aof_last_bgrewrite_status", "0+0"),
     "TarnLogFailing": ("tarn_log_failures_total", "5+1"),
     "TarnWritesRefused": ("tarn_log_is_at_max", "1+0"),
@@ -130,8 +148,11 @@ class Documents(unittest.TestCase):
         series = series_of("healthy", HEALTHY)
         series += series_of("guarded", {**HEALTHY, "redis_memory_max_bytes": "1500+0",
                                         "tarn_memory_limit_used_bytes": "1700+0"})
+        series += series_of("cold", COLD)
+        cache = {name.replace("noeviction", "allkeys-lru"): values for name, values in COLD.items()}
+        series += series_of("full cache", {**cache, "tarn_cold_bytes": "10000+0"})
         for alert, (name, values) in TROUBLES.items():
-            series += series_of(alert, {**HEALTHY, name: values})
+            series += series_of(alert, {**(COLD if "Cold" in alert else HEALTHY), name: values})
         firing = {"expr": 'count by (alertname, instance) (ALERTS{alertstate="firing"})', "eval_time": f"{MINUTES}m",
                   "exp_samples": [{"labels": f'{{alertname="{alert}",instance="{alert}"}}', "value": 1}
                                   for alert in TROUBLES]}

@@ -137,7 +137,7 @@ class Scraped(unittest.TestCase):
         cls.nodes = []
         clients = []
         front_port = port_pick()
-        for options in (["--metrics-port", str(cls.metrics_port), *tls],
+        for options in (["--metrics-port", str(cls.metrics_port), "--cold-size-max", "1gb", *tls],
                         ["--metrics-allow", "127.0.0.1", "--cluster-standalone-port", str(front_port)]):
             node = Server(TARN_SERVER, ["--bind", "127.0.0.1", "--cluster-enabled", "yes", "--appendonly", "yes",
                                         "--appendfsync", "always", "--cluster-replica-no-failover", "yes", *options],
@@ -218,6 +218,7 @@ class Scraped(unittest.TestCase):
                       "min(tarn_shard_slots) == 16384", "min(redis_cluster_state) == 1", "max(tarn_slots_moving) == 0",
                       'redis_instance_info{job="replica",role="slave"}', "redis_master_link_up == 1",
                       f'tarn_replica_lag_seconds{{slave_port="{self.nodes[1].port}"}} == 0',
+                      'tarn_cold_status{job="primary",status="ok"}', "count(tarn_cold_status) == 1",
                       'tarn_cluster_weaknesses{kind="few_voters"} == 1',
                       'tarn_certificate_expires_in_seconds{use="server"} > 30 * 86400',
                       'ALERTS{alertname="TarnClusterWeakness",kind="few_voters"}'):

@@ -159,6 +159,7 @@ class Sizing(unittest.TestCase):
                             ("--keys 1M --value 1 --error-rate 0.1", "needs --type bloom"),
                             ("--keys 1M --type bloom --elements 5 --error-rate 1", "no rate between"),
                             ("--keys 1M --value 1 --shards 600 --replicas 1", "1024 nodes"),
+                            ("--keys 1M --value 63 --warm 10", "stay in memory"),
                             ("--keys 1M --value 1M --writes 1K", "--disk-speed")):
             code, text = plan(*words.split())
             self.assertEqual((code, text.count("\n")), (64, 1), text)

@@ -37,10 +37,12 @@ def check_databases(source: Side, target: Side) -> None:
 def check_memory(target: Side) -> None:
     """Refuses a copy that has lost keys to eviction, or would lose some after the switch."""
     def check(node: Node) -> None:
-        info = {**target.info(node, "memory"), **target.info(node, "stats")}
+        info = {**target.info(node, "memory"), **target.info(node, "stats"), **target.info(node, "cold")}
         limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
-        if 0 < limit < used or int(info["evicted_keys"]) > node.number("evicted_keys"):
-            raise NodeError(f"The copy does not fit into {node.address}: raise its maxmemory of {size_text(limit)}")
+        is_over = 0 < limit < used and info.get("tarn_cold_status") != "ok"
+        if is_over or int(info["evicted_keys"]) > node.number("evicted_keys"):
+            raise NodeError(f"The copy does not fit into {node.address}: raise its maxmemory of {size_text(limit)}"
+                            + (", or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
     target.each(target.primaries, check)
 
 

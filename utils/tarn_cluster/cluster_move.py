@@ -105,12 +105,12 @@ class ClusterMove:
                     f"finishes the switch: the old cluster {self._end_text()}.")
         old, new = (f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
         keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
-        memory = size_text(sum(node.number("used_memory") for node in self.source.primaries))
+        memory = size_text(sum(node.data_bytes() for node in self.source.primaries))
         sample = self.choices.sample
         is_whole = sample is None or all(node.keys <= sample for node in self.source.primaries)
         text = "\n  ".join([
             f"The cluster of {new} takes the place of the cluster of {old}:", *self.copier.plan_lines(),
-            f"It copies {count_text(keys, 'key')}, {memory} of memory, and compares. Clients go on meanwhile.",
+            f"It copies {count_text(keys, 'key')}, {memory} of data, and compares. Clients go on meanwhile.",
             *([] if is_whole else [f"It counts all keys, and compares {sample:,} of each shard: see --sample."]),
             f"Writes wait for at most {self.choices.pause_ms} ms while all shards switch.",
             f"Then the old cluster {self._end_text()}."])

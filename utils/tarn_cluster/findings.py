@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Dict, Iterator, List, NamedTuple
 
 from .cluster import Cluster, living_shards
+from .effort import size_text
 from .fence import COUNT_OPTION, Stage, stage_of
 from .forwarding import troubles
 from .heal import spare_replicas
@@ -131,11 +132,33 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
                 yield Finding(f"{node.address} could not write its {what}", "see its log and its disk")
         if node.info.get("tarn_log_is_at_max", "0") != "0":
             yield Finding(f"{node.address} accepts no writes: its disk is full", "make room on its disk")
-        limit = node.number("maxmemory")
-        if limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
-            yield Finding(f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
-                          cluster.suggest("config", "set", "maxmemory", "SIZE") if cluster.is_single else
-                          cluster.suggest("add", "HOST:PORT"))
+        yield from _of_room(cluster, node)
+    yield from _of_cold_copies(cluster)
+
+
+def _of_room(cluster: Cluster, node: Node) -> Iterator[Finding]:
+    """A node that is nearly full. While values can go to disk, the memory is meant to be full."""
+    def more(option: str) -> str:
+        return cluster.suggest(*(("config", "set", option, "SIZE") if cluster.is_single else ("add", "HOST:PORT")))
+    status, limit = node.info.get("tarn_cold_status"), node.number("maxmemory")
+    cold, share = node.number("tarn_cold_bytes"), node.number("tarn_cold_share_bytes")
+    if status == "write_error":
+        yield Finding(f"{node.address} cannot write values to its cold-dir", "see its log and its disk")
+    elif status in ("share_full", "disk_full") or status == "ok" and cold > share * MEMORY_PART_MAX:
+        yield Finding(f"{node.address} has little room left for values on disk: {size_text(max(share - cold, 0))}",
+                      "make room on its disk, or: " + more("cold-size-max"))
+    elif status != "ok" and limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
+        yield Finding(f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
+                      more("maxmemory"))
+
+
+def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
+    """Replicas that have too little memory for the values that their primary keeps on disk."""
+    for primary, *replicas in cluster.shards:
+        for node in replicas if primary.number("tarn_cold_bytes") else []:
+            if not node.number("tarn_cold_enabled") and 0 < node.number("maxmemory") < primary.data_bytes():
+                yield Finding(f"{node.address} has no cold-size-max, and less maxmemory than its primary has data",
+                              cluster.suggest("config", "set", "cold-size-max", "SIZE"))
 
 
 def _of_copies(cluster: Cluster) -> Iterator[Finding]:
@@ -277,6 +300,7 @@ def totals(cluster: Cluster) -> Dict[str, int]:
         "slots": sum(len(node.slots) for node in primaries if not node.failed),
         "keys": sum(cluster.keys),
         "bytes": sum(node.number("used_memory") for node in primaries),
+        "cold_bytes": sum(node.number("tarn_cold_bytes") for node in primaries),
         "operations_per_second": sum(node.number("instantaneous_ops_per_sec")
                                      for node in cluster.nodes.values()),
     }

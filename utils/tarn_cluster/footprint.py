@@ -41,6 +41,12 @@ MODULE_FRAME_BYTES = 11         # the id and the opcodes in an RDB file
 FILTER_HEAD_BYTES = 130
 FILTER_STORED_HEAD_BYTES = 60
 FILTER_ERROR_RATE = 0.01        # bf-error-rate
+COLD_LOCATOR_BYTES = 12         # src/core/store/cold/
+COLD_CHECKSUM_BYTES = 8
+COLD_VALUE_BYTES_MIN = 64
+COLD_ELEMENTS_MAX = 4096
+COLD_COLLECTION_BYTES_MAX = 256 * 1024
+COLD_DOCUMENT_BYTES_MAX = 8 << 20
 
 
 class Key(NamedTuple):
@@ -138,6 +144,26 @@ def _collection_bytes(key: Key) -> float:
     # In memory a member has no byte for the length of its score.
     element = _allocated(_element_bytes(key) - (key.type != "hash"))
     return head + key.elements * (element + TABLE_ELEMENT_BYTES + order)
+
+
+def cold_memory_bytes(key: Key) -> int:
+    """The key's part of used_memory while its value is on disk."""
+    return _entry_bytes(key, COLD_LOCATOR_BYTES)
+
+
+def cold_bytes(key: Key) -> int:
+    """The value's part of tarn_cold_bytes, or 0 if such a value stays in memory."""
+    if key.type == "string":
+        size, stays = key.value_bytes, False
+    elif key.type == "json":
+        size = math.ceil(key.value_bytes * JSON_PACK_PART)
+        stays = size > COLD_DOCUMENT_BYTES_MAX
+    elif key.type == "bloom":
+        size, stays = 0, True
+    else:
+        size = _pack_bytes(key) if _is_pack(key) else key.elements * _element_bytes(key)
+        stays = key.elements > COLD_ELEMENTS_MAX or size > COLD_COLLECTION_BYTES_MAX
+    return 0 if stays or size < COLD_VALUE_BYTES_MIN else size + COLD_CHECKSUM_BYTES
 
 
 def file_bytes(key: Key) -> int:

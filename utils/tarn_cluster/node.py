@@ -45,6 +45,10 @@ class Node:  # pylint: disable=too-many-instance-attributes
         text = self.info.get(name, "")
         return int(text) if text.lstrip("-").isdigit() else 0
 
+    def data_bytes(self, memory: str = "used_memory") -> int:
+        """That field of INFO, and the values on disk."""
+        return self.number(memory) + self.number("tarn_cold_bytes")
+
     def lines(self, prefix: str) -> List[Dict[str, str]]:
         """The pairs of each line of INFO whose name is the prefix and a number."""
         return info_lines(self.info, prefix)

@@ -32,9 +32,9 @@ LEVELS = " ▁▂▃▄▅▆▇█"
 LEVELS_ASCII = " .:-=+*#@"
 PLAIN_WIDTH = 160
 WORDS = ("shard", "node", "role", "zone", "version")
-NUMBERS = ("slots", "keys", "memory", "ops/s", "lag")
+NUMBERS = ("slots", "keys", "memory", "on disk", "ops/s", "lag")
 # What a narrow terminal does without, first the first.
-SPARE_COLUMNS = ("version", "zone", "lag", "ops/s", "memory", "role")
+SPARE_COLUMNS = ("version", "zone", "lag", "ops/s", "on disk", "memory", "role")
 LINE_SECONDS = 5
 POLL_SECONDS = 0.2
 
@@ -121,6 +121,8 @@ def database_lines(cluster: Cluster) -> List[str]:
 def nodes_table(cluster: Cluster, console: Console) -> Table:
     """All nodes, in as many columns as there is room for."""
     names = [*WORDS, *NUMBERS]
+    if not any(node.number("tarn_cold_bytes") for node in cluster.nodes.values()):
+        names.remove("on disk")
     for spare in ("", *SPARE_COLUMNS):
         names = [name for name in names if name != spare]
         table = _nodes_table(cluster, names)
@@ -147,6 +149,7 @@ def _nodes_table(cluster: Cluster, names: Sequence[str]) -> Table:
                 row.update({
                     "version": version_of(node), "keys": f"{node.keys:,}",
                     "memory": size_text(node.number("used_memory")),
+                    "on disk": size_text(node.number("tarn_cold_bytes")),
                     "ops/s": f"{node.number('instantaneous_ops_per_sec'):,}",
                     "lag": size_text(max(behind, 0)) if node.primary_id and not shard[0].failed else ""})
             table.add_row(*(Text(row.get(name, "")) for name in names), style="red" if node.failed else "")
@@ -197,7 +200,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
             "id": node.id, "address": str(node.address), "shard": shard[0].id, "zone": node.zone,
             "role": "replica" if node.primary_id else "primary", "failed": node.failed,
             "problem": node.problem, "slots": slot_ranges(node.slots), "keys": node.keys, "ports": node.ports,
-            "bytes": node.number("used_memory"),
+            "bytes": node.number("used_memory"), "cold_bytes": node.number("tarn_cold_bytes"),
             "operations_per_second": node.number("instantaneous_ops_per_sec"),
             "offset": node.number("master_repl_offset"), "version": version_of(node),
         } for shard in cluster.shards for node in shard],

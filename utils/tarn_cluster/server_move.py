@@ -157,9 +157,10 @@ class ServerMove:
     def plan_text(self) -> str:
         """What it will do."""
         source, target = self.source.info(), self.target.info()
+        size = int(source["used_memory"]) + int(source.get("tarn_cold_bytes", 0))
         text = (f"{program_of(target)} at {self.target.address} takes the place of {program_of(source)} at "
                 f"{self.source.address}:\n"
-                f"  It copies {count_text(keys_of(source), 'key')}, {size_text(int(source['used_memory']))} of memory. "
+                f"  It copies {count_text(keys_of(source), 'key')}, {size_text(size)} of data. "
                 "Clients go on meanwhile.\n"
                 "  Writes wait for a moment while it becomes the primary.\n"
                 f"  Then {self.source.address} {self._end_of(source)}.")

@@ -33,6 +33,10 @@ SEGMENTS_BYTES = 128 * MIB          # the partly used segments at both ends of t
 ABSENT_LOG_BYTES = 1024 * MIB       # repl-absent-log-size
 LOG_PART_MAX = 3 / 8                # of the disk: from 3/4 of log-size-max on, which is half of it, log is given up
 DISK_PART_MAX = 0.9                 # a fuller disk is reported
+COLD_FILES = 1.5                    # cold-size-max over the values on disk
+COLD_GROWTH = 1.15                  # their share over the values on disk: the alert begins at nine tenths
+COLD_KEYS_PART_MAX = 0.8            # of maxmemory: the policy applies when keys take nine tenths
+COLD_BYTES_MIN = 64 * MIB           # a cold-size-max that suits any number of workers
 
 
 class Needs(NamedTuple):
@@ -45,6 +49,8 @@ class Needs(NamedTuple):
     log: int
     disk: int
     log_per_second: int
+    cold: int
+    cold_size_max: int
 
 
 def _number(units: Dict[str, int], least: int, most: int, example: str) -> Callable[[str], int]:
@@ -94,6 +100,8 @@ def add_options(parser: Parser) -> None:
     add("--disk-speed", type=_number(SIZE_UNITS, MIB, 1 << 40, "200M or 2G"), default=200 * MIB, metavar="SIZE",
         help="bytes that a node's disk writes in a second (200M)")
     add("--no-rdb", action="store_true", help='the nodes run with save "", and write no RDB file')
+    add("--warm", type=_number({"": 1, "%": 1}, 0, 100, "10"), metavar="PERCENT",
+        help="with cold-size-max: so many of the values stay in memory, and the others are on disk")
     add("--json", action="store_true", help="for programs: the bytes of one node")
 
 
@@ -118,7 +126,16 @@ def needs_of(key: Key, args: argparse.Namespace) -> Needs:
     """What each node needs. ValueError: its disk cannot take the writes."""
     keys = math.ceil(args.keys / args.shards)
     data = keys * footprint.memory_bytes(key) + EMPTY_SERVER_BYTES
-    maxmemory = data * GROWTH + CLIENTS_BYTES
+    keys_bytes = cold = cold_size_max = 0.0
+    if args.warm is not None:
+        if not footprint.cold_bytes(key):
+            raise ValueError("--warm does not help: such values stay in memory")
+        cold_keys = keys * (1 - args.warm / 100)
+        keys_bytes = keys * footprint.cold_memory_bytes(key)
+        data -= cold_keys * (footprint.memory_bytes(key) - footprint.cold_memory_bytes(key))
+        cold = cold_keys * footprint.cold_bytes(key)
+        cold_size_max = max(cold * COLD_GROWTH * COLD_FILES, COLD_BYTES_MIN)
+    maxmemory = max(data * GROWTH, keys_bytes / COLD_KEYS_PART_MAX) + CLIENTS_BYTES
     snapshot = keys * footprint.file_bytes(key)
     files = snapshot * (1 if args.no_rdb else 2)
     log_per_second = args.writes / args.shards * footprint.write_bytes(key)
@@ -132,8 +149,13 @@ def needs_of(key: Key, args: argparse.Namespace) -> Needs:
            + (ABSENT_LOG_BYTES if args.replicas else 0))
     # New files are written beside the old ones.
     disk = max((2 * files + log) / DISK_PART_MAX, log / LOG_PART_MAX)
+    if cold_size_max:
+        # The server's budget (src/node/server/cold_budget.h) counts three copies of all that may be stored.
+        copies = 3 * (cold_size_max / COLD_FILES + maxmemory) + files - snapshot + 2 * SEGMENTS_BYTES
+        disk = max(disk, copies / DISK_PART_MAX) + cold_size_max / DISK_PART_MAX
     return Needs(data=round(data), maxmemory=round(maxmemory), memory=round(maxmemory * FRAGMENTATION + OWN_BYTES),
-                 snapshot=snapshot, log=round(log), disk=round(disk), log_per_second=round(log_per_second))
+                 snapshot=snapshot, log=round(log), disk=round(disk), log_per_second=round(log_per_second),
+                 cold=round(cold), cold_size_max=round(cold_size_max))
 
 
 def _describe(key: Key, args: argparse.Namespace) -> str:
@@ -148,11 +170,15 @@ def _describe(key: Key, args: argparse.Namespace) -> str:
 
 
 def _lines(key: Key, args: argparse.Namespace, needs: Needs) -> List[str]:
+    """Returns the table of what the nodes need."""
     nodes = args.shards * (1 + args.replicas)
+    on_disk = f", {footprint.cold_memory_bytes(key)} with its value on disk" if needs.cold_size_max else ""
     rows = [("Memory", needs.memory, "for the machine or container"),
             ("  maxmemory", needs.maxmemory, "the data, a tenth more, and clients"),
-            ("  data", needs.data, f"used_memory: {footprint.memory_bytes(key):,.0f} bytes a key"),
+            ("  data", needs.data, f"used_memory: {footprint.memory_bytes(key):,.0f} bytes a key{on_disk}"),
             ("Disk", needs.disk, "the log, and old and new files side by side"),
+            *([("  cold files", needs.cold_size_max, f"cold-size-max, for {size_text(needs.cold)} of values")]
+              if needs.cold_size_max else []),
             ("  snapshot", needs.snapshot, "less if the values compress"),
             *([] if args.no_rdb else [("  RDB file", needs.snapshot, "none with --no-rdb")]),
             ("  log", needs.log, "at its largest, without the undo window"),

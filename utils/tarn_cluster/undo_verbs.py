@@ -163,7 +163,7 @@ class UndoRun:
         job = MomentBackup(self.jobs, self.shards, goal, self.args.folder)
         self.say(*(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}" for source in job.sources),
                  *self._warnings)
-        total = Amount(bytes=sum(source.nodes[0].number("used_memory_dataset") for source in job.sources))
+        total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
         try:
             seconds = watch(self.console, job, total, "This ends without a backup.")
         except Stopped:

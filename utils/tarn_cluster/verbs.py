@@ -344,7 +344,7 @@ class Run:
         job = Backup(cluster, self.args.folder)
         for source in job.sources:
             self.say(f"{count_text(len(source.slots), 'slot')} from {source.nodes[0].address}")
-        total = Amount(bytes=sum(source.nodes[-1].number("used_memory_dataset") for source in job.sources))
+        total = Amount(bytes=sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources))
         self.say(f"About {size_text(total.bytes)} in memory; the files may be smaller.")
         try:
             seconds = watch(self.console, job, total, "This ends without a backup.")

@@ -29,6 +29,9 @@
 #define UNLESS_SPARE                                                                               \
     " unless on (job, instance) "                                                                  \
     "(redis_cluster_known_nodes == 1 and redis_cluster_slots_assigned == 0)"
+/* A cache that may evict is meant to be full. */
+#define IF_NO_EVICTION                                                                             \
+    " and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
 
 const struct metric metric_table[] = {
     {SECTION("Server")},
@@ -223,8 +226,8 @@ const struct metric metric_table[] = {
     {GAUGE("redis_memory_used_bytes", "Memory in use."), .field = "used_memory",
      .alert = {"TarnMemoryNearLimit",
                "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / "
-               "(redis_memory_max_bytes > 0) > 0.9 and on (job, instance) "
-               "redis_instance_info{maxmemory_policy=\"noeviction\"}",
+               "(redis_memory_max_bytes > 0) > 0.9" IF_NO_EVICTION
+               " unless on (job, instance) tarn_cold_enabled == 1",
                "5m", WARNING, "More than 90 % of maxmemory is used, and no key may be evicted."},
      PANEL("Memory in use", "bytes")},
     {GAUGE("redis_memory_max_bytes", "The option maxmemory; 0 is no limit."), .field = "maxmemory",
@@ -283,6 +286,75 @@ const struct metric metric_table[] = {
      .field = "lazyfree_pending_objects"},
     {GAUGE("redis_total_system_memory_bytes", "Memory of the machine."),
      .field = "total_system_memory"},
+
+    {SECTION("Values on disk")},
+    {GAUGE("tarn_cold_enabled",
+           "1 with cold-size-max. A node that has not had the option since its "
+           "start has no metric of this section."),
+     .field = "tarn_cold_enabled"},
+    {GAUGE("tarn_cold_status",
+           "Always 1. The label tells whether values can go to disk, or why not."),
+     .labels = {{"status", "tarn_cold_status"}},
+     .alert = {"TarnColdKeysFillMemory",
+               "last_over_time(tarn_cold_status{status=\"memory_full\"}[3m])" IF_NO_EVICTION, "5m",
+               WARNING, "Keys, and values that cannot go to disk, fill maxmemory."}},
+    {GAUGE("tarn_cold_keys", "Keys whose value is on disk."), .field = "tarn_cold_keys",
+     PANEL("Keys with values on disk", "short")},
+    {GAUGE("tarn_cold_bytes", "Size of these values."), .field = "tarn_cold_bytes",
+     PANEL("Values on disk", "bytes")},
+    {GAUGE("tarn_cold_share_bytes",
+           "The most that these values may take: two thirds of the limit."),
+     .field = "tarn_cold_share_bytes",
+     .alert = {"TarnColdNearLimit",
+               "tarn_cold_bytes >= 0.9 * tarn_cold_share_bytes and tarn_cold_enabled == "
+               "1" IF_NO_EVICTION,
+               "5m", WARNING,
+               "Values take over 90 % of their room on disk, and no key may be evicted."},
+     .panel = {"Share of the room for values on disk", "percentunit",
+               "tarn_cold_bytes{} / (tarn_cold_share_bytes{} > 0)"}},
+    {GAUGE("tarn_cold_dead_bytes", "Old values in the cold files, which compaction will remove."),
+     .field = "tarn_cold_dead_bytes", PANEL("Dead bytes in cold files", "bytes")},
+    {GAUGE("tarn_cold_file_bytes", "Disk space of the cold files."),
+     .field = "tarn_cold_file_bytes"},
+    {GAUGE("tarn_cold_limit_bytes", "The limit for that: cold-size-max, or less on a small disk."),
+     .field = "tarn_cold_limit_bytes"},
+    {GAUGE("tarn_cold_files", "Number of cold files."), .field = "tarn_cold_files"},
+    {COUNTER("tarn_cold_hits_total", "Values that were needed while they were on disk."),
+     .field = "tarn_cold_hits", PANEL("Hits of values on disk", "ops")},
+    {COUNTER("tarn_cold_reads_total", "Reads of cold files, also for snapshots and compaction."),
+     .field = "tarn_cold_reads", PANEL("Reads of cold files", "ops")},
+    {COUNTER("tarn_cold_read_bytes_total", "Bytes of these reads."),
+     .field = "tarn_cold_read_bytes"},
+    {COUNTER("tarn_cold_timed_reads_total", "Reads that workers have started for commands."),
+     .field = "tarn_cold_timed_reads"},
+    {COUNTER("tarn_cold_read_seconds_total", "Time that those reads have taken."),
+     .field = "tarn_cold_read_usec", IN_US,
+     .alert = {"TarnColdReadsSlow",
+               "rate(tarn_cold_read_seconds_total[5m]) / "
+               "(rate(tarn_cold_timed_reads_total[5m]) > 1) > 0.02",
+               "10m", WARNING,
+               "Reads of values on disk take {{ $value | humanizeDuration }} on average."},
+     .panel = {"Mean time of a read of cold files", "s",
+               "rate(tarn_cold_read_seconds_total{}[$__rate_interval]) / "
+               "rate(tarn_cold_timed_reads_total{}[$__rate_interval])"}},
+    {COUNTER("tarn_cold_blocking_reads_total", "Reads for which a whole worker had to wait."),
+     .field = "tarn_cold_blocking_reads", PANEL("Reads that hold up a worker", "ops")},
+    {COUNTER("tarn_cold_spills_total", "Values that were written to disk."),
+     .field = "tarn_cold_spills"},
+    {COUNTER("tarn_cold_returns_total", "Values that left the memory unchanged, without a write."),
+     .field = "tarn_cold_returns"},
+    {COUNTER("tarn_cold_written_bytes_total", "Bytes that were written to cold files."),
+     .field = "tarn_cold_written_bytes", PANEL("Writes to cold files", "Bps")},
+    {COUNTER("tarn_cold_compacted_bytes_total", "Bytes of values that compaction has moved."),
+     .field = "tarn_cold_compacted_bytes"},
+    {COUNTER("tarn_cold_read_errors_total", "Reads that failed, or had a wrong checksum."),
+     .field = "tarn_cold_read_errors",
+     .alert = {"TarnColdReadsFailing", "increase(tarn_cold_read_errors_total[1h]) > 0", "0m",
+               WARNING, "A read of cold-dir has failed, and had to be repeated."}},
+    {COUNTER("tarn_cold_write_errors_total", "Writes to cold files that the disk has refused."),
+     .field = "tarn_cold_write_errors",
+     .alert = {"TarnColdWritesFailing", "increase(tarn_cold_write_errors_total[5m]) > 0", "0m",
+               CRITICAL, "Values cannot be written to cold-dir, so maxmemory-policy applies."}},
 
     {SECTION("Log, snapshots and disk")},
     {GAUGE("redis_loading_dump_file", "1 while the node loads its data."), .field = "loading"},

@@ -25,6 +25,10 @@ enum column {
     COLUMN_EVICTED,
     COLUMN_BUSY_US,
     COLUMN_FORWARDED,
+    COLUMN_COLD_HITS,
+    COLUMN_COLD_READS,
+    COLUMN_COLD_TIMED_READS,
+    COLUMN_COLD_READ_US,
     COLUMN_WAITS,   /* per minute: the mean wait needs rates below one per second, too */
     COLUMN_WAIT_US, /* one for each cause */
     RATES = COLUMN_WAIT_US + WAIT_CAUSES,
@@ -50,6 +54,10 @@ static const char *const column_names[COLUMNS] = {
     [COLUMN_EVICTED] = "evicted",
     [COLUMN_BUSY_US] = "busy_us",
     [COLUMN_FORWARDED] = "forwarded",
+    [COLUMN_COLD_HITS] = "cold_hits",
+    [COLUMN_COLD_READS] = "cold_reads",
+    [COLUMN_COLD_TIMED_READS] = "cold_timed_reads",
+    [COLUMN_COLD_READ_US] = "cold_read_us",
     [COLUMN_WAITS] = "waits_per_minute",
     [COLUMN_PERIOD] = "period",
     [COLUMN_P50_US] = "p50_us",
@@ -89,6 +97,12 @@ struct page_history {
 
 /* ---- a sample ---- */
 
+static uint64_t number_of(const struct survey *survey, const char *field) {
+    uint64_t number = 0;
+    return number_parse_unsigned(survey_field(survey, field), &number) ? number : 0;
+}
+
+/* Takes the counters of a survey. */
 static void read_totals(const struct survey *survey, struct totals *totals) {
     const struct tally *tally = &survey->tally;
     *totals = (struct totals){
@@ -99,7 +113,11 @@ static void read_totals(const struct survey *survey, struct totals *totals) {
                      [COLUMN_MISSES] = tally->sums.misses,
                      [COLUMN_EVICTED] = tally->sums.evicted_keys,
                      [COLUMN_BUSY_US] = tally->sums.busy_us,
-                     [COLUMN_FORWARDED] = tally->forwarding.traffic.requests},
+                     [COLUMN_FORWARDED] = tally->forwarding.traffic.requests,
+                     [COLUMN_COLD_HITS] = number_of(survey, "tarn_cold_hits"),
+                     [COLUMN_COLD_READS] = number_of(survey, "tarn_cold_reads"),
+                     [COLUMN_COLD_TIMED_READS] = number_of(survey, "tarn_cold_timed_reads"),
+                     [COLUMN_COLD_READ_US] = number_of(survey, "tarn_cold_read_usec")},
     };
     memcpy(totals->groups, tally->groups, sizeof(totals->groups));
     for (size_t i = 0; i < tally->commands_count; i++) {
@@ -144,11 +162,6 @@ static void sample_replicas(uint64_t *sample, struct replication *replication) {
         sample[COLUMN_LAG_MS] = lag_ms > sample[COLUMN_LAG_MS] ? lag_ms : sample[COLUMN_LAG_MS];
     }
     memory_free(links);
-}
-
-static uint64_t number_of(const struct survey *survey, const char *field) {
-    uint64_t number = 0;
-    return number_parse_unsigned(survey_field(survey, field), &number) ? number : 0;
 }
 
 static void add_sample(struct page_history *history, const struct survey *survey,

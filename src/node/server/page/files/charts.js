@@ -33,7 +33,7 @@ function describeWaits(sample) {
     if (waitedUs(sample) === 0) {
         return "nothing waited";
     }
-    const [cause] = Object.keys(CAUSES).sort((one, other) => sample[`wait_${other}_us`] - sample[`wait_${one}_us`]);
+    const [cause] = Object.keys(CAUSES).sort((one, other) => (sample[`wait_${other}_us`] ?? 0) - (sample[`wait_${one}_us`] ?? 0));
     return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, mostly for ${CAUSES[cause]}`;
 }
 

@@ -25,11 +25,15 @@ const DANGERS = ["no_map", "two_clusters", "no_majority", "shard_down", "no_quor
 export const countedMemory = (info) => Number(info.used_memory) - Number(info.mem_not_counted_for_evict ?? 0);
 
 /**
- * A cache that may evict is meant to be full.
+ * A cache that may evict is meant to be full. So is the memory of a node whose values can go to disk.
  * @param {Info} info
  */
 export const isNearMaxmemory = (info) => info.maxmemory_policy === "noeviction" && Number(info.maxmemory) > 0 &&
-    countedMemory(info) >= MEMORY_WARNING_SHARE * Number(info.maxmemory);
+    info.tarn_cold_status !== "ok" && countedMemory(info) >= MEMORY_WARNING_SHARE * Number(info.maxmemory);
+
+/** @param {Info} info */
+export const isNearColdLimit = (info) => info.maxmemory_policy === "noeviction" && info.tarn_cold_enabled === "1" &&
+    Number(info.tarn_cold_bytes) >= MEMORY_WARNING_SHARE * Number(info.tarn_cold_share_bytes);
 
 /**
  * Whether the container has a memory limit, and maxmemory does not keep the server below it.
@@ -70,6 +74,11 @@ const CHECKS = [{
     title: "The last snapshot failed",
     text: "The server's log file has the error.",
 }, {
+    applies: (info) => info.tarn_cold_status === "write_error",
+    level: "danger",
+    title: "Values cannot be written to disk",
+    text: "maxmemory-policy applies meanwhile. The server's log file has the error.",
+}, {
     applies: (_, report) => report.forwarding?.some((peer) => peer.state === "refused"),
     level: "danger",
     title: "Requests cannot be forwarded",
@@ -89,6 +98,11 @@ const CHECKS = [{
     level: "warning",
     title: "The disk is nearly full",
     text: "Writes are refused once the log has no room.",
+}, {
+    applies: isNearColdLimit,
+    level: "warning",
+    title: "The room for values on disk is nearly used up",
+    text: "Writes are refused at the limit. Raise cold-size-max, or make room on the disk.",
 }, {
     applies: isNearMaxmemory,
     level: "warning",

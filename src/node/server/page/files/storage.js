@@ -1,8 +1,8 @@
-// The table of each node's memory, disk, snapshot and undo window.
+// The tables of each node's memory, disk, snapshot and undo window, and of its values on disk.
 
 import { element } from "./dom.js";
 import * as format from "./format.js";
-import { countedMemory, isDiskLow, isNearContainerLimit, isNearMaxmemory } from "./health.js";
+import { countedMemory, isDiskLow, isNearColdLimit, isNearContainerLimit, isNearMaxmemory } from "./health.js";
 import { sampleAt } from "./model.js";
 import { chip, gauge, icon, link, section, table } from "./parts.js";
 
@@ -79,22 +79,60 @@ const CELLS = {
     "Undo goes back": undoCell,
 };
 
+/** @type {Record<string, string>} */
+const COLD_STATUSES = {
+    draining: "they return to memory",
+    share_full: "cold-size-max is reached",
+    disk_full: "the disk has no room",
+    memory_full: "the others fill the memory",
+    write_error: "writes fail",
+};
+
+/** @type {typeof CELLS} */
+const COLD_CELLS = {
+    "Keys": ({ info, sample }) => cell(format.count(Number(info.tarn_cold_keys)),
+        COLD_STATUSES[info.tarn_cold_status ?? ""] ?? (sample ? `of ${format.count(sample.keys)}` : "")),
+    "Values": ({ info }) => (info.tarn_cold_share_bytes === "0" ? format.bytes(Number(info.tarn_cold_bytes)) :
+        shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), isNearColdLimit(info))),
+    "Files": ({ info }) => cell(format.bytes(Number(info.tarn_cold_file_bytes)), `${format.bytes(Number(info.tarn_cold_dead_bytes))} dead`),
+    "Hits": ({ sample }) => sample && cell(`${format.count(sample.cold_hits)}/s`, `${format.count(sample.commands)} commands/s`),
+    "Reads": ({ sample }) => sample && cell(`${format.count(sample.cold_reads)}/s`,
+        sample.cold_timed_reads > 0 ? `${format.duration(sample.cold_read_us / sample.cold_timed_reads)} each` : ""),
+    "Commands wait": ({ sample }) => sample && cell(`${format.duration(sample.wait_cold_us)}/s for reads`,
+        `${format.duration(sample.wait_memory_us)}/s for room`),
+};
+
 /**
  * Nodes without figures are left out. A single node needs no name.
  * @param {Model} model
  * @param {Member[]} members
+ * @param {{id: string, title: string, cells: typeof CELLS, shows: (info: Info) => boolean}} subject
  */
-export function storageSection(model, members) {
+function figuresSection(model, members, { id, title, cells, shows }) {
     const skipped = members.length > 1 ? 0 : 1;
     /** @type {[string, string][]} */
-    const columns = Object.keys(CELLS).map((title) => [title, ""]);
+    const columns = Object.keys(cells).map((heading) => [heading, ""]);
     columns.unshift(["Node", ".name"]);
     const rows = members.flatMap((member) => {
         const { report, shard } = member;
         const figures = report?.info && { info: report.info, report, sample: sampleAt(member, model.period) };
         const name = element("span.state", {}, shard && chip(shard), link(member));
-        return figures ? [[name, ...Object.values(CELLS).map((draw) => draw(figures) || format.UNKNOWN)]] : [];
+        return figures && shows(figures.info) ? [[name, ...Object.values(cells).map((draw) => draw(figures) || format.UNKNOWN)]] : [];
     });
-    return rows.length > 0 && section("storage", "Memory and disk", undefined,
+    return rows.length > 0 && section(id, title, undefined,
         table(columns.slice(skipped), rows.map((row) => [row.slice(skipped)])));
 }
+
+/**
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export const storageSection = (model, members) =>
+    figuresSection(model, members, { id: "storage", title: "Memory and disk", cells: CELLS, shows: () => true });
+
+/**
+ * @param {Model} model
+ * @param {Member[]} members
+ */
+export const coldSection = (model, members) => figuresSection(model, members,
+    { id: "cold", title: "Values on disk", cells: COLD_CELLS, shows: (info) => (info.tarn_cold_status ?? "off") !== "off" });
