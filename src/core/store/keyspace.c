@@ -1,6 +1,7 @@
 #include "core/store/keyspace.h"
 
 #include "base/memory.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
@@ -70,7 +71,8 @@ uint64_t keyspace_owned_bytes(const struct keyspace *keyspace, uint16_t slot) {
     }
     for (uint16_t i = 0; i < SLOTS; i++) {
         struct store *store = keyspace_store(keyspace, i);
-        bytes += store_slot_bytes(store, i) - store_spread_bytes(store, i);
+        bytes +=
+            store_slot_bytes(store, i) + cold_slot_bytes(store, i) - store_spread_bytes(store, i);
     }
     return bytes;
 }

@@ -1,5 +1,6 @@
 #include "core/store/spread_keys.h"
 
+#include "core/store/cold/cold.h"
 #include "core/store/slot_memory.h"
 
 /* Returns the number of the slot's keys in one database. */
@@ -44,7 +45,7 @@ uint64_t store_whole_keys(const struct store *store) {
 }
 
 uint64_t store_spread_bytes(struct store *store, uint16_t slot) {
-    const uint64_t bytes = store_slot_bytes(store, slot);
+    const uint64_t bytes = store_slot_bytes(store, slot) + cold_slot_bytes(store, slot);
     uint64_t whole_keys = 0;
     for (uint32_t i = store->spread_databases; i < store->database_count; i++) {
         whole_keys += keys_in(store, i, slot);

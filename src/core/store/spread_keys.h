@@ -39,7 +39,8 @@ uint64_t store_spread_keys(const struct store *store, uint16_t slot);
 uint64_t store_whole_keys(const struct store *store);
 
 /* Returns the memory of the slot's spread keys. Memory is counted per slot (slot_memory.h). So if
- * the slot has keys of whole databases, too, the result is the spread keys' share by number. */
+ * the slot has keys of whole databases, too, the result is the spread keys' share by number.
+ * Values on disk count like memory. */
 uint64_t store_spread_bytes(struct store *store, uint16_t slot);
 
 #endif
