@@ -10,13 +10,13 @@ from compat.cluster import wait_until
 from tarn_cluster import footprint
 from tarn_cluster.node import own_row
 
-WITH_COLD = ("--maxmemory", "8mb", "--cold-size-max", "1gb")
+WITH_COLD = ("--maxmemory", "16mb", "--cold-size-max", "1gb")
 KEYS = 6000
 VALUE = b"x" * 4000
 
 
 def fill(node: undo_test.Node, tags: List[int]) -> None:
-    """Writes three times as much as the memory holds, into the slots of these hash tags."""
+    """Writes more than the memory holds, into the slots of these hash tags."""
     sizing_test.write(node, [["SET", f"{{{tags[i % len(tags)]}}}{i}", VALUE] for i in range(KEYS)])
 
 

@@ -60,7 +60,7 @@ groups:
           summary: "One key of slot {{ $labels.slot }} gets most of the node's commands."
           description: "On {{ $labels.instance }}. See TarnHotKey in docs/operations.md."
       - alert: TarnMemoryNearLimit
-        expr: "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / (redis_memory_max_bytes > 0) > 0.9 and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
+        expr: "(redis_memory_used_bytes - redis_mem_not_counted_for_eviction_bytes) / (redis_memory_max_bytes > 0) > 0.9 and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"} unless on (job, instance) tarn_cold_enabled == 1"
         for: 5m
         labels:
           severity: warning
@@ -75,6 +75,46 @@ groups:
         annotations:
           summary: "The container uses {{ $value | humanizePercentage }} of the memory limit at which the kernel kills the server."
           description: "On {{ $labels.instance }}. See TarnContainerMemory in docs/operations.md."
+      - alert: TarnColdKeysFillMemory
+        expr: "last_over_time(tarn_cold_status{status=\"memory_full\"}[3m]) and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Keys, and values that cannot go to disk, fill maxmemory."
+          description: "On {{ $labels.instance }}. See TarnColdKeysFillMemory in docs/operations.md."
+      - alert: TarnColdNearLimit
+        expr: "tarn_cold_bytes >= 0.9 * tarn_cold_share_bytes and tarn_cold_enabled == 1 and on (job, instance) redis_instance_info{maxmemory_policy=\"noeviction\"}"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Values take over 90 % of their room on disk, and no key may be evicted."
+          description: "On {{ $labels.instance }}. See TarnColdNearLimit in docs/operations.md."
+      - alert: TarnColdReadsSlow
+        expr: "rate(tarn_cold_read_seconds_total[5m]) / (rate(tarn_cold_timed_reads_total[5m]) > 1) > 0.02"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Reads of values on disk take {{ $value | humanizeDuration }} on average."
+          description: "On {{ $labels.instance }}. See TarnColdReadsSlow in docs/operations.md."
+      - alert: TarnColdReadsFailing
+        expr: "increase(tarn_cold_read_errors_total[1h]) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A read of cold-dir has failed, and had to be repeated."
+          description: "On {{ $labels.instance }}. See TarnColdReadsFailing in docs/operations.md."
+      - alert: TarnColdWritesFailing
+        expr: "increase(tarn_cold_write_errors_total[5m]) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Values cannot be written to cold-dir, so maxmemory-policy applies."
+          description: "On {{ $labels.instance }}. See TarnColdWritesFailing in docs/operations.md."
       - alert: TarnSnapshotFailed
         expr: "redis_rdb_last_bgsave_status * redis_aof_last_bgrewrite_status == 0"
         for: 5m

@@ -65,7 +65,3 @@ uint64_t cold_status_live_bytes(const struct node *node) {
 uint64_t cold_status_data_bytes(const struct node *node) {
     return node_heap_bytes(node) + cold_status_live_bytes(node);
 }
-
-uint64_t cold_status_share_bytes(const struct node *node) {
-    return node_cold(node) == NULL ? 0 : cold_space_share(node_cold(node));
-}

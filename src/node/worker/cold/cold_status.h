@@ -29,7 +29,5 @@ const char *cold_status_advice(enum cold_status status);
 uint64_t cold_status_live_bytes(const struct node *node);
 /* The bytes of all data, in memory and on disk: an estimate for the size of a snapshot. */
 uint64_t cold_status_data_bytes(const struct node *node);
-/* The most bytes that values on disk may take. */
-uint64_t cold_status_share_bytes(const struct node *node);
 
 #endif
