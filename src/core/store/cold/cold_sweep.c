@@ -151,6 +151,12 @@ bool cold_sweep_is_exhausted(const struct store *store) {
     return atomic_load_explicit(&store->cold->sweep.is_exhausted, memory_order_relaxed);
 }
 
+bool cold_sweep_is_exhausted_at(const struct store *store, size_t heap_bytes) {
+    return cold_sweep_is_exhausted(store) &&
+           heap_bytes <= atomic_load_explicit(&store->cold->sweep.exhausted_heap_bytes_max,
+                                              memory_order_relaxed);
+}
+
 /* A value can become spillable without growth, for example when its watch ends. So the result of a
  * round holds only for a time. */
 void cold_sweep_review(struct store *store, bool is_pressing) {
@@ -168,6 +174,8 @@ void cold_sweep_review(struct store *store, bool is_pressing) {
     const bool is_exhausted = sweep->spillable_bytes <= used / 10;
     if (is_exhausted) {
         sweep->round_bytes = 0; /* The next round has not begun. */
+        atomic_store_explicit(&sweep->exhausted_heap_bytes_max,
+                              used + used / 10 - sweep->spillable_bytes, memory_order_relaxed);
     }
     if (is_exhausted != cold_sweep_is_exhausted(store)) {
         atomic_store_explicit(&sweep->is_exhausted, is_exhausted, memory_order_relaxed);

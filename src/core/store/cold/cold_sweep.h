@@ -34,6 +34,7 @@ struct cold_sweep {
     size_t heap_bytes;        /* at the last review */
     int64_t round_ended_ms;
     atomic_bool is_exhausted;
+    atomic_size_t exhausted_heap_bytes_max; /* a heap that grows beyond this size ends that */
 };
 
 /* One bounded step. The caller has asked cold_space_room(). Never inside a command. */
@@ -44,6 +45,10 @@ bool cold_sweep_is_exhausted(const struct store *store);
 /* Brings that answer up to date with the growth of the heap. If keys are about to be evicted or
  * refused (`is_pressing`), an old answer is dropped, so that a new round checks it. */
 void cold_sweep_review(struct store *store, bool is_pressing);
+
+/* Whether the next review would leave the store exhausted, if its heap has so many bytes. Another
+ * worker can see a heap's growth before the store's own worker has reviewed it. Any thread. */
+bool cold_sweep_is_exhausted_at(const struct store *store, size_t heap_bytes);
 
 /* Whether a cold entry was used so lately, or so often, that its value belongs in memory. */
 bool cold_sweep_wants(const struct store *store, const struct entry *entry);

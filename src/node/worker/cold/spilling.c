@@ -29,13 +29,26 @@ bool spilling_is_due(struct worker *worker) {
     return removal_is_short_by(worker, -margin_of(worker->node));
 }
 
+/* Whether the worker's store may have values to spill. Any thread. */
+static bool may_have_values(const struct worker *owner) {
+    return !cold_sweep_is_exhausted_at(
+        owner->node->keyspace->stores[owner->index],
+        atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed));
+}
+
 bool spilling_is_possible(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (!cold_sweep_is_exhausted(node->keyspace->stores[i])) {
+        if (may_have_values(node->workers[i])) {
             return cold_space_room(node_cold(node)) != COLD_NO_ROOM;
         }
     }
     return false;
+}
+
+bool spilling_tolerates_excess(const struct node *node) {
+    return cold_space_room(node_cold(node)) != COLD_NO_ROOM &&
+           (int64_t)node_heap_bytes(node) < node->store_options->maxmemory / 10 * 9 &&
+           !node_is_over_memory_by(node, SPILLING_EXCESS_BYTES_MAX);
 }
 
 /* Memory counts as free only well below the margin, so values do not go back and forth. */
@@ -119,12 +132,15 @@ enum removal_room spilling_make_room(struct worker *worker) {
         }
     }
     if (!spilling_is_possible(node)) {
-        return removal_is_short_by(worker, 0) ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
+        /* The last question is repeated, because another store may have grown meanwhile. */
+        const bool is_full = removal_is_short_by(worker, 0) && !spilling_tolerates_excess(node) &&
+                             !spilling_is_possible(node);
+        return is_full ? REMOVAL_NO_ROOM : REMOVAL_ROOM;
     }
     /* Idle workers have to spill their part, too. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (i != worker->index && cold_space_room(node_cold(node)) == COLD_ROOM &&
-            !cold_sweep_is_exhausted(node->keyspace->stores[i])) {
+            may_have_values(node->workers[i])) {
             worker_ask_chores(node->workers[i]);
         }
     }

@@ -279,7 +279,8 @@ static uint64_t tick_evictions_max(const struct store_options *options) {
 
 /* Whether values can go to disk, so that no key may be evicted. */
 static bool can_spill(const struct node *node) {
-    return node_cold(node) != NULL && spilling_is_possible(node);
+    return node_cold(node) != NULL &&
+           (spilling_is_possible(node) || spilling_tolerates_excess(node));
 }
 
 /* Evicts from the store until memory is short by no more than so many bytes. False: it still is,
