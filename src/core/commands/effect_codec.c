@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/varint.h"
-#include "core/store/cold/cold.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
 #include "core/store/value.h"
@@ -323,8 +323,8 @@ enum effect_replay_status effect_replay_to_store(struct store *store,
     };
     store_charge(store, record->slot);
     place_find(&place);
-    if (place_is_cold(&place) && effect_needs_value(effect->kind)) {
-        cold_warm(&place);
+    if (UNLIKELY(store->cold != NULL) && effect_needs_value(effect->kind)) {
+        cold_arrivals_continue(&place);
     }
     enum effect_replay_status status = check(&place, effect);
     if (status != EFFECT_REPLAY_DONE) {

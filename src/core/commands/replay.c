@@ -51,6 +51,7 @@ apply_to_slots(struct replay *replay, const struct effect_record *record, uint64
     return EFFECT_REPLAY_DONE;
 }
 
+/* Applies the effect, unless it is for another store, or an image has it already. */
 static enum effect_replay_status apply(struct replay *replay, const struct effect_record *record,
                                        uint64_t position) {
     enum effect_replay_status status;
@@ -64,6 +65,9 @@ static enum effect_replay_status apply(struct replay *replay, const struct effec
                is_in_image(replay, record->slot, position)) {
         return EFFECT_REPLAY_DONE;
     } else {
+        if (UNLIKELY(replay->prepare != NULL)) {
+            replay->prepare(replay->prepare_context, record);
+        }
         status = effect_replay_to_store(replay->store, record);
     }
     if (status == EFFECT_REPLAY_DONE && replay->applied != NULL) {

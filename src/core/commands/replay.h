@@ -22,6 +22,9 @@ struct replay {
     uint64_t (*image_position)(const void *context, uint16_t slot);
     const void *context;
     uint64_t images_end; /* no image is of a later position; 0: there is none */
+    /* Called before an effect on a slot is applied. May warm and spill values. Can be NULL. */
+    void (*prepare)(void *context, const struct effect_record *record);
+    void *prepare_context;
     /* Told of each effect that was applied; NULL: nobody is. */
     void (*applied)(void *context, const struct effect_record *record);
     void *applied_context;

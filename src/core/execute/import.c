@@ -48,6 +48,7 @@ enum import_status import_rdb(const struct import_plan *plan, const char *name,
     struct import import = {.report = report};
     importer_init(&import.importer, &(struct importer_plan){.environment = plan->environment,
                                                             .commands = plan->commands,
+                                                            .room = plan->room,
                                                             .now_ms = plan->now_ms});
     const struct rdb_file_source source = {
         .disk = plan->disk, .name = name, .observer = observer_of(&import)};
@@ -82,6 +83,7 @@ enum import_status import_aof(const struct import_plan *plan, const char *name,
     importer_init(&import.importer, &(struct importer_plan){.environment = plan->environment,
                                                             .commands = plan->commands,
                                                             .scripts = plan->scripts,
+                                                            .room = plan->room,
                                                             .now_ms = plan->now_ms,
                                                             .keeps_expired = true});
     const struct aof_source source = {

@@ -20,6 +20,7 @@ struct import_plan {
     const struct command_table *commands;
     const struct disk *disk; /* the folder */
     struct import_scripts scripts;
+    struct import_room room;
     int64_t now_ms;
     bool takes_truncated; /* aof-load-truncated */
 };

@@ -19,6 +19,7 @@ void importer_init(struct importer *importer, const struct importer_plan *plan) 
         .environment = plan->environment,
         .commands = plan->commands,
         .scripts = plan->scripts,
+        .room = plan->room,
         .now_ms = plan->now_ms,
         .keeps_expired = plan->keeps_expired,
         .dialect = DIALECT_OLDER_REDIS,
@@ -43,6 +44,12 @@ void importer_field(struct importer *importer, struct span name, struct span val
             major >= REDIS_WITH_JSON) {
             importer->dialect = DIALECT_REDIS;
         }
+    }
+}
+
+static void make_room(const struct importer *importer) {
+    if (importer->room.make != NULL) {
+        importer->room.make(importer->room.context);
     }
 }
 
@@ -194,6 +201,7 @@ bool importer_key(struct importer *importer, const struct rdb_key *key, struct b
         importer->result.expired_keys++;
         return true;
     }
+    make_room(importer);
     return take_key(importer, key, report);
 }
 
@@ -438,6 +446,7 @@ bool importer_command(struct importer *importer, const struct aof_command *comma
     if (!look_up(importer, command, &treatment, report)) {
         return false;
     }
+    make_room(importer);
     switch (treatment.kind) {
     case HANDED_ON_LEFT_OUT:
         return true;

@@ -54,10 +54,17 @@ struct import_scripts {
     void (*run)(void *context, const struct aof_command *command, struct reply *reply);
 };
 
+/* Keeps memory bounded: make is called before each key and command, unless it is NULL. */
+struct import_room {
+    void *context;
+    void (*make)(void *context);
+};
+
 struct importer {
     struct call_environment *environment;
     const struct command_table *commands;
     struct import_scripts scripts;
+    struct import_room room;
     int64_t now_ms;     /* times of commands count from there */
     bool keeps_expired; /* keys that have expired are taken: commands that follow may need them */
     enum dialect dialect;
@@ -71,6 +78,7 @@ struct importer_plan {
     struct call_environment *environment;
     const struct command_table *commands;
     struct import_scripts scripts;
+    struct import_room room;
     int64_t now_ms;
     bool keeps_expired;
 };

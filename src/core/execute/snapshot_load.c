@@ -2,6 +2,7 @@
 
 #include "core/commands/replay.h"
 #include "core/snapshot/snapshot_section.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
 
 /* ---- reports ---- */
@@ -30,7 +31,9 @@ static void make_way(struct store *store, const struct image_record *record) {
     }
 }
 
+/* Loads the store's records of the chunk in load->content. */
 static bool load_images(struct snapshot_load *load, uint32_t index, struct buffer *report) {
+    struct cold_arrivals arrivals = {.go_to_disk = load->goes_to_disk};
     struct image_reader images;
     struct image_record record = {0};
     enum image_status status;
@@ -49,6 +52,7 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
                 break;
             }
             load->keys += begins_key(&record);
+            cold_arrivals_note(&arrivals, load->store, &record);
         }
         at = images.rest.bytes;
     }
@@ -83,6 +87,8 @@ bool snapshot_load_frame(struct snapshot_load *load, uint64_t position, struct s
         .image_position = image_position,
         .context = load->reader,
         .images_end = load->reader == NULL ? 0 : load->reader->end.end,
+        .prepare = load->prepare,
+        .prepare_context = load->prepare_context,
         .applied = load->applied,
         .applied_context = load->applied_context,
     };
@@ -91,15 +97,24 @@ bool snapshot_load_frame(struct snapshot_load *load, uint64_t position, struct s
     return is_done;
 }
 
-static bool load_frames(struct snapshot_load *load, uint32_t index, struct buffer *report) {
+/* Reads the chunk into load->content. */
+static bool read_chunk(struct snapshot_load *load, uint32_t index, struct buffer *report) {
+    enum snapshot_read_status status =
+        snapshot_reader_chunk(load->reader, index, &load->content, report);
+    load->is_unreadable = status == SNAPSHOT_READ_FAILED;
+    return status == SNAPSHOT_READ_DONE;
+}
+
+bool snapshot_load_read_tail(struct snapshot_load *load, uint32_t index, struct buffer *report) {
+    if (!read_chunk(load, index, report)) {
+        return false;
+    }
     struct span rest = buffer_span(&load->content);
     struct snapshot_frame frame;
     enum snapshot_section_status status;
-    while ((status = snapshot_frame_read(&rest, &frame)) == SNAPSHOT_SECTION_DONE) {
-        if (!snapshot_load_frame(load, frame.position, frame.content, report)) {
-            return false;
-        }
-    }
+    do {
+        status = snapshot_frame_read(&rest, &frame);
+    } while (status == SNAPSHOT_SECTION_DONE);
     if (status != SNAPSHOT_SECTION_END) {
         report_place(load, index, report);
         buffer_append_string(report, "expected frames of the log, found lengths that do not fit");
@@ -107,18 +122,26 @@ static bool load_frames(struct snapshot_load *load, uint32_t index, struct buffe
     return status == SNAPSHOT_SECTION_END;
 }
 
+/* Applies the frames in load->content. */
+static bool load_frames(struct snapshot_load *load, struct buffer *report) {
+    struct span rest = buffer_span(&load->content);
+    struct snapshot_frame frame;
+    while (snapshot_frame_read(&rest, &frame) == SNAPSHOT_SECTION_DONE) {
+        if (!snapshot_load_frame(load, frame.position, frame.content, report)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool snapshot_load_chunk(struct snapshot_load *load, uint32_t index, struct buffer *report) {
     ASSERT(index < load->reader->chunks_count);
-    enum snapshot_kind kind = load->reader->chunks[index].kind;
-    if (kind != SNAPSHOT_IMAGE && kind != SNAPSHOT_TAIL) {
+    switch (load->reader->chunks[index].kind) {
+    case SNAPSHOT_IMAGE:
+        return read_chunk(load, index, report) && load_images(load, index, report);
+    case SNAPSHOT_TAIL:
+        return snapshot_load_read_tail(load, index, report) && load_frames(load, report);
+    default:
         return true;
     }
-    enum snapshot_read_status status =
-        snapshot_reader_chunk(load->reader, index, &load->content, report);
-    load->is_unreadable = status == SNAPSHOT_READ_FAILED;
-    if (status != SNAPSHOT_READ_DONE) {
-        return false;
-    }
-    return kind == SNAPSHOT_IMAGE ? load_images(load, index, report)
-                                  : load_frames(load, index, report);
 }

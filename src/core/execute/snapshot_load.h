@@ -17,6 +17,7 @@ struct snapshot_load {
     const struct snapshot_reader *reader; /* NULL: no snapshot, only the log */
     struct store *store;
     bool replaces;         /* a key of an image takes the place of one that is there */
+    bool goes_to_disk;     /* the values of images do: core/store/cold/cold_arrivals.h */
     struct buffer content; /* room that is kept from chunk to chunk; the owner frees it */
     uint64_t keys;         /* taken from images so far */
     uint64_t effects;      /* of the tail and the log */
@@ -24,11 +25,17 @@ struct snapshot_load {
     /* Told of each effect that was applied, as in struct replay; or NULL. */
     void (*applied)(void *context, const struct effect_record *record);
     void *applied_context;
+    /* As in struct replay. */
+    void (*prepare)(void *context, const struct effect_record *record);
+    void *prepare_context;
 };
 
 /* Loads what chunk `index` holds of the store's slots. False: a sentence is appended to the
  * report. */
 bool snapshot_load_chunk(struct snapshot_load *load, uint32_t index, struct buffer *report);
+/* For a caller that applies the frames of the tail one by one: only reads the chunk into
+ * load->content, and checks the lengths of its frames (core/snapshot/snapshot_section.h). */
+bool snapshot_load_read_tail(struct snapshot_load *load, uint32_t index, struct buffer *report);
 /* Applies those effects of a frame's content that concern the store and are not in an image. */
 bool snapshot_load_frame(struct snapshot_load *load, uint64_t position, struct span content,
                          struct buffer *report);

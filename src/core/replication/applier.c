@@ -2,6 +2,7 @@
 
 #include "base/memory.h"
 #include "core/commands/replay.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/image/image.h"
 
 #include <string.h>
@@ -10,6 +11,7 @@ struct applier {
     struct replay replay;
     uint64_t *positions; /* of images, by slot - store.slot_first */
     bool has_incoming;   /* images have come since the last frame */
+    bool goes_to_disk;
 };
 
 static uint64_t image_position(const void *context, uint16_t slot) {
@@ -68,8 +70,13 @@ void applier_await(struct applier *applier, const struct slot_set *slots) {
     }
 }
 
+void applier_send_to_disk(struct applier *applier, bool goes_to_disk) {
+    applier->goes_to_disk = goes_to_disk;
+}
+
 bool applier_image(struct applier *applier, struct span chunk, struct buffer *report) {
     struct store *store = applier->replay.store;
+    struct cold_arrivals arrivals = {.go_to_disk = applier->goes_to_disk, .is_incoming = true};
     struct image_reader images;
     struct image_record record;
     enum image_status status;
@@ -85,6 +92,7 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
             if (status != IMAGE_DONE) {
                 break;
             }
+            cold_arrivals_note(&arrivals, store, &record);
         }
         at = images.rest.bytes;
     }

@@ -28,6 +28,8 @@ void applier_forget_images(struct applier *applier);
 /* Images of these slots are to come: what came of them so far goes; what the slots hold stays until
  * their image is whole. */
 void applier_await(struct applier *applier, const struct slot_set *slots);
+/* Whether the values of the next chunks go straight to disk: core/store/cold/cold_arrivals.h. */
+void applier_send_to_disk(struct applier *applier, bool goes_to_disk);
 /* Takes those records of a chunk that are of the store's slots. False: a sentence is appended to
  * the report. */
 bool applier_image(struct applier *applier, struct span chunk, struct buffer *report);

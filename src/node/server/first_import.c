@@ -8,6 +8,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/scripts/imported_scripts.h"
+#include "node/worker/cold/intake.h"
 #include "node/worker/stop.h"
 #include "node/worker/worker.h"
 
@@ -139,6 +140,7 @@ static void thread_main(void *context) {
         .commands = server->node.commands,
         .disk = &import->view,
         .scripts = {.context = &scripts, .run = imported_scripts_run},
+        .room = {.context = &server->node, .make = intake_bound_import},
         .now_ms = clock_wall_ms(),
         .takes_truncated = import->takes_truncated,
     };

@@ -133,6 +133,13 @@ static void flush_all(const struct keyspace *keyspace) {
             effect_apply_to_database(keyspace->stores[i], &flush);
         }
     }
+    /* The old values must leave their room, in memory and on disk, to the new ones. */
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        struct store *store = keyspace->stores[i];
+        while (store->cold != NULL && !list_is_empty(&store->graveyard)) {
+            store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
+        }
+    }
 }
 
 static bool load(const struct loading_plan *plan, struct buffer *report) {
@@ -220,6 +227,7 @@ static bool load_file(struct server *server, const struct disk *folder, const ch
         .snapshot = snapshot,
         .bytes = snapshot->end.size_bytes,
         .replaces = options->merges,
+        .is_in_stop = true,
     };
     bool is_loaded = load(&plan, report);
     if (options->no_save) {
@@ -391,6 +399,7 @@ static bool load_log(struct server *server, const struct disk *folder,
         .log = start->log,
         .log_from = snapshot == NULL ? 0 : snapshot->end.end,
         .log_to = end,
+        .is_in_stop = true,
     };
     bool is_loaded = (snapshot == NULL ||
                       (belongs(server, snapshot, report) && check_snapshot(snapshot, report))) &&

@@ -99,7 +99,7 @@ static void publish_counters(struct worker *worker) {
 /* Whether the next tick is to go on with the store's housekeeping at once. */
 static bool has_chores(const struct worker *worker) {
     return !list_is_empty(&worker_store(worker)->graveyard) || worker->evicts_on ||
-           serving_is_due(worker) || cutting_has_work(worker) || worker_has_loader(worker) ||
+           serving_is_due(worker) || cutting_has_work(worker) || loading_has_work(worker) ||
            digesting_has_work(worker);
 }
 

@@ -146,7 +146,7 @@ size_t cold_spillable_bytes(const struct store *store, uint32_t database,
                             const struct entry *entry) {
     const size_t bytes = entry_is_cold(entry) ? 0 : cold_codec_bytes(entry);
     if (bytes < store->cold->space->plan.value_bytes_min ||
-        store->cold->files_count >= ROWS_MAX / 2 ||
+        store->cold->files_count >= ROWS_MAX / 2 || cold_arrivals_is_growing(store, entry) ||
         (watch_table_is_used(&store->watches) &&
          watch_has(&store->watches, database, entry_key(entry)))) {
         return 0;

@@ -3,6 +3,7 @@
 #define TARN_STORE_COLD_STORE_H
 
 #include "core/store/cold/cold.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/cold/cold_compaction.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
@@ -27,6 +28,7 @@ struct cold_store {
     uint64_t live_bytes;
     uint64_t record_bytes;
     uint64_t *slot_bytes; /* by slot - store.slot_first */
+    struct cold_growing growing[COLD_GROWING_MAX];
     struct cold_visits visits;
     struct cold_sweep sweep;
     struct cold_compaction compaction;

@@ -1,4 +1,4 @@
-#include "core/store/cold/cold.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/hash/shaped_hash.h"
 #include "core/store/image/image.h"
 #include "core/store/slot_memory.h"
@@ -204,12 +204,12 @@ static enum image_status load_record(struct store *store, const struct image_rec
     if (goes_on != (load.cell != NULL)) {
         return IMAGE_DAMAGED;
     }
-    if (goes_on && entry_is_cold(table_cell_element(*load.cell))) {
-        cold_warm(&(struct place){.store = store,
-                                  .hash = load.hash,
-                                  .cell = load.cell,
-                                  .database = record->database,
-                                  .slot = record->slot});
+    if (goes_on && store->cold != NULL) {
+        cold_arrivals_continue(&(struct place){.store = store,
+                                               .hash = load.hash,
+                                               .cell = load.cell,
+                                               .database = record->database,
+                                               .slot = record->slot});
     }
     return load_new(&load);
 }

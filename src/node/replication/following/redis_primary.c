@@ -9,6 +9,8 @@
 #include "node/scripts/imported_scripts.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
+#include "node/worker/cold/intake.h"
+#include "node/worker/cold/replay_fetch.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -21,6 +23,8 @@
 
 /* The client that change notes name. */
 #define NOTED_CLIENT "primary"
+/* The keys of one command whose cold values are read ahead. */
+#define FETCHED_KEYS_MAX 16
 
 struct redis_primary {
     struct replicator *replicator;
@@ -49,6 +53,8 @@ struct redis_primary {
     const struct redis_command *commands;
     size_t count;
     size_t done; /* of them */
+    struct replay_fetch fetch;
+    bool needs_values; /* the last visit has ended before a group that lacks cold values */
     struct importer importer;
     struct imported_scripts scripts;
 };
@@ -86,6 +92,7 @@ static void import_begin(struct redis_primary *redis) {
                       .environment = &hand(redis)->executor.environment,
                       .commands = redis->node->commands,
                       .scripts = {.context = &redis->scripts, .run = imported_scripts_run},
+                      .room = {.context = redis->node, .make = intake_bound_import},
                       .now_ms = clock_wall_ms(),
                       .keeps_expired = true,
                   });
@@ -360,6 +367,43 @@ static bool knows_group(struct redis_primary *redis, size_t begin, size_t end) {
     return knows;
 }
 
+/* Calls the function for the keys whose values the command needs. */
+static void visit_keys(struct redis_primary *redis, const struct redis_command *command,
+                       void (*take)(struct replay_fetch *fetch, uint32_t database,
+                                    struct span key)) {
+    const struct command_entry *container;
+    const struct command_entry *entry = command_table_resolve(redis->node->commands, command->args,
+                                                              command->args_count, &container);
+    if (entry == NULL || !command_arity_fits(entry->command, command->args_count)) {
+        return;
+    }
+    const struct command *row = entry->command;
+    uint32_t indexes[FETCHED_KEYS_MAX];
+    const int count =
+        command_keys(row, command->args, command->args_count, indexes, FETCHED_KEYS_MAX);
+    for (int i = 0; i < count && i < FETCHED_KEYS_MAX; i++) {
+        const struct span key = command->args[indexes[i]];
+        if (row->skips_value == NULL ||
+            !row->skips_value(command->args, command->args_count, key)) {
+            take(&redis->fetch, command->database, key);
+        }
+    }
+}
+
+/* Lists the cold values of the next group, which ends at `end`, and of later commands. Returns
+ * whether values have to be read before that group. */
+static bool list_values(struct redis_primary *redis, size_t end) {
+    for (size_t i = redis->done;
+         i < end || (i < redis->count && replay_fetch_wants_more(&redis->fetch)); i++) {
+        visit_keys(redis, &redis->commands[i], replay_fetch_list_key);
+    }
+    if (replay_fetch_is_due(&redis->fetch)) {
+        return true;
+    }
+    replay_fetch_read(&redis->fetch); /* Only ends the listing. */
+    return false;
+}
+
 /* Leaves a change note behind a group that needs one. Several commands were a transaction or a
  * script, which the stream does not tell apart. */
 static void note_group(struct redis_primary *redis, size_t begin, size_t end) {
@@ -384,6 +428,9 @@ static bool apply_group(struct redis_primary *redis, size_t begin, size_t end) {
     notes_watch_group(hand(redis));
     for (size_t i = begin; i < end; i++) {
         const struct aof_command command = command_of(&redis->commands[i]);
+        if (redis->fetch.batches_count > 0) {
+            visit_keys(redis, &redis->commands[i], replay_fetch_warm_key);
+        }
         if (is_message(&redis->commands[i])) {
             publish(redis, &redis->commands[i]);
         } else if (!importer_command(&redis->importer, &command, redis->report)) {
@@ -396,6 +443,7 @@ static bool apply_group(struct redis_primary *redis, size_t begin, size_t end) {
     return true;
 }
 
+/* Applies groups up to one that is refused, or that lacks cold values. A group waits only once. */
 static void apply_commands(void *context) {
     struct redis_primary *redis = context;
     if (!visit_begin(redis)) {
@@ -404,7 +452,9 @@ static void apply_commands(void *context) {
     import_begin(redis);
     while (redis->done < redis->count) {
         size_t end = group_end(redis, redis->done);
-        if (!knows_group(redis, redis->done, end)) {
+        redis->needs_values =
+            !redis->needs_values && replay_fetch_is_needed(redis->node) && list_values(redis, end);
+        if (redis->needs_values || !knows_group(redis, redis->done, end)) {
             break;
         }
         const bool is_applied = apply_group(redis, redis->done, end);
@@ -417,13 +467,22 @@ static void apply_commands(void *context) {
     import_end(redis);
 }
 
+/* Applies the commands in a visit. Cold values are read between visits, while the workers run. */
 static size_t target_commands(void *context, const struct redis_command *commands, size_t count,
                               struct buffer *report) {
     struct redis_primary *redis = context;
     redis->commands = commands;
     redis->count = count;
     redis->done = 0;
-    if (!visit(redis, apply_commands, report)) {
+    redis->needs_values = false;
+    bool is_followed;
+    while ((is_followed = visit(redis, apply_commands, report)) && redis->needs_values) {
+        mutex_unlock(&redis->replica->mutex);
+        replay_fetch_read(&redis->fetch);
+        mutex_lock(&redis->replica->mutex);
+    }
+    replay_fetch_clear(&redis->fetch);
+    if (!is_followed) {
         /* Where this one's stream stands is of no use any more. */
         buffer_append_string(report, "another primary is to be followed");
         return 0;
@@ -464,7 +523,7 @@ bool redis_primary_may_read(const struct redis_primary *redis) {
     const struct node *node = redis->node;
     return redis_follower_stage(redis->follower) != REDIS_FOLLOWER_LOAD &&
            (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log)) &&
-           !node_log_is_at_max(node);
+           !node_log_is_at_max(node) && !intake_disk_is_behind(node);
 }
 
 bool redis_primary_receive(struct redis_primary *redis, struct span bytes) {
@@ -481,7 +540,8 @@ bool redis_primary_step(struct redis_primary *redis, bool *has_more) {
     struct replica *replica = redis->replica;
     const struct node *node = redis->node;
     *has_more = redis_follower_stage(redis->follower) == REDIS_FOLLOWER_LOAD &&
-                (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log));
+                (node_state(node)->log == NULL || !oplog_is_full(node_state(node)->log)) &&
+                !intake_disk_is_behind(node);
     if (*has_more && !load_step(redis)) {
         return false;
     }
@@ -518,6 +578,8 @@ struct redis_primary *redis_primary_new(struct replicator *replicator) {
     redis->node = &replicator->server->node;
     redis->replica = replicator->server->replica;
     redis->scripts.node = redis->node;
+    redis->fetch =
+        (struct replay_fetch){.node = redis->node, .stores = node_all_workers(redis->node)};
     return redis;
 }
 

@@ -6,6 +6,7 @@
 #include "node/worker/worker.h"
 
 #include <errno.h>
+#include <semaphore.h>
 #include <stdlib.h>
 
 /* The buffer of one read. A reader thread copies and checks larger values. */
@@ -169,6 +170,49 @@ static void batch_advance(struct worker *worker, struct cold_batch *batch) {
         }
         cold_batch_free(batch);
     }
+}
+
+/* ---- reading without a worker ---- */
+
+/* cold_batch_read() uses so many reader threads at most. */
+#define PORTIONS_MAX 16
+
+/* The records of a batch that one reader thread reads. */
+struct portion {
+    struct cold_job job;
+    struct cold_read *reads;
+    size_t count;
+    sem_t *ended;
+};
+
+static void portion_run(struct cold_job *job) {
+    const struct portion *portion = LIST_ENTRY(job, struct portion, job);
+    cold_read_all(portion->reads, portion->count);
+    sem_post(portion->ended);
+}
+
+size_t cold_batch_read(struct cold_batch *batch) {
+    ASSERT(batch->count > 0);
+    struct cold_space *space = batch->reads->record.file->space;
+    struct portion portions[PORTIONS_MAX];
+    sem_t ended;
+    sem_init(&ended, 0, 0);
+    batch_prepare(batch);
+    const size_t count = batch->count < PORTIONS_MAX ? batch->count : PORTIONS_MAX;
+    for (size_t i = 0; i < count; i++) {
+        const size_t first = batch->count * i / count;
+        portions[i] = (struct portion){.job.run = portion_run,
+                                       .reads = batch->reads + first,
+                                       .count = batch->count * (i + 1) / count - first,
+                                       .ended = &ended};
+        cold_space_submit(space, &portions[i].job);
+    }
+    for (size_t left = count; left > 0;) {
+        left -= sem_wait(&ended) == 0;
+    }
+    sem_destroy(&ended);
+    atomic_store_explicit(&batch->is_read, true, memory_order_release);
+    return batch->count;
 }
 
 /* ---- lanes ---- */

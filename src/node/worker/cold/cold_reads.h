@@ -35,6 +35,9 @@ size_t cold_batch_bytes(const struct cold_batch *batch);
  * tick. On that worker's thread. */
 void cold_batch_start(struct worker *worker, struct cold_batch *batch, cold_batch_done done,
                       void *context);
+/* In place of cold_batch_start(), on any thread: waits while the space's threads read the batch.
+ * Returns the number of values. */
+size_t cold_batch_read(struct cold_batch *batch);
 bool cold_batch_is_read(const struct cold_batch *batch);
 
 /* The record's value. NULL: the batch lacks the record, or is not read yet. */

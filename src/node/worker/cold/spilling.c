@@ -9,7 +9,7 @@
  * so the disk never runs dry. */
 #define LOOK_MS 1
 
-static int64_t margin_of(const struct node *node) {
+int64_t spilling_margin(const struct node *node) {
     const int64_t part = node->store_options->maxmemory / SPILLING_MARGIN_PART;
     return part < SPILLING_MARGIN_BYTES_MAX ? part : SPILLING_MARGIN_BYTES_MAX;
 }
@@ -19,14 +19,14 @@ static void look_again(void *context) {
     atomic_store(&worker->has_chores, true);
 }
 
-static void look_again_soon(struct worker *worker) {
+void spilling_look_again_soon(struct worker *worker) {
     if (!loop_timer_is_running(&worker->cold_timer)) {
         loop_timer_start(worker->loop, &worker->cold_timer, LOOK_MS, 0, look_again, worker);
     }
 }
 
 bool spilling_is_due(struct worker *worker) {
-    return removal_is_short_by(worker, -margin_of(worker->node));
+    return removal_is_short_by(worker, -spilling_margin(worker->node));
 }
 
 /* Whether the worker's store may have values to spill. Any thread. */
@@ -53,7 +53,7 @@ bool spilling_tolerates_excess(const struct node *node) {
 
 /* Memory counts as free only well below the margin, so values do not go back and forth. */
 static enum cold_memory judge_memory(struct worker *worker) {
-    const int64_t margin = margin_of(worker->node);
+    const int64_t margin = spilling_margin(worker->node);
     if (!removal_is_short_by(worker, -3 * margin)) {
         return COLD_MEMORY_IS_FREE;
     }
@@ -64,7 +64,7 @@ static enum cold_memory judge_memory(struct worker *worker) {
 /* Ends the due visits of a usable store, and tells the sweep how the store has grown. */
 static void review(struct worker *worker, struct store *store) {
     const struct node *node = worker->node;
-    const int64_t part = margin_of(node) / 2 / node->worker_count;
+    const int64_t part = spilling_margin(node) / 2 / node->worker_count;
     cold_visits_end(store, judge_memory(worker),
                     (size_t)(part < SPILLING_VISITS_BYTES_MAX ? part : SPILLING_VISITS_BYTES_MAX));
     cold_sweep_review(store, removal_is_short_by(worker, 0));
@@ -85,7 +85,7 @@ static bool sweep(struct worker *worker, struct store *store) {
         const enum cold_room room = cold_space_room(node_cold(worker->node));
         if (room != COLD_ROOM) {
             if (room == COLD_ROOM_COMES) {
-                look_again_soon(worker);
+                spilling_look_again_soon(worker);
             }
             return false;
         }
@@ -116,7 +116,7 @@ void spilling_step(struct worker *worker) {
     if (goes_on || state == COLD_COMPACTION_GOES_ON) {
         atomic_store(&worker->has_chores, true);
     } else if (state == COLD_COMPACTION_WAITS) {
-        look_again_soon(worker);
+        spilling_look_again_soon(worker);
     }
 }
 
@@ -147,9 +147,9 @@ enum removal_room spilling_make_room(struct worker *worker) {
     /* A cache does not wait for a round of the sweep that may find nothing. */
     const bool may_exceed = node->store_options->maxmemory_policy != MAXMEMORY_NO_EVICTION &&
                             cold_space_room(node_cold(node)) == COLD_ROOM;
-    if (!removal_is_short_by(worker, may_exceed ? margin_of(node) : 0)) {
+    if (!removal_is_short_by(worker, may_exceed ? spilling_margin(node) : 0)) {
         return REMOVAL_ROOM;
     }
-    look_again_soon(worker);
+    spilling_look_again_soon(worker);
     return REMOVAL_ROOM_COMES;
 }

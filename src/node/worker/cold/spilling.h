@@ -21,6 +21,11 @@
 /* Steps of the sweep in one tick. */
 #define TICK_SWEEPS_MAX 8
 
+/* The margin in bytes. */
+int64_t spilling_margin(const struct node *node);
+/* For work that waits for the disk: gives the worker another tick within a millisecond. */
+void spilling_look_again_soon(struct worker *worker);
+
 /* The housekeeping of the worker's own store: ends visits, sweeps, and compacts. */
 void spilling_step(struct worker *worker);
 /* After each command of a test build: a step of the drill in all usable stores (cold_drill.h). */

@@ -8,6 +8,8 @@
 #include "core/oplog/segment.h"
 #include "core/replication/slot_difference.h"
 #include "core/store/image/image.h"
+#include "node/worker/cold/intake.h"
+#include "node/worker/cold/replay_fetch.h"
 #include "node/worker/notes.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -25,6 +27,7 @@ struct part {
     enum part_kind kind;
     bool is_joint;
     bool needs_stop;       /* it is joint, and has effects of node scope */
+    bool fetches;          /* it is joint, and has effects that may build on cold values */
     atomic_uint remaining; /* workers that have not taken it yet */
     uint64_t workers;      /* bits: whom it concerns */
     uint64_t number;       /* in the order of handing over, from 1 */
@@ -63,6 +66,7 @@ struct applying {
     struct mutex handing_over;                 /* a part goes into all its lanes, or into none */
     atomic_uint_least64_t released; /* the number of the last part that is in all its lanes */
     atomic_uint_least64_t frontier;
+    struct replay_fetch fetch; /* for joint parts; with the lock of store 0 */
 
     /* The link's thread. */
     struct list parts; /* handed over, oldest first */
@@ -122,6 +126,12 @@ static void effect_applied(void *context, const struct effect_record *record) {
 
 static void run_joint(void *context);
 
+/* The values of the next joint part have been read. */
+static void fetch_done(struct worker *worker, void *context) {
+    (void)context;
+    worker_ask_chores(worker->node->workers[0]);
+}
+
 /* Copies what the link's thread must know of listeners, since that thread does not stand still. */
 static void copy_listeners(struct applying *applying, const struct worker *worker) {
     atomic_store(&applying->has_events, worker->executor.environment.observer.event_classes != 0);
@@ -142,6 +152,8 @@ struct applying *applying_new(struct node *node, void (*progress)(void *context)
     applying->context = context;
     applying->visit.run = run_joint;
     applying->visit.context = applying;
+    applying->fetch =
+        (struct replay_fetch){.node = node, .stores = node_all_workers(node), .done = fetch_done};
     copy_listeners(applying, node->workers[0]);
     list_init(&applying->parts);
     mutex_init(&applying->handing_over, MUTEX_HANDING_OVER);
@@ -173,6 +185,7 @@ void applying_free(struct applying *applying) {
     for (uint32_t i = 0; i < applying->node->worker_count; i++) {
         applier_free(applying->lanes[i].applier);
     }
+    replay_fetch_clear(&applying->fetch);
     memory_free(applying->lanes);
     for (struct list *link; (link = list_pop_front(&applying->parts)) != NULL;) {
         part_free(LIST_ENTRY(link, struct part, link));
@@ -195,6 +208,11 @@ static struct part *part_new(enum part_kind kind, uint64_t workers) {
     return part;
 }
 
+/* The bytes that the part counts as, for all limits. */
+static size_t part_weight(const struct part *part) {
+    return part->bytes.length * (part->fetches ? APPLYING_FETCH_WEIGHT : 1);
+}
+
 static void lane_put(struct applying *applying, uint32_t i, struct part *part) {
     struct lane *lane = &applying->lanes[i];
     size_t put = atomic_load_explicit(&lane->put, memory_order_relaxed);
@@ -215,7 +233,7 @@ static void hand_over(struct applying *applying, struct part *part) {
     list_push_back(&applying->parts, &part->link);
     applying->parts_count++;
     part->number = ++applying->parts_handed_over;
-    applying->bytes += part->bytes.length;
+    applying->bytes += part_weight(part);
     uint64_t workers = part->workers;
     uint64_t woken = part->is_joint ? 1 : workers;
     mutex_lock(&applying->handing_over);
@@ -333,12 +351,14 @@ struct concern {
     uint64_t workers; /* bits */
     bool is_joint;    /* a group concerns several */
     bool is_of_node;  /* an effect does */
+    bool fetches;     /* an effect may build on a cold value */
 };
 
 /* Whom a frame concerns. False: it is damaged. */
 static bool frame_concerns(const struct node *node, struct span content, struct concern *concern) {
     struct effect_record record;
     enum effect_read_status status;
+    const bool has_cold = replay_fetch_is_needed(node);
     uint64_t group = 0;
     while ((status = effect_read(&content, &record)) == EFFECT_READ_DONE) {
         bool is_of_all = record.slot == EFFECT_NODE_SLOT;
@@ -346,6 +366,7 @@ static bool frame_concerns(const struct node *node, struct span content, struct 
         group = record.is_joined ? group | bits : bits;
         concern->workers |= bits;
         concern->is_of_node |= is_of_all;
+        concern->fetches |= has_cold && effect_needs_value(record.effect.kind);
         concern->is_joint = concern->is_joint || (group & (group - 1)) != 0;
     }
     return status == EFFECT_READ_END;
@@ -370,13 +391,14 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
         return false;
     }
     struct part *part = applying->open;
-    if (part == NULL || part->kind != PART_FRAMES || part->bytes.length >= APPLYING_JOINED_BYTES) {
+    if (part == NULL || part->kind != PART_FRAMES || part_weight(part) >= APPLYING_JOINED_BYTES) {
         applying_flush(applying);
         part = part_new(PART_FRAMES, 0);
         applying->open = part;
     }
     part->workers |= concern.workers;
-    part->is_joint = part->is_joint || concern.is_joint || pushes_need_order(applying);
+    part->fetches |= concern.fetches;
+    part->is_joint |= concern.is_joint || concern.fetches || pushes_need_order(applying);
     part->needs_stop |= concern.is_joint && concern.is_of_node;
     char *head = buffer_reserve(&part->bytes, FRAME_HEAD_BYTES);
     bytes_store_u64(head, frame->position);
@@ -395,7 +417,7 @@ uint64_t applying_reap(struct applying *applying) {
         }
         list_remove(&part->link);
         applying->parts_count--;
-        applying->bytes -= part->bytes.length;
+        applying->bytes -= part_weight(part);
         if (part->kind == PART_FRAMES) {
             applying->position = part->end;
         }
@@ -479,6 +501,14 @@ static void raise_frontier(struct applying *applying, uint64_t number) {
     }
 }
 
+/* Removes the first frame from the rest of a part's bytes, and returns its content. */
+static struct span next_frame(struct span *rest) {
+    const size_t length = (size_t)bytes_load_u64(rest->bytes + 8);
+    const struct span content = span_of(rest->bytes + FRAME_HEAD_BYTES, length);
+    *rest = span_of(content.bytes + length, rest->length - FRAME_HEAD_BYTES - length);
+    return content;
+}
+
 /* Applies the part's frames to the stores of so many lanes: of one, or of all in one pass. The
  * frontier moves first, so it is there before a client can see an effect. */
 static void take_frames(struct applying *applying, struct lane *lanes, uint32_t count,
@@ -488,17 +518,17 @@ static void take_frames(struct applying *applying, struct lane *lanes, uint32_t 
     raise_frontier(applying, part->number);
     for (uint32_t i = 0; i < count; i++) {
         replays[i] = applier_replay(lanes[i].applier);
+        replays[i]->prepare = part->fetches ? replay_fetch_prepare : NULL;
+        replays[i]->prepare_context = &applying->fetch;
         lanes[i].number = part->number;
     }
     struct span rest = buffer_span(&part->bytes);
     while (rest.length > 0) {
         uint64_t position = bytes_load_u64(rest.bytes);
-        size_t length = (size_t)bytes_load_u64(rest.bytes + 8);
-        struct span content = span_of(rest.bytes + FRAME_HEAD_BYTES, length);
-        rest = span_of(content.bytes + length, rest.length - FRAME_HEAD_BYTES - length);
+        struct span content = next_frame(&rest);
         struct buffer report = BUFFER_EMPTY;
         for (uint32_t i = 0; i < count; i++) {
-            lanes[i].end = position + OPLOG_FRAME_HEADER_BYTES + length;
+            lanes[i].end = position + OPLOG_FRAME_HEADER_BYTES + content.length;
         }
         if (UNLIKELY(!replay_frame_to_stores(replays, owners, position, content, &report))) {
             struct slot_set slots = {{0}};
@@ -590,8 +620,13 @@ static void pass(struct applying *applying, struct lane *lane, struct part *part
     }
 }
 
+static bool has_image(const struct part *part) {
+    return part->kind == PART_IMAGE || part->kind == PART_REPLACE;
+}
+
 /* Applies the lane's first part to its store, which is usable. */
 static void take(struct applying *applying, struct lane *lane, struct part *part) {
+    applier_send_to_disk(lane->applier, has_image(part) && intake_goes_to_disk(applying->node));
     switch (part->kind) {
     case PART_FRAMES:
         take_frames(applying, lane, 1, part);
@@ -696,6 +731,66 @@ bool applying_is_caught_up(const struct node *node, uint64_t stores) {
     return applying == NULL || stores_are_at(applying, stores, atomic_load(&applying->frontier));
 }
 
+/* ---- values on disk ---- */
+
+/* Spills if memory is full. Returns whether the worker can go on with the part. If not, a timer or
+ * the end of a read gives the worker, or worker 0, another tick. */
+static bool make_room(const struct applying *applying, struct worker *worker,
+                      const struct part *part) {
+    return !(part->fetches && replay_fetch_is_reading(&applying->fetch)) &&
+           intake_make_room(worker, has_image(part));
+}
+
+/* Lists the cold values of the joint part that all lanes have come to, and of later parts. */
+static void list_values(struct applying *applying) {
+    const struct lane *lane = &applying->lanes[0];
+    const size_t put = atomic_load_explicit(&lane->put, memory_order_acquire);
+    size_t next = atomic_load_explicit(&lane->taken, memory_order_relaxed);
+    do {
+        const struct part *part = lane->parts[next++ % LANE_PARTS];
+        for (struct span rest = buffer_span(&part->bytes); part->fetches && rest.length > 0;) {
+            replay_fetch_list_effects(&applying->fetch, next_frame(&rest));
+        }
+    } while (next != put && replay_fetch_wants_more(&applying->fetch));
+}
+
+/* Whether a part in the lane may still use fetched values. */
+static bool has_fetching_part(const struct lane *lane) {
+    const size_t put = atomic_load_explicit(&lane->put, memory_order_acquire);
+    size_t next = atomic_load_explicit(&lane->taken, memory_order_relaxed);
+    while (next != put && !lane->parts[next % LANE_PARTS]->fetches) {
+        next++;
+    }
+    return next != put;
+}
+
+/* How the lanes are drained. */
+struct draining {
+    struct worker *worker; /* whose thread runs; NULL: the drain must not leave a part waiting */
+    bool is_stopped;       /* all workers stand still. Otherwise `worker` has locked all stores */
+    bool waits;            /* a part was left because of the disk */
+};
+
+/* Makes room for a part, and has its cold values read. False: the part has to wait. */
+static bool prepare(struct applying *applying, struct draining *draining, const struct part *part) {
+    if (draining->worker == NULL) {
+        intake_wait(applying->node, node_all_workers(applying->node));
+    } else if (!make_room(applying, draining->worker, part)) {
+        draining->waits = true;
+        return false;
+    }
+    if (!part->fetches) {
+        return true;
+    }
+    list_values(applying);
+    if (draining->worker == NULL) {
+        replay_fetch_read(&applying->fetch);
+        return true;
+    }
+    draining->waits = replay_fetch_start(&applying->fetch, draining->worker);
+    return !draining->waits;
+}
+
 /* ---- all lanes together ---- */
 
 /* Applies the joint part that is first in all lanes. */
@@ -713,7 +808,7 @@ static void take_joint(struct applying *applying, struct part *joint) {
 
 /* Applies the next part of each lane that has one of its own, or else the joint part that all have
  * come to. Answers the bytes and one more for each part, or 0 if nothing could be applied. */
-static size_t take_round(struct applying *applying, bool is_stopped) {
+static size_t take_round(struct applying *applying, struct draining *draining) {
     struct part *joint = NULL;
     bool is_everywhere = true;
     size_t bytes = 0;
@@ -724,23 +819,24 @@ static size_t take_round(struct applying *applying, bool is_stopped) {
             continue;
         }
         is_everywhere = false;
-        if (part != NULL) {
+        if (part != NULL && prepare(applying, draining, part)) {
             bytes += part->bytes.length + 1;
             take(applying, &applying->lanes[i], part);
         }
     }
-    if (joint != NULL && is_everywhere && (is_stopped || !joint->needs_stop)) {
-        bytes += joint->bytes.length + 1;
+    if (joint != NULL && is_everywhere && (draining->is_stopped || !joint->needs_stop) &&
+        prepare(applying, draining, joint)) {
+        bytes += part_weight(joint) + 1;
         take_joint(applying, joint);
     }
     return bytes;
 }
 
-/* Applies what stands in all lanes: so many bytes, and the round that passes them. The taker has
- * locked all stores; NULL: all workers stand still. Wakes the workers for whom something is left.
- * Answers the bytes. */
-static size_t drain(struct applying *applying, struct worker *taker, size_t bytes_max) {
+/* Applies what stands in all lanes: so many bytes, and the round that passes them. Wakes the other
+ * workers for whom something is left. Answers the bytes. */
+static size_t drain(struct applying *applying, struct draining *draining, size_t bytes_max) {
     const struct node *node = applying->node;
+    struct worker *taker = draining->is_stopped ? NULL : draining->worker;
     size_t bytes = 0;
     if (taker == NULL) {
         notices_exchange(node); /* Each worker now tells its listeners directly, behind these. */
@@ -749,10 +845,10 @@ static size_t drain(struct applying *applying, struct worker *taker, size_t byte
         applying->lanes[i].taker = taker == NULL ? node->workers[i] : taker;
     }
     for (size_t more = 1; more != 0 && bytes < bytes_max; bytes += more) {
-        more = take_round(applying, taker == NULL);
+        more = take_round(applying, draining);
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (has_work(node->workers[i])) {
+        if (node->workers[i] != taker && has_work(node->workers[i])) {
             worker_ask_chores(node->workers[i]);
         }
     }
@@ -763,19 +859,25 @@ static size_t drain(struct applying *applying, struct worker *taker, size_t byte
 static void run_joint(void *context) {
     struct applying *applying = context;
     atomic_store(&applying->is_visiting, false);
-    drain(applying, NULL, TICK_APPLY_BYTES_MAX);
+    struct draining draining = {.is_stopped = true};
+    for (uint32_t i = 0; i < applying->node->worker_count; i++) {
+        if (applying->node->workers[i]->is_alone) {
+            draining.worker = applying->node->workers[i];
+        }
+    }
+    drain(applying, &draining, TICK_APPLY_BYTES_MAX);
 }
 
 /* Worker 0 has come to a joint part. It applies that with the locks of all stores, or has a stop do
  * it. */
 static void step_joint(struct applying *applying, struct worker *worker) {
-    if (atomic_load(&applying->is_visiting)) {
-        return;
-    }
+    struct draining draining = {.worker = worker};
     if (locks_take(worker, node_all_workers(worker->node)) != 0 ||
-        drain(applying, worker, TICK_APPLY_BYTES_MAX) == 0) {
+        (drain(applying, &draining, TICK_APPLY_BYTES_MAX) == 0 && !draining.waits)) {
         atomic_store(&applying->is_visiting, true);
         stop_post(worker->node, &applying->visit);
+    } else if (!draining.waits && has_work(worker)) {
+        atomic_store(&worker->has_chores, true);
     }
 }
 
@@ -785,17 +887,25 @@ void applying_step(struct worker *worker) {
         return;
     }
     struct lane *lane = &applying->lanes[worker->index];
-    struct part *part;
-    size_t bytes = 0;
     lane->taker = worker;
-    while (bytes < TICK_APPLY_BYTES_MAX && (part = lane_next(lane)) != NULL && !part->is_joint) {
+    for (size_t bytes = 0; has_work(worker);) {
+        struct part *part = lane_next(lane);
+        if (bytes >= TICK_APPLY_BYTES_MAX) {
+            atomic_store(&worker->has_chores, true);
+            break;
+        }
+        if (!make_room(applying, worker, part)) {
+            break;
+        }
+        if (part->is_joint) {
+            step_joint(applying, worker);
+            break;
+        }
         bytes += part->bytes.length;
         take(applying, lane, part);
     }
-    if (bytes < TICK_APPLY_BYTES_MAX && part != NULL && worker->index == 0) {
-        step_joint(applying, worker);
-    } else if (has_work(worker)) {
-        atomic_store(&worker->has_chores, true);
+    if (worker->index == 0 && applying->fetch.batches_count > 0 && !has_fetching_part(lane)) {
+        replay_fetch_clear(&applying->fetch);
     }
 }
 
@@ -803,7 +913,7 @@ uint64_t applying_drain(struct node *node) {
     ASSERT(node_is_stopped(node));
     struct applying *applying = node_state(node)->applying;
     mutex_lock(&applying->handing_over);
-    drain(applying, NULL, SIZE_MAX);
+    drain(applying, &(struct draining){.is_stopped = true}, SIZE_MAX);
     uint64_t position = applying->handed_over;
     for (uint32_t i = 0; i < node->worker_count; i++) {
         applying->lanes[i].position = position;

@@ -15,6 +15,11 @@
  * and invalidations cannot be put in order later. So all frames are joint while a client may listen
  * to them.
  *
+ * With values on disk, a part waits for room (node/worker/cold/intake.h), and for the cold values
+ * that its effects change (node/worker/cold/replay_fetch.h). Parts with such effects are joint.
+ * Otherwise a store that waits would fall behind the frontier, and a reader would have to apply its
+ * parts with blocking reads.
+ *
  * Small frames that come together are one part: applying_flush() hands it over.
  *
  * A frame or image that does not fit the data is left half done, and its slots are suspect: who has
@@ -40,6 +45,9 @@
 #define APPLYING_JOINED_BYTES ((size_t)32 * 1024)
 /* A worker takes no further part in a tick in which it has taken so many bytes. */
 #define TICK_APPLY_BYTES_MAX ((size_t)256 * 1024)
+/* For these three limits of bytes, a part that may need cold values counts so many times. That
+ * bounds the values of one part, and the reads that applying_drain() waits for. */
+#define APPLYING_FETCH_WEIGHT 16
 
 struct applying;
 

@@ -6,6 +6,9 @@
  *
  * A frame counts for a slot only if it is not in the slot's image already: from the image's
  * position on. All workers read the same files, each for itself.
+ *
+ * With values on disk, a step may wait for room (node/worker/cold/intake.h), or for the values that
+ * its frames change (node/worker/cold/replay_fetch.h).
  */
 #ifndef TARN_WORKER_LOADING_H
 #define TARN_WORKER_LOADING_H
@@ -25,7 +28,8 @@ struct loading_plan {
     uint64_t log_from;                      /* position from which on the log is read ... */
     uint64_t log_to;                        /* ... and up to which */
     uint64_t bytes;                         /* of all that will be read, for progress */
-    bool replaces; /* a key of an image takes the place of one that is there */
+    bool replaces;   /* a key of an image takes the place of one that is there */
+    bool is_in_stop; /* one thread takes all steps, and does not return to its loop meanwhile */
 };
 
 struct loading {
@@ -53,6 +57,8 @@ void loading_end(struct loading *loading);
 
 /* A worker's step. */
 void loading_step(struct worker *worker);
+/* Whether the next step can follow at once. */
+bool loading_has_work(const struct worker *worker);
 void loading_forget(struct worker *worker);
 
 #endif

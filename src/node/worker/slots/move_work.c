@@ -3,9 +3,12 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "core/commands/image_effects.h"
+#include "core/store/cold/cold_arrivals.h"
 #include "core/store/pinned_slots.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/intake.h"
+#include "node/worker/cold/replay_fetch.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
 #include "node/worker/slots/cutting.h"
@@ -42,6 +45,9 @@ struct lane {
     bool is_inside;
     struct span rest;
     struct image_reader image;
+    struct cold_arrivals arrivals;
+    bool is_in_string; /* the last record was a part of a string, and not its last */
+    struct replay_fetch fetch;
     uint32_t slot;   /* that is being emptied */
     uint32_t bucket; /* in that slot */
     struct move_digest digest;
@@ -188,8 +194,10 @@ static enum outcome empty_slots(struct lane *lane) {
 
 /* ---- images and effects ---- */
 
+/* Loads the next records of the lane's image, as far as the budget goes. */
 static enum outcome load_image(struct lane *lane) {
     struct worker *worker = lane->task.worker;
+    lane->arrivals.go_to_disk = intake_goes_to_disk(worker->node);
     while (has_budget(lane)) {
         struct image_record record;
         const enum image_status status = image_read(&lane->image, &record);
@@ -209,13 +217,42 @@ static enum outcome load_image(struct lane *lane) {
         if (loaded != EFFECT_REPLAY_DONE) {
             return fail_to_apply(lane->work, loaded);
         }
+        cold_arrivals_note(&lane->arrivals, worker_store(worker), &record);
+        lane->is_in_string =
+            record.kind == IMAGE_STRING_PART && record.offset + record.value.length < record.total;
     }
     return PART_GOES_ON;
 }
 
+static void fetch_done(struct worker *worker, void *task) {
+    (void)worker;
+    store_task_wake(task);
+}
+
+/* Has the cold value of the next effect read, and with it those of later effects. False: the lane
+ * rests until fetch_done(). */
+static bool fetch_values(struct lane *lane) {
+    if (replay_fetch_is_reading(&lane->fetch)) {
+        return false;
+    }
+    struct span rest = lane->rest;
+    struct effect_record record;
+    while (effect_read(&rest, &record) == EFFECT_READ_DONE) {
+        replay_fetch_list_effect(&lane->fetch, &record);
+        if (!replay_fetch_wants_more(&lane->fetch)) {
+            break;
+        }
+    }
+    return !replay_fetch_start(&lane->fetch, lane->task.worker);
+}
+
+/* Applies the next effects of the lane's part, as far as the budget goes. */
 static enum outcome replay_effects(struct lane *lane) {
     struct worker *worker = lane->task.worker;
     while (has_budget(lane)) {
+        if (replay_fetch_is_needed(worker->node) && !fetch_values(lane)) {
+            return PART_RESTS;
+        }
         struct effect_record record;
         const enum effect_read_status status = effect_read(&lane->rest, &record);
         if (status != EFFECT_READ_DONE) {
@@ -230,6 +267,7 @@ static enum outcome replay_effects(struct lane *lane) {
             continue;
         }
         lane->spent_bytes += record.key.length + record.effect.value.length;
+        replay_fetch_prepare(&lane->fetch, &record);
         gate_begin_group(worker);
         const enum effect_replay_status replayed = image_effects_replay(&lane->call, &record);
         if (replayed != EFFECT_REPLAY_DONE) {
@@ -239,22 +277,44 @@ static enum outcome replay_effects(struct lane *lane) {
     return PART_GOES_ON;
 }
 
+/* Whether the node could not hold so many bytes even without any key of its own. */
+static bool is_too_small(const struct node *node, uint64_t bytes) {
+    const uint64_t limit = (uint64_t)node->store_options->maxmemory;
+    const uint64_t share = node_cold(node) == NULL ? 0 : cold_space_share(node_cold(node));
+    return limit != 0 && bytes > limit + share;
+}
+
+/* Spills or evicts. A long string can go to disk only when it is whole, so the rest of the string
+ * may exceed maxmemory, as a client's SET may. */
+static enum removal_room make_room(const struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    const struct cold_space *space = node_cold(worker->node);
+    if (lane->is_in_string && space != NULL && cold_space_room(space) != COLD_NO_ROOM) {
+        return intake_make_room(worker, false) ? REMOVAL_ROOM : REMOVAL_ROOM_COMES;
+    }
+    return worker_make_room(worker);
+}
+
 /* Takes the part's data in, if the node may write now and has memory for it. */
 static enum outcome change_slots(struct lane *lane, const struct part *part) {
     struct worker *worker = lane->task.worker;
     const enum move_payload_kind kind = part->kind;
-    const uint64_t limit = (uint64_t)worker->node->store_options->maxmemory;
     if (worker->is_paused || worker->log_has_failed || node_log_is_at_max(worker->node) ||
         pins_first_of(worker->node->keyspace->pins, &lane->work->slots) < SLOTS) {
         return PART_RESTS;
     }
     if (kind == MOVE_PAYLOAD_EMPTY || kind == MOVE_PAYLOAD_ANCHOR) {
         /* Otherwise the target would evict all of its own keys in vain. */
-        return limit != 0 && part->number > limit
+        return is_too_small(worker->node, part->number)
                    ? fail(lane->work, true, "has less maxmemory than the slots take", "")
                    : empty_slots(lane);
     }
-    switch (worker_make_room(worker)) {
+    const bool needs_disk = kind == MOVE_PAYLOAD_IMAGE ? intake_goes_to_disk(worker->node)
+                                                       : node_is_over_memory(worker->node);
+    if (needs_disk && intake_disk_is_behind(worker->node)) {
+        return PART_RESTS;
+    }
+    switch (make_room(lane)) {
     case REMOVAL_NO_ROOM:
         return moved_slots_will_free_memory(worker)
                    ? PART_RESTS
@@ -316,6 +376,7 @@ static enum outcome take_part(struct lane *lane, const struct part *part) {
     if (!lane->is_inside) {
         lane->is_inside = true;
         lane->rest = part->content;
+        lane->arrivals = (struct cold_arrivals){0};
         lane->slot = worker_store(lane->task.worker)->slot_first;
         image_reader_init(&lane->image, part->content);
     }
@@ -341,6 +402,7 @@ static void leave_part(struct lane *lane, struct part *part) {
         notes_write_slots(work->plan.node);
     }
     lane->is_inside = false;
+    replay_fetch_clear(&lane->fetch);
     mutex_lock(&work->mutex);
     lane->part = part->next;
     const bool is_last = --part->lanes == 0;
@@ -388,6 +450,7 @@ static bool lane_step(struct store_task *task) {
     gate_append(worker);
     worker->executor.changes += lane->call.changes;
     if (atomic_load(&lane->work->is_over)) {
+        replay_fetch_clear(&lane->fetch);
         move_digest_end(&lane->digest, worker);
         return false;
     }
@@ -414,6 +477,10 @@ struct move_work *move_work_new(const struct move_work_plan *plan) {
             store->slot_first + store->slot_count) {
             struct lane *lane = &work->lanes[work->lanes_count++];
             lane->work = work;
+            lane->fetch = (struct replay_fetch){.node = node->workers[i]->node,
+                                                .stores = worker_bit(node->workers[i]),
+                                                .done = fetch_done,
+                                                .context = &lane->task};
             store_task_init(&lane->task, node->workers[i], lane_step);
         }
     }
@@ -529,6 +596,7 @@ void move_work_free(struct move_work *work) {
         memory_free(part);
     }
     for (uint32_t i = 0; i < work->lanes_count; i++) {
+        replay_fetch_clear(&work->lanes[i].fetch);
         buffer_free(&work->lanes[i].key);
     }
     mutex_destroy(&work->mutex);

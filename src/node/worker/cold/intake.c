@@ -1,0 +1,101 @@
+#include "node/worker/cold/intake.h"
+
+#include "core/store/cold/cold_compaction.h"
+#include "core/store/cold/cold_sweep.h"
+#include "core/store/cold/cold_visits.h"
+#include "core/store/image/image.h"
+#include "node/worker/cold/spilling.h"
+
+#include <time.h>
+
+/* An import exceeds maxmemory by so many bytes before it spills. */
+#define IMPORT_SLACK_BYTES COLD_BUFFER_BYTES
+/* intake_wait() looks at a compaction's read again after this time. */
+#define PAUSE_NS 200000
+
+/* The threshold lies below that of the sweep, with room for the last chunk that stayed warm. */
+bool intake_goes_to_disk(const struct node *node) {
+    return node_cold(node) != NULL &&
+           node_is_over_memory_by(node, -2 * (spilling_margin(node) + (int64_t)IMAGE_CHUNK_BYTES));
+}
+
+bool intake_disk_is_behind(const struct node *node) {
+    return node_cold(node) != NULL && cold_space_room(node_cold(node)) == COLD_ROOM_COMES;
+}
+
+bool intake_make_room(struct worker *worker, bool is_image) {
+    if (LIKELY(node_cold(worker->node) == NULL)) {
+        return true;
+    }
+    if (spilling_make_room(worker) == REMOVAL_ROOM_COMES) {
+        return false;
+    }
+    if (is_image && intake_goes_to_disk(worker->node) && intake_disk_is_behind(worker->node)) {
+        spilling_look_again_soon(worker);
+        return false;
+    }
+    return true;
+}
+
+/* ---- without the loop ---- */
+
+/* Whether memory is above maxmemory by so many bytes, with the latest changes of these stores. */
+static bool is_over_by(const struct node *node, uint64_t stores, size_t bytes) {
+    for (; stores != 0; stores &= stores - 1) {
+        worker_publish_heap(node->workers[locks_first(stores)]);
+    }
+    return node_is_over_memory_by(node, (int64_t)bytes);
+}
+
+/* One step towards free memory in a store. False: the store can do nothing more. */
+static bool free_some(struct store *store, struct cold_space *space) {
+    if (!list_is_empty(&store->graveyard)) {
+        store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
+        return true;
+    }
+    cold_visits_end(store, COLD_MEMORY_IS_EXCEEDED, 0);
+    cold_sweep_review(store, false);
+    const enum cold_compaction_state compaction = cold_compaction_step(store, false);
+    const enum cold_room room = cold_space_room(space);
+    if (room == COLD_ROOM && !cold_sweep_is_exhausted(store)) {
+        cold_sweep_step(store);
+        return true;
+    }
+    if (room != COLD_ROOM_COMES) {
+        return false;
+    }
+    if (cold_space_write(space)) {
+        return true;
+    }
+    if (compaction == COLD_COMPACTION_WAITS) {
+        nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
+    }
+    /* The room may be in files that a cut holds, and no cut goes on meanwhile. */
+    return compaction != COLD_COMPACTION_RESTS || cold_space_room(space) == COLD_ROOM;
+}
+
+void intake_wait(struct node *node, uint64_t stores) {
+    struct cold_space *space = node_cold(node);
+    if (space == NULL) {
+        return;
+    }
+    while (atomic_load(&space->queued_buffers) > COLD_QUEUED_BUFFERS_MAX &&
+           atomic_load(&space->write_error) == 0 && cold_space_write(space)) {
+    }
+    for (bool goes_on = true; goes_on && is_over_by(node, stores, 0);) {
+        goes_on = false;
+        for (uint64_t left = stores; left != 0; left &= left - 1) {
+            goes_on |= free_some(worker_store(node->workers[locks_first(left)]), space);
+        }
+    }
+}
+
+void intake_bound(struct node *node, uint64_t stores, size_t slack_bytes) {
+    if (node_cold(node) != NULL && is_over_by(node, stores, slack_bytes)) {
+        intake_wait(node, stores);
+    }
+}
+
+void intake_bound_import(void *context) {
+    intake_bound(context, node_all_workers(context), IMPORT_SLACK_BYTES);
+}

@@ -1,0 +1,31 @@
+/* Intake: backpressure for data that no client brings: at a start, on a replica, in an import, and
+ * at the target of a move. Such data cannot be refused. It waits while spilling makes room, and it
+ * stays in memory if no room can be made.
+ *
+ * All functions accept a node without a cold space. None may be called inside a data command.
+ */
+#ifndef TARN_WORKER_INTAKE_H
+#define TARN_WORKER_INTAKE_H
+
+#include "node/worker/worker.h"
+
+/* Whether the values of an image should go straight to disk (core/store/cold/cold_arrivals.h). */
+bool intake_goes_to_disk(const struct node *node);
+/* Whether spilling has to wait for the disk now. Any thread. */
+bool intake_disk_is_behind(const struct node *node);
+
+/* Spills a bounded amount. Returns whether the next chunk of an image, or the next frames, may come
+ * in. If not, the worker has another tick within a millisecond. */
+bool intake_make_room(struct worker *worker, bool is_image);
+
+/* The next functions are for code that cannot return to its loop. They wait for the disk. */
+
+/* Spills from these stores (bits), which are locked, until memory is below maxmemory. */
+void intake_wait(struct node *node, uint64_t stores);
+/* Between two effects or imported keys: calls intake_wait() if memory is more than slack_bytes
+ * above maxmemory. */
+void intake_bound(struct node *node, uint64_t stores, size_t slack_bytes);
+/* intake_bound() for struct import_room, under a stop. The context is the node. */
+void intake_bound_import(void *context);
+
+#endif
