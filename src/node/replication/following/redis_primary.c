@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/commands/value_needs.h"
 #include "core/execute/importer.h"
 #include "core/snapshot/rdb_reader.h"
 #include "node/replication/following/replica.h"
@@ -383,8 +384,7 @@ static void visit_keys(struct redis_primary *redis, const struct redis_command *
         command_keys(row, command->args, command->args_count, indexes, FETCHED_KEYS_MAX);
     for (int i = 0; i < count && i < FETCHED_KEYS_MAX; i++) {
         const struct span key = command->args[indexes[i]];
-        if (row->skips_value == NULL ||
-            !row->skips_value(command->args, command->args_count, key)) {
+        if (value_is_needed(row, command->args, command->args_count, key)) {
             take(&redis->fetch, command->database, key);
         }
     }
