@@ -325,7 +325,8 @@ START_TEST(move_to_a_small_target_drives_no_warm_value_out) {
     EXPECT(source, "+OK", "DEBUG PAUSE-MOVES off");
     move_expect_end(&nodes[1], &id, "completed");
     ck_assert_int_gt(info(target, "tarn_cold_hits"), moved.count / 2);
-    ck_assert_int_eq(info(target, "tarn_cold_blocking_reads"), 0);
+    /* The digest reads each value once. */
+    ck_assert_int_le(info(target, "tarn_cold_blocking_reads"), moved.count);
     cold_expect(target, moved);
     redisFree(source);
     redisFree(target);

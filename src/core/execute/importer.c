@@ -155,6 +155,7 @@ static void emit_key(struct importer *importer, const struct rdb_key *key, struc
     importer->result.keys++;
 }
 
+/* Decodes the key's value, and puts the key into its store. */
 static bool take_key(struct importer *importer, const struct rdb_key *key, struct buffer *report) {
     struct place place = {
         .key = key->key, .database = key->database, .slot = slot_of_key(key->key)};
@@ -171,6 +172,7 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
     switch (value_decode(place.store, key->payload, &content)) {
     case VALUE_DECODED:
         emit_key(importer, key, &place, &content);
+        make_room(importer);
         return true;
     case VALUE_EMPTY:
         importer->result.empty_keys++;
@@ -201,7 +203,6 @@ bool importer_key(struct importer *importer, const struct rdb_key *key, struct b
         importer->result.expired_keys++;
         return true;
     }
-    make_room(importer);
     return take_key(importer, key, report);
 }
 
@@ -378,15 +379,18 @@ static bool run(struct importer *importer, const struct command *row,
         .dialect = importer->dialect,
     };
     row->run(&call);
+    make_room(importer);
     return take_reply(importer, command, report);
 }
 
+/* Runs EVAL, EVALSHA or SCRIPT, if a server is there for that. */
 static bool run_script(struct importer *importer, const struct aof_command *command,
                        struct buffer *report) {
     if (importer->scripts.run == NULL) {
         return true; /* SCRIPT LOAD: no data depends on it. */
     }
     importer->scripts.run(importer->scripts.context, command, &importer->reply);
+    make_room(importer);
     return take_reply(importer, command, report);
 }
 
@@ -446,7 +450,6 @@ bool importer_command(struct importer *importer, const struct aof_command *comma
     if (!look_up(importer, command, &treatment, report)) {
         return false;
     }
-    make_room(importer);
     switch (treatment.kind) {
     case HANDED_ON_LEFT_OUT:
         return true;

@@ -54,7 +54,7 @@ struct import_scripts {
     void (*run)(void *context, const struct aof_command *command, struct reply *reply);
 };
 
-/* Keeps memory bounded: make is called before each key and command, unless it is NULL. */
+/* Keeps memory bounded: make is called after each key and command, unless it is NULL. */
 struct import_room {
     void *context;
     void (*make)(void *context);

@@ -10,7 +10,7 @@
 
 /* An import exceeds maxmemory by so many bytes before it spills. */
 #define IMPORT_SLACK_BYTES COLD_BUFFER_BYTES
-/* intake_wait() looks at a compaction's read again after this time. */
+/* A thread that waits for a compaction's read looks again after this time. */
 #define PAUSE_NS 200000
 
 /* The threshold lies below that of the sweep, with room for the last chunk that stayed warm. */
@@ -39,12 +39,16 @@ bool intake_make_room(struct worker *worker, bool is_image) {
 
 /* ---- without the loop ---- */
 
-/* Whether memory is above maxmemory by so many bytes, with the latest changes of these stores. */
-static bool is_over_by(const struct node *node, uint64_t stores, size_t bytes) {
+/* Publishes the sizes of these stores. Returns their growth since that was last done. */
+static int64_t publish(const struct node *node, uint64_t stores) {
+    int64_t growth = 0;
     for (; stores != 0; stores &= stores - 1) {
-        worker_publish_heap(node->workers[locks_first(stores)]);
+        struct worker *owner = node->workers[locks_first(stores)];
+        growth += (int64_t)worker_store(owner)->heap.used_bytes -
+                  (int64_t)atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed);
+        worker_publish_heap(owner);
     }
-    return node_is_over_memory_by(node, (int64_t)bytes);
+    return growth;
 }
 
 /* One step towards free memory in a store. False: the store can do nothing more. */
@@ -74,7 +78,20 @@ static bool free_some(struct store *store, struct cold_space *space) {
     return compaction != COLD_COMPACTION_RESTS || cold_space_room(space) == COLD_ROOM;
 }
 
-void intake_wait(struct node *node, uint64_t stores) {
+/* Spills from these stores until memory is below maxmemory, or so many bytes are freed. */
+static void free_bytes(const struct node *node, uint64_t stores, int64_t bytes) {
+    int64_t freed_bytes = 0;
+    for (bool goes_on = true; goes_on && freed_bytes < bytes && node_is_over_memory(node);) {
+        goes_on = false;
+        for (uint64_t left = stores; left != 0; left &= left - 1) {
+            goes_on |= free_some(worker_store(node->workers[locks_first(left)]), node_cold(node));
+        }
+        freed_bytes -= publish(node, stores);
+    }
+}
+
+void intake_wait(const struct node *node) {
+    ASSERT(node_is_stopped(node));
     struct cold_space *space = node_cold(node);
     if (space == NULL) {
         return;
@@ -82,17 +99,19 @@ void intake_wait(struct node *node, uint64_t stores) {
     while (atomic_load(&space->queued_buffers) > COLD_QUEUED_BUFFERS_MAX &&
            atomic_load(&space->write_error) == 0 && cold_space_write(space)) {
     }
-    for (bool goes_on = true; goes_on && is_over_by(node, stores, 0);) {
-        goes_on = false;
-        for (uint64_t left = stores; left != 0; left &= left - 1) {
-            goes_on |= free_some(worker_store(node->workers[locks_first(left)]), space);
-        }
-    }
+    publish(node, node_all_workers(node));
+    free_bytes(node, node_all_workers(node), INT64_MAX);
 }
 
-void intake_bound(struct node *node, uint64_t stores, size_t slack_bytes) {
-    if (node_cold(node) != NULL && is_over_by(node, stores, slack_bytes)) {
-        intake_wait(node, stores);
+/* Memory may be far above a limit that was just lowered. Clients wait for the stores meanwhile, so
+ * that excess is left to the workers' ticks. */
+void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes) {
+    if (node_cold(node) == NULL) {
+        return;
+    }
+    const int64_t growth = publish(node, stores);
+    if (node_is_over_memory_by(node, (int64_t)slack_bytes)) {
+        free_bytes(node, stores, 2 * growth);
     }
 }
 

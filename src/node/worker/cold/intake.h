@@ -20,11 +20,11 @@ bool intake_make_room(struct worker *worker, bool is_image);
 
 /* The next functions are for code that cannot return to its loop. They wait for the disk. */
 
-/* Spills from these stores (bits), which are locked, until memory is below maxmemory. */
-void intake_wait(struct node *node, uint64_t stores);
-/* Between two effects or imported keys: calls intake_wait() if memory is more than slack_bytes
- * above maxmemory. */
-void intake_bound(struct node *node, uint64_t stores, size_t slack_bytes);
+/* Under a stop: spills until memory is below maxmemory. */
+void intake_wait(const struct node *node);
+/* Between two effects or imported keys, with these stores (bits) locked. If memory is more than
+ * slack_bytes above maxmemory, spills more than the stores have just grown by. */
+void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes);
 /* intake_bound() for struct import_room, under a stop. The context is the node. */
 void intake_bound_import(void *context);
 

@@ -773,9 +773,7 @@ struct draining {
 
 /* Makes room for a part, and has its cold values read. False: the part has to wait. */
 static bool prepare(struct applying *applying, struct draining *draining, const struct part *part) {
-    if (draining->worker == NULL) {
-        intake_wait(applying->node, node_all_workers(applying->node));
-    } else if (!make_room(applying, draining->worker, part)) {
+    if (draining->worker != NULL && !make_room(applying, draining->worker, part)) {
         draining->waits = true;
         return false;
     }

@@ -144,7 +144,7 @@ static void note_progress(const struct worker *worker, uint64_t bytes) {
  * here. */
 static bool make_room(struct worker *worker, bool is_image) {
     if (worker_store_state(worker)->loader->loading->plan.is_in_stop) {
-        intake_wait(worker->node, node_all_workers(worker->node));
+        intake_wait(worker->node);
         return true;
     }
     return intake_make_room(worker, is_image);
