@@ -16,6 +16,9 @@ import tempfile
 import access
 import bloom
 import cluster
+import cold
+import cold_data
+import cold_scale
 import cpu
 import documents
 import elements
@@ -54,7 +57,8 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "scripts": scripts.run, "streams": streams.run, "threads": threads.run,
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
-    "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run}
+    "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
+    "cold-scale": cold_scale.run}
 
 
 class Bench:
@@ -78,12 +82,12 @@ class Bench:
         self.load_binary = self.compile("load", "generator", "options", "parts", "program", "replies")
         self.bare_binary = self.compile("bare", "program")
 
-    def compile(self, *names):
+    def compile(self, *names, flags=()):
         """Makes the program that is called as its first source is."""
         binary = os.path.join(self.directory, names[0])
         sources = [os.path.join(HERE, name + ".c") for name in names]
         compiler = os.environ.get("CC", "cc").split()
-        subprocess.run(compiler + ["-std=gnu11", "-O2", "-Wall", "-Wextra", "-o", binary] + sources,
+        subprocess.run(compiler + ["-std=gnu11", "-O2", "-Wall", "-Wextra", *flags, "-o", binary] + sources,
                        check=True)
         return binary
 
@@ -179,17 +183,20 @@ def main():
                         "{threads} and {dir} are replaced; may be given several times")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding, transactions or shipped; a name may be a pattern")
+                        "forwarding, transactions, shipped, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="rounds of every row")
     parser.add_argument("--seconds", type=float, help="measured time of one run")
     parser.add_argument("--keys", type=int, help=f"how many keys {', '.join(PARTS)} fill servers with")
+    parser.add_argument("--maxmemory", metavar="SIZE", type=cold_data.mib_of,
+                        help=f"of cold ({cold.MEMORY_MIB}mb) and cold-scale ({cold_scale.MEMORY_MIB}mb), "
+                        "which load ten times as much")
     parser.add_argument("--profile", metavar="FILE",
                         help="record Tarn with perf during the first run of the first row, and end")
     group = parser.add_argument_group("threads (also named workers), auto, model")
     group.add_argument("--workers", metavar="N,...",
                        help="the numbers of threads to compare (threads: 1,2,4; auto: 1,auto)")
     group.add_argument("--before", metavar="PROGRAM",
-                       help="threads, access, undo, forwarding, transactions: another tarn-server to compare with")
+                       help="threads, access, undo, forwarding, transactions, cold: another tarn-server to compare with")
     options = parser.parse_args()
     what = ["threads" if name == "workers" else name for name in options.what]
     if options.quick and what == ["all"]:
