@@ -1,7 +1,7 @@
 #include "core/store/image/cut.h"
 
 #include "base/memory.h"
-#include "core/store/cold/cold.h"
+#include "core/store/image/cut_backlog.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "core/store/value.h"
@@ -45,6 +45,7 @@ struct cut {
     struct image_chunk *chunk;
     uint32_t chunk_database; /* that the chunk's last slot record names */
     bool has_slot_record;
+    struct cut_backlog backlog;
 
     uint32_t slot; /* being cut, or the next to begin */
     bool is_inside;
@@ -70,6 +71,7 @@ struct cut *cut_new(const struct cut_plan *plan) {
     cut->plan = *plan;
     cut->slot = plan->slot_first;
     list_init(&cut->values);
+    cut_backlog_init(&cut->backlog, &cut->plan);
     return cut;
 }
 
@@ -84,11 +86,12 @@ uint64_t cut_early_buckets(const struct cut *cut) {
 
 /* ---- chunks ---- */
 
+/* Ends the chunk that is being filled, if there is one. */
 static void chunk_give(struct cut *cut) {
     if (cut->chunk != NULL) {
         struct image_chunk *chunk = cut->chunk;
         cut->chunk = NULL;
-        cut->plan.target.chunk(cut->plan.target.context, chunk);
+        cut_backlog_add_chunk(&cut->backlog, chunk);
     }
 }
 
@@ -334,20 +337,28 @@ static void write_element(struct span name, struct span value, void *chunk) {
     image_write_element(chunk, name, value);
 }
 
+/* Serialises one key, or notes a long value for later steps. */
 static void entry_visit(void *element, void *context) {
     const struct bucket_visit *visit = context;
     struct cut *cut = visit->cut;
-    const struct entry *entry = cold_borrow(cut->plan.store, element);
+    const struct entry *entry = element;
     cut->keys++;
-    if (is_long_string(entry) || (entry == element && is_long_collection(entry))) {
+    if (UNLIKELY(entry_is_cold(entry)) && cut_backlog_is_long(entry)) {
+        chunk_give(cut);
+        cut_backlog_add_long(&cut->backlog, entry, visit->database);
+        cut->bytes += entry_locator(entry).length;
+        return;
+    }
+    if (is_long_string(entry) || is_long_collection(entry)) {
         piecewise_begin(cut, visit->database, entry, visit->is_dropped);
-        cold_give_back(cut->plan.store, element, entry);
         return;
     }
     struct image_chunk *chunk = chunk_for(cut, visit->database);
     size_t before = image_chunk_bytes(chunk);
     enum entry_kind kind = entry_kind(entry);
-    if (entry_kind_is_large(kind) || (cut->plan.has_no_packs && kind > ENTRY_BLOCK)) {
+    if (UNLIKELY(kind == ENTRY_COLD)) {
+        cut_backlog_add_hole(&cut->backlog, chunk, entry);
+    } else if (entry_kind_is_large(kind) || (cut->plan.has_no_packs && kind > ENTRY_BLOCK)) {
         struct image_key key = image_key_of(entry, cut->plan.has_access);
         image_write_elements(chunk, &key, false);
         value_each(entry, write_element, chunk);
@@ -355,7 +366,6 @@ static void entry_visit(void *element, void *context) {
     } else {
         image_write_entry(chunk, entry, cut->plan.has_access);
     }
-    cold_give_back(cut->plan.store, element, entry);
     if (cut->work != NULL) {
         cut->work->bytes += image_chunk_bytes(chunk) - before;
     }
@@ -499,18 +509,21 @@ static bool slot_find(struct cut *cut, size_t bytes) {
     return cut->slot < end;
 }
 
-bool cut_step(struct cut *cut, struct cut_work *work) {
+/* Whether all slots are serialised. Another cut may be the open one by then. */
+static bool has_walked(const struct cut *cut) {
+    return cut->slot == cut->plan.slot_first + cut->plan.slot_count;
+}
+
+/* Serialises the next pieces of the slots, while the backlog has room. */
+static void slots_step(struct cut *cut, struct cut_work *work) {
     struct store *store = cut->plan.store;
-    const uint32_t slot_end_number = cut->plan.slot_first + cut->plan.slot_count;
     const size_t bytes_begin = work->bytes;
     const size_t bytes_max = work->bytes + cut->plan.step_bytes;
     const uint32_t buckets_max = work->buckets + CUT_STEP_BUCKETS;
-    if (cut->slot == slot_end_number) {
-        return true; /* Done before. Another cut may be the open one by now. */
-    }
     cut->work = work;
     store->open_cut = NULL;
     while (work->bytes < bytes_max && work->buckets < buckets_max &&
+           !cut_backlog_is_full(&cut->backlog) &&
            (cut->is_inside || slot_find(cut, cut->bytes + work->bytes - bytes_begin))) {
         if (!cut->is_inside) {
             slot_begin(cut);
@@ -529,11 +542,41 @@ bool cut_step(struct cut *cut, struct cut_work *work) {
     if (cut->is_inside) {
         store->open_cut = cut;
     }
-    if (cut->slot == slot_end_number) {
-        chunk_give(cut);
-        return true;
+}
+
+bool cut_step(struct cut *cut, struct cut_work *work) {
+    if (!has_walked(cut)) {
+        slots_step(cut, work);
     }
-    return false;
+    if (has_walked(cut)) {
+        chunk_give(cut);
+    }
+    cut_backlog_step(&cut->backlog, has_walked(cut));
+    return has_walked(cut) && cut_backlog_is_empty(&cut->backlog);
+}
+
+bool cut_awaits_disk(const struct cut *cut) {
+    return (has_walked(cut) || cut_backlog_is_full(&cut->backlog)) &&
+           cut_backlog_awaits_disk(&cut->backlog);
+}
+
+bool cut_add_slot(struct cut *cut, uint16_t slot) {
+    ASSERT(cut->plan.slot_count == 0);
+    struct store *store = cut->plan.store;
+    struct cut *open = store->open_cut;
+    struct cut_work work = {0};
+    store->open_cut = NULL;
+    store_charge(store, slot);
+    cut->work = &work;
+    cut->slot = slot;
+    slot_begin(cut);
+    while (!slot_step(cut)) {
+    }
+    slot_end(cut);
+    cut->slot = cut->plan.slot_first;
+    cut->work = NULL;
+    store->open_cut = open;
+    return !cut_backlog_is_full(&cut->backlog);
 }
 
 void cut_set_step(struct cut *cut, size_t bytes) {
@@ -558,6 +601,7 @@ void cut_free(struct cut *cut) {
     if (cut->chunk != NULL) {
         image_chunk_free(cut->chunk);
     }
+    cut_backlog_free(&cut->backlog);
     memory_free(cut->tables);
     memory_free(cut);
 }
@@ -594,7 +638,7 @@ static size_t entries_weigh(const struct store *store, const struct table *table
 }
 
 size_t cut_held_bytes(const struct cut *cut) {
-    size_t bytes = cut->copied_bytes;
+    size_t bytes = cut->copied_bytes + cut_backlog_excess_bytes(&cut->backlog);
     for (uint32_t i = cut->table_next; cut->is_inside && i < cut->tables_count; i++) {
         bytes += cut->tables[i].owned_bytes;
     }

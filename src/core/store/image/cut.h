@@ -17,6 +17,8 @@
  *     change, move or go.
  *  4. A cut holds tables, not places: a table that is dropped while it is cut becomes the cut's,
  *     which has it freed when it is done.
+ *  5. A cold value is serialised by noting its record, which never changes (cut_backlog.h). So
+ *     spilling and warming are no changes for a cut.
  *
  * store.open_cut is set only while a slot is half done: small slots are cut whole in one step, and
  * then changes cost nothing. One thread: the store's owner's.
@@ -24,6 +26,7 @@
 #ifndef TARN_STORE_CUT_H
 #define TARN_STORE_CUT_H
 
+#include "core/store/cold/cold_waker.h"
 #include "core/store/image/image.h"
 #include "core/store/slot_set.h"
 
@@ -48,7 +51,8 @@ struct cut_target {
     uint64_t (*position)(void *context);
     /* A full chunk, and the last one of the cut; the target's from here on. */
     void (*chunk)(void *context, struct image_chunk *chunk);
-    /* A slot is in its last chunk. Told for every slot of the cut, empty ones too. */
+    /* A slot is in its last chunk, which may be given much later. Told for every slot of the cut,
+     * empty ones too. */
     void (*slot_done)(void *context, uint16_t slot, uint64_t position, uint64_t keys);
 };
 
@@ -66,7 +70,10 @@ struct cut_plan {
     size_t bytes_max;
     size_t step_bytes; /* CUT_STEP_BYTES, less in tests; cut_set_step() changes it */
     bool has_access;   /* keep access data: maxmemory-policy looks at them */
-    bool has_no_packs; /* each collection as its elements, for who looks at them */
+    bool has_no_packs; /* each warm collection as its elements */
+    struct cold_waker waker;
+    /* Counts the memory of chunks that wait for cold values; or NULL. */
+    atomic_uint_least64_t *memory_bytes;
 };
 
 struct cut *cut_new(const struct cut_plan *plan);
@@ -81,6 +88,13 @@ struct cut_work {
 /* A step; adds what it did to work. True when all slots are done and the last chunk is given. */
 bool cut_step(struct cut *cut, struct cut_work *work);
 
+/* Whether steps can do nothing until the plan's waker is called. */
+bool cut_awaits_disk(const struct cut *cut);
+
+/* Adds a small slot, whole, to a cut whose plan has no slots. Another cut may be open. Steps then
+ * complete the image. False: so many cold values wait that those steps should come next. */
+bool cut_add_slot(struct cut *cut, uint16_t slot);
+
 /* How many bytes the next steps may serialise. */
 void cut_set_step(struct cut *cut, size_t bytes);
 
@@ -91,7 +105,7 @@ void cut_set_end(struct cut *cut, bool is_slot_end);
 bool cut_is_inside(const struct cut *cut, uint16_t *slot);
 /* Bytes that only the cut still has: large strings that were changed since, tables that were
  * dropped, which are estimated by a sample, and what was copied of collections that it has a
- * reference to. */
+ * reference to. Also the early buckets that wait for the disk. */
 size_t cut_held_bytes(const struct cut *cut);
 /* What a change of this key may add to them: a large string's bytes, if the key has one, in any
  * database. */

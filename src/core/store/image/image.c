@@ -50,6 +50,24 @@ void image_chunk_join(const struct image_chunk *chunk, struct buffer *content) {
     buffer_append(content, chunk->bytes.bytes + at, chunk->bytes.length - at);
 }
 
+void image_chunk_trim(struct image_chunk *chunk) {
+    chunk->bytes.capacity = chunk->bytes.length + 1;
+    chunk->bytes.bytes = memory_realloc(chunk->bytes.bytes, chunk->bytes.capacity);
+}
+
+void image_chunk_replace(struct image_chunk *chunk, struct block *content) {
+    ASSERT(content->length == image_chunk_bytes(chunk));
+    for (uint32_t i = 0; i < chunk->blocks_count; i++) {
+        block_release(chunk->blocks[i].block);
+    }
+    chunk->blocks[0] =
+        (struct image_block){.block = block_hold(content), .length = content->length};
+    chunk->blocks_count = 1;
+    chunk->blocks_bytes = content->length;
+    chunk->bytes.length = 0;
+    image_chunk_trim(chunk);
+}
+
 /* ---- writing ---- */
 
 static void write_span(struct buffer *bytes, struct span span) {
@@ -182,6 +200,23 @@ void image_write_entry(struct image_chunk *chunk, const struct entry *entry, boo
         begin_collection(&chunk->bytes, IMAGE_PACK, &key, false);
         write_pack(&chunk->bytes, entry);
     }
+}
+
+size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry, bool has_access) {
+    const struct image_key key = image_key_of(entry, has_access);
+    const struct cold_locator locator = entry_locator(entry);
+    const bool is_large = entry_kind_is_large((enum entry_kind)locator.kind);
+    note_type(chunk, key.type);
+    if (key.type == VALUE_STRING) {
+        begin_string(&chunk->bytes, IMAGE_STRING, &key);
+    } else {
+        begin_collection(&chunk->bytes, is_large ? IMAGE_ELEMENTS : IMAGE_PACK, &key, false);
+    }
+    if (!is_large) {
+        varint_append(&chunk->bytes, locator.length);
+    }
+    chunk->blocks_bytes += locator.length;
+    return image_chunk_bytes(chunk) - locator.length;
 }
 
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,

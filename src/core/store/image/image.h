@@ -86,7 +86,7 @@ struct image_block {
 struct image_chunk {
     struct list link;
     struct buffer bytes;
-    size_t blocks_bytes;
+    size_t blocks_bytes; /* and those of holes: image_write_cold() */
     uint32_t blocks_count;
     uint16_t slot_first;
     uint16_t slot_last;
@@ -109,6 +109,10 @@ static inline size_t image_chunk_memory_bytes(const struct image_chunk *chunk) {
 
 /* Appends the whole content, blocks included. */
 void image_chunk_join(const struct image_chunk *chunk, struct buffer *content);
+/* Gives back the room that the chunk does not use. */
+void image_chunk_trim(struct image_chunk *chunk);
+/* Makes the block, which has the same records without holes, the chunk's whole content. */
+void image_chunk_replace(struct image_chunk *chunk, struct block *content);
 
 /* What the records of a key begin with. */
 struct image_key {
@@ -123,6 +127,9 @@ struct image_key {
 void image_write_slot(struct image_chunk *chunk, uint16_t slot, uint32_t database);
 /* A string up to IMAGE_CHUNK_BYTES or a pack. */
 void image_write_entry(struct image_chunk *chunk, const struct entry *entry, bool has_access);
+/* Writes a cold entry's record with a hole for the value. Returns the hole's offset in the content.
+ * image_chunk_bytes() counts holes, and image_chunk_join() leaves them out. */
+size_t image_write_cold(struct image_chunk *chunk, const struct entry *entry, bool has_access);
 void image_write_string_part(struct image_chunk *chunk, const struct image_key *key,
                              struct block *block, size_t offset, size_t length);
 /* Begins a record of elements; then the elements, then the end. */

@@ -29,6 +29,19 @@ static uint64_t elements_sum(const struct image_record *record, uint64_t seed) {
     return sum;
 }
 
+/* The digest of a pack. Only cold values come in that form. */
+static uint64_t pack_sum(const struct slot_digest *digest, const struct image_record *record) {
+    struct heap *heap = &digest->plan.store->heap;
+    const struct entry_plan plan = {.kind = entry_kind_of_pack(record->key.type),
+                                    .expiry_ms = record->key.expiry_ms,
+                                    .key = record->key.key,
+                                    .value = record->value};
+    struct entry *entry = entry_new(heap, &plan);
+    const uint64_t sum = digest_entry(record->database, entry, digest->plan.seed);
+    entry_free(heap, entry);
+    return sum;
+}
+
 static uint64_t record_sum(const struct image_record *record, uint64_t seed) {
     struct digest_owner owner = {
         .key = record->key.key,
@@ -74,6 +87,7 @@ static uint64_t no_position(void *context) {
     return 0;
 }
 
+/* Adds the chunk's records to the digest, and frees the chunk. */
 static void chunk_take(void *context, struct image_chunk *chunk) {
     struct slot_digest *digest = context;
     struct image_reader reader;
@@ -84,7 +98,8 @@ static void chunk_take(void *context, struct image_chunk *chunk) {
     image_chunk_free(chunk);
     image_reader_init(&reader, buffer_span(&digest->content));
     while ((status = image_read(&reader, &record)) == IMAGE_DONE) {
-        uint64_t sum = record_sum(&record, digest->plan.seed);
+        uint64_t sum = record.kind == IMAGE_PACK ? pack_sum(digest, &record)
+                                                 : record_sum(&record, digest->plan.seed);
         digest->sum += sum;
         if (digest->plan.has_keys) {
             row_add(digest, &record, sum);
@@ -96,13 +111,13 @@ static void chunk_take(void *context, struct image_chunk *chunk) {
 static void slot_done(void *context, uint16_t slot, uint64_t position, uint64_t keys) {
     (void)slot;
     (void)position;
-    ((struct slot_digest *)context)->keys = keys;
+    ((struct slot_digest *)context)->keys += keys;
 }
 
 /* ---- the whole ---- */
 
-/* Another cut may be half done: it stays the store's open one, unless this one becomes it. */
-struct slot_digest *slot_digest_new(const struct slot_digest_plan *plan) {
+/* A digest before its first step: of the plan's slot, or of none. */
+static struct slot_digest *digest_new(const struct slot_digest_plan *plan, bool has_slot) {
     struct slot_digest *digest = memory_alloc_zeroed(sizeof(*digest));
     digest->plan = *plan;
     digest->cut = cut_new(&(struct cut_plan){
@@ -111,15 +126,31 @@ struct slot_digest *slot_digest_new(const struct slot_digest_plan *plan) {
                    .position = no_position,
                    .chunk = chunk_take,
                    .slot_done = slot_done},
-        .slot_first = plan->slot,
-        .slot_count = 1,
+        .slot_first = has_slot ? plan->slot : plan->store->slot_first,
+        .slot_count = has_slot ? 1 : 0,
         .step_bytes = plan->step_bytes,
         .batch = plan->batch,
         .has_no_packs = true,
+        .waker = plan->waker,
+        .memory_bytes = plan->memory_bytes,
     });
+    return digest;
+}
+
+struct slot_digest *slot_digest_new_sum(const struct slot_digest_plan *plan) {
+    return digest_new(plan, false);
+}
+
+bool slot_digest_add(struct slot_digest *digest, uint16_t slot) {
+    return cut_add_slot(digest->cut, slot);
+}
+
+/* Another cut may be half done: it stays the store's open one, unless this one becomes it. */
+struct slot_digest *slot_digest_new(const struct slot_digest_plan *plan) {
+    struct slot_digest *digest = digest_new(plan, true);
     struct cut *other = plan->store->open_cut;
     struct cut_work work = {0};
-    if (!slot_digest_step(digest, &work) && other != NULL) {
+    if (!slot_digest_step(digest, &work) && other != NULL && slot_digest_is_inside(digest)) {
         slot_digest_free(digest);
         digest = NULL;
     }
@@ -154,6 +185,15 @@ bool slot_digest_step(struct slot_digest *digest, struct cut_work *work) {
 
 bool slot_digest_is_done(const struct slot_digest *digest) {
     return digest->cut == NULL;
+}
+
+bool slot_digest_is_inside(const struct slot_digest *digest) {
+    uint16_t slot;
+    return digest->cut != NULL && cut_is_inside(digest->cut, &slot);
+}
+
+bool slot_digest_awaits_disk(const struct slot_digest *digest) {
+    return digest->cut != NULL && cut_awaits_disk(digest->cut);
 }
 
 void slot_digest_result(struct slot_digest *digest, struct slot_digest_result *result) {

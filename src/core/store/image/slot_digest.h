@@ -25,6 +25,8 @@ struct slot_digest_plan {
     uint16_t slot;
     const struct slot_set *batch; /* as in struct cut_plan */
     bool has_keys;                /* of each key, too */
+    struct cold_waker waker;
+    atomic_uint_least64_t *memory_bytes; /* as in struct cut_plan */
 };
 
 struct slot_digest_result {
@@ -38,9 +40,19 @@ struct slot_digest_result {
 struct slot_digest *slot_digest_new(const struct slot_digest_plan *plan);
 void slot_digest_free(struct slot_digest *digest); /* NULL is allowed */
 
+/* A digest that sums up small slots, so that their cold values are read together. The plan's slot
+ * is not used. */
+struct slot_digest *slot_digest_new_sum(const struct slot_digest_plan *plan);
+/* Adds a slot as it is now, before the first step. False: no more slots should be added. */
+bool slot_digest_add(struct slot_digest *digest, uint16_t slot);
+
 /* Adds what it did to work. True: the result is there. */
 bool slot_digest_step(struct slot_digest *digest, struct cut_work *work);
 bool slot_digest_is_done(const struct slot_digest *digest);
+/* Whether the digest's cut is the store's open one. */
+bool slot_digest_is_inside(const struct slot_digest *digest);
+/* Whether steps can do nothing until the plan's waker is called. */
+bool slot_digest_awaits_disk(const struct slot_digest *digest);
 void slot_digest_result(struct slot_digest *digest, struct slot_digest_result *result);
 
 #endif

@@ -163,6 +163,19 @@ void cutting_step(struct worker *worker) {
     }
 }
 
+bool cutting_awaits_disk(const struct worker *worker) {
+    const struct cut *open = worker_store(worker)->open_cut;
+    return cut_awaits_disk(open != NULL ? open : worker_store_state(worker)->cut);
+}
+
+static void ask_chores(void *worker) {
+    worker_ask_chores(worker);
+}
+
+struct cold_waker cutting_waker(struct worker *worker) {
+    return (struct cold_waker){.wake = ask_chores, .context = worker};
+}
+
 void cutting_step_in_stop(struct worker *worker) {
     ASSERT(node_is_stopped(worker->node));
     step(worker, worker_store_state(worker)->cutting->plan.bytes_max == 0);
@@ -363,6 +376,8 @@ static void begin_part(struct cutting *cutting, struct worker *worker) {
         .step_bytes = CUT_STEP_BYTES,
         .has_access = cutting->plan.has_access,
         .batch = cutting->plan.batch,
+        .waker = cutting_waker(worker),
+        .memory_bytes = &worker->node->counters.cutting_bytes,
     });
 }
 

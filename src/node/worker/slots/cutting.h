@@ -112,9 +112,15 @@ void cutting_step(struct worker *worker);
  * though the queue is full, because its taker may be waiting for the next stop. This is the one
  * exception to "Memory" above: the image's bytes_max and the size of one slot bound the queue. */
 void cutting_step_in_stop(struct worker *worker);
+/* Whether the worker's cut, or the open cut before it, waits for cold values. */
+bool cutting_awaits_disk(const struct worker *worker);
+/* Whether a step would get on. */
 static inline bool cutting_has_work(const struct worker *worker) {
-    return worker_store_state(worker)->cut != NULL && !worker->cut_waits;
+    return worker_store_state(worker)->cut != NULL && !worker->cut_waits &&
+           !cutting_awaits_disk(worker);
 }
+/* Wakes the housekeeping of the worker's store. */
+struct cold_waker cutting_waker(struct worker *worker);
 /* True if the connection's next request, which writes, must wait for room in the cut of one of
  * these stores, which are usable. Then the worker is woken when there may be room. */
 bool cutting_holds(struct worker *worker, const struct connection *connection,

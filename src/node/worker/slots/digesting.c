@@ -5,11 +5,18 @@
 #include "core/commands/effect_codec.h"
 #include "core/store/image/slot_digest.h"
 #include "node/worker/gate.h"
+#include "node/worker/slots/cutting.h"
+
+/* A digest that has begun. */
+struct run {
+    struct slot_digest *digest;
+    struct message_digest message;
+};
 
 /* A worker's. */
 struct part {
-    struct slot_digest *digest; /* half done, or NULL */
-    struct message_digest message;
+    struct run runs[DIGESTING_RUNS_MAX]; /* the oldest first. Only the last can be inside a slot */
+    uint32_t runs_count;
     struct mutex mutex; /* of what follows */
     struct digest_request requests[DIGESTING_REQUESTS_MAX];
     uint32_t first;
@@ -41,7 +48,9 @@ void digesting_free(struct digesting *digesting) {
         return;
     }
     for (uint32_t i = 0; i < digesting->node->worker_count; i++) {
-        slot_digest_free(digesting->parts[i].digest);
+        for (uint32_t run = 0; run < digesting->parts[i].runs_count; run++) {
+            slot_digest_free(digesting->parts[i].runs[run].digest);
+        }
         mutex_destroy(&digesting->parts[i].mutex);
     }
     memory_free(digesting->parts);
@@ -95,21 +104,22 @@ static void request_write(struct worker *worker, const struct digest_request *re
 
 /* ---- digests ---- */
 
-static void tell(struct worker *worker, struct part *part) {
+/* Reports the run, as skipped unless its digest is complete, and frees the digest. */
+static void tell(struct worker *worker, struct run *run) {
     struct digesting *digesting = node_state(worker->node)->digesting;
-    if (part->digest == NULL) {
-        part->message.flags |= MESSAGE_DIGEST_SKIPPED;
+    if (run->digest == NULL || !slot_digest_is_done(run->digest)) {
+        run->message.flags |= MESSAGE_DIGEST_SKIPPED;
     } else {
         struct slot_digest_result result;
-        slot_digest_result(part->digest, &result);
-        part->message.sum = result.sum;
-        part->message.keys = result.keys;
-        part->message.rows = result.rows;
-        part->message.flags |= result.is_incomplete ? MESSAGE_DIGEST_INCOMPLETE : 0;
+        slot_digest_result(run->digest, &result);
+        run->message.sum = result.sum;
+        run->message.keys = result.keys;
+        run->message.rows = result.rows;
+        run->message.flags |= result.is_incomplete ? MESSAGE_DIGEST_INCOMPLETE : 0;
     }
-    digesting->done(digesting->context, &part->message);
-    slot_digest_free(part->digest);
-    part->digest = NULL;
+    digesting->done(digesting->context, &run->message);
+    slot_digest_free(run->digest);
+    run->digest = NULL;
 }
 
 static struct message_digest message_of(const struct digest_request *request) {
@@ -121,31 +131,56 @@ static struct message_digest message_of(const struct digest_request *request) {
     };
 }
 
+/* Whether a digest of the worker has its slot half done. */
+static bool is_inside(const struct part *part) {
+    return part->runs_count > 0 && slot_digest_is_inside(part->runs[part->runs_count - 1].digest);
+}
+
 void digesting_begin(struct worker *worker, const struct digest_request *request) {
     struct part *part = part_of(worker);
     if (part == NULL) {
         return;
     }
-    if (part->digest != NULL) {
-        struct digesting *digesting = node_state(worker->node)->digesting;
-        struct message_digest skipped = message_of(request);
-        skipped.flags |= MESSAGE_DIGEST_SKIPPED;
-        digesting->done(digesting->context, &skipped);
-        return;
+    struct run run = {.message = message_of(request)};
+    if (part->runs_count < DIGESTING_RUNS_MAX && !is_inside(part)) {
+        run.digest = slot_digest_new(&(struct slot_digest_plan){
+            .store = worker_store(worker),
+            .seed = request->seed,
+            .step_bytes = DIGESTING_STEP_BYTES,
+            .slot = request->slot,
+            .has_keys = request->has_keys,
+            .waker = cutting_waker(worker),
+            .memory_bytes = &worker->node->counters.cutting_bytes,
+        });
     }
-    part->message = message_of(request);
-    part->digest = slot_digest_new(&(struct slot_digest_plan){
-        .store = worker_store(worker),
-        .seed = request->seed,
-        .step_bytes = DIGESTING_STEP_BYTES,
-        .slot = request->slot,
-        .has_keys = request->has_keys,
-    });
-    if (part->digest == NULL || slot_digest_is_done(part->digest)) {
-        tell(worker, part);
+    if (run.digest == NULL || slot_digest_is_done(run.digest)) {
+        tell(worker, &run);
     } else {
+        part->runs[part->runs_count++] = run;
         worker_ask_chores(worker);
     }
+}
+
+/* The index of the oldest run that does not wait for the disk, or the number of runs. */
+static uint32_t next_run(const struct part *part) {
+    uint32_t index = 0;
+    while (index < part->runs_count && slot_digest_awaits_disk(part->runs[index].digest)) {
+        index++;
+    }
+    return index;
+}
+
+/* Reports the run, and removes it from the worker's runs. */
+static void end_run(struct worker *worker, struct part *part, uint32_t index) {
+    tell(worker, &part->runs[index]);
+    part->runs_count--;
+    memmove(part->runs + index, part->runs + index + 1,
+            (part->runs_count - index) * sizeof(struct run));
+}
+
+/* A primary begins a digest only when the last one is complete. */
+static bool has_due_request(const struct part *part) {
+    return part->runs_count == 0 && atomic_load_explicit(&part->is_asked, memory_order_relaxed);
 }
 
 bool digesting_step(struct worker *worker) {
@@ -153,38 +188,36 @@ bool digesting_step(struct worker *worker) {
     if (part == NULL) {
         return false;
     }
-    if (part->digest != NULL) {
+    const uint32_t index = next_run(part);
+    if (index < part->runs_count) {
         struct cut_work work = {0};
-        bool is_done = slot_digest_step(part->digest, &work);
+        bool is_done = slot_digest_step(part->runs[index].digest, &work);
         worker->work.buckets += work.buckets;
         worker->work.cut_bytes += work.bytes;
         if (is_done) {
-            tell(worker, part);
+            end_run(worker, part, index);
         }
-    } else if (atomic_load_explicit(&part->is_asked, memory_order_relaxed)) {
+    } else if (has_due_request(part)) {
         struct digest_request request = request_take(part);
         if (node_state(worker->node)->log != NULL && !node_state(worker->node)->is_replica) {
             request_write(worker, &request);
             digesting_begin(worker, &request);
         }
     }
-    return part->digest != NULL;
+    return is_inside(part);
 }
 
 bool digesting_has_work(const struct worker *worker) {
     const struct part *part = part_of(worker);
-    return part != NULL &&
-           (part->digest != NULL || atomic_load_explicit(&part->is_asked, memory_order_relaxed));
+    return part != NULL && (next_run(part) < part->runs_count || has_due_request(part));
 }
 
 void digesting_give_up(struct node *node) {
     ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; node_state(node)->digesting != NULL && i < node->worker_count; i++) {
         struct part *part = &node_state(node)->digesting->parts[i];
-        if (part->digest != NULL) {
-            slot_digest_free(part->digest);
-            part->digest = NULL;
-            tell(node->workers[i], part);
+        while (part->runs_count > 0) {
+            end_run(node->workers[i], part, 0);
         }
     }
 }

@@ -8,7 +8,7 @@
  * A digest begins at its place and is computed in the ticks from then on, DIGESTING_STEP_BYTES in
  * each; a worker has one under way. What comes meanwhile, or while an image of the store is half
  * done that does not let it begin, is told as skipped: whoever compares asks again, some other
- * time.
+ * time. A digest that only waits for its cold values lets others begin.
  *
  * Lifecycle: made before the node has a log, freed when the workers' threads have ended. Threads:
  * any for digesting_ask(), the worker's for all else, or who stands in for it under a stop.
@@ -22,6 +22,8 @@
 #define DIGESTING_STEP_BYTES ((size_t)32 * 1024)
 /* Asked for, and not in the log yet, per worker. */
 #define DIGESTING_REQUESTS_MAX 64
+/* Digests of one worker that wait for cold values. */
+#define DIGESTING_RUNS_MAX 16
 
 struct digesting;
 

@@ -1,11 +1,12 @@
 #include "node/worker/slots/move_digest.h"
 
+#include "core/store/cold/cold.h"
 #include "core/store/image/digest.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
 #include "node/worker/slots/digesting.h"
 
-/* An upper bound for the work of the slot's digest, in bytes. */
+/* An upper bound for the work of the slot's digest, in bytes. Later steps hash the cold values. */
 static size_t weight_of(struct store *store, const struct slot_set *batch, uint16_t slot) {
     const uint64_t keys = store_batch_keys(store, batch, slot);
     return keys == 0 ? 0 : store_slot_bytes(store, slot) + keys * MOVE_DIGEST_KEY_BYTES;
@@ -15,41 +16,60 @@ bool move_digest_begin(struct move_digest *digest, struct worker *worker,
                        const struct slot_set *batch, uint16_t slot, uint64_t seed) {
     struct store *store = worker_store(worker);
     const size_t weight = weight_of(store, batch, slot);
-    if (weight <= MOVE_DIGEST_AT_ONCE_BYTES) {
-        *digest = (struct move_digest){.sum = digest_batch_slot(store, batch, slot, seed),
-                                       .bytes = weight};
-        return true;
-    }
-    worker_store_state(worker)->wants_cut_gap = store->open_cut != NULL;
-    if (worker_store_state(worker)->wants_cut_gap) {
-        return false;
-    }
-    *digest = (struct move_digest){
-        .pieces = slot_digest_new(&(struct slot_digest_plan){.store = store,
-                                                             .seed = seed,
-                                                             .step_bytes = DIGESTING_STEP_BYTES,
-                                                             .slot = slot,
-                                                             .batch = batch}),
-        .bytes = DIGESTING_STEP_BYTES,
+    const struct slot_digest_plan plan = {
+        .store = store,
+        .seed = seed,
+        .step_bytes = DIGESTING_STEP_BYTES,
+        .slot = slot,
+        .batch = batch,
+        .waker = digest->waker,
+        .memory_bytes = &worker->node->counters.cutting_bytes,
     };
+    ASSERT(!digest->is_busy);
+    digest->bytes = weight;
+    if (weight > MOVE_DIGEST_AT_ONCE_BYTES) {
+        worker_store_state(worker)->wants_cut_gap = store->open_cut != NULL;
+        if (worker_store_state(worker)->wants_cut_gap) {
+            return false;
+        }
+        digest->pieces = slot_digest_new(&plan);
+        digest->bytes = DIGESTING_STEP_BYTES;
+        digest->is_busy = true;
+    } else if (cold_slot_bytes(store, slot) > 0) {
+        if (digest->gathered == NULL) {
+            digest->gathered = slot_digest_new_sum(&plan);
+        }
+        digest->is_busy = !slot_digest_add(digest->gathered, slot);
+    } else {
+        digest->sum += digest_batch_slot(store, batch, slot, seed);
+    }
+    digest->slots_count++;
     return true;
 }
 
+void move_digest_close(struct move_digest *digest) {
+    digest->is_busy |= digest->gathered != NULL;
+}
+
 bool move_digest_step(struct move_digest *digest) {
+    ASSERT(digest->is_busy);
+    struct slot_digest **running = digest->pieces != NULL ? &digest->pieces : &digest->gathered;
     struct cut_work work = {0};
-    if (digest->pieces != NULL && slot_digest_step(digest->pieces, &work)) {
+    if (slot_digest_step(*running, &work)) {
         struct slot_digest_result result;
-        slot_digest_result(digest->pieces, &result);
-        digest->sum = result.sum;
-        slot_digest_free(digest->pieces);
-        digest->pieces = NULL;
+        slot_digest_result(*running, &result);
+        digest->sum += result.sum;
+        slot_digest_free(*running);
+        *running = NULL;
+        digest->is_busy = false;
     }
     digest->bytes = work.bytes;
-    return digest->pieces == NULL;
+    return *running == NULL || !slot_digest_awaits_disk(*running);
 }
 
 void move_digest_end(struct move_digest *digest, struct worker *worker) {
     slot_digest_free(digest->pieces);
-    digest->pieces = NULL;
+    slot_digest_free(digest->gathered);
+    *digest = (struct move_digest){.waker = digest->waker};
     worker_store_state(worker)->wants_cut_gap = false;
 }

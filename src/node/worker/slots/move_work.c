@@ -334,40 +334,61 @@ static bool begin_digest(struct lane *lane, uint16_t slot, uint64_t seed) {
     const struct oplog *log = node_state(worker->node)->log;
     gate_append(worker);
     lane->work->positions[slot] = log == NULL ? 0 : oplog_end_position(log);
+    lane->digest.waker =
+        (struct cold_waker){.wake = store_task_wake_callback, .context = &lane->task};
     return move_digest_begin(&lane->digest, worker, &lane->work->slots, slot, seed);
 }
 
-static void add_digest(struct move_work *work, uint64_t sum) {
+/* Adds the lane's complete digests to those of the work. */
+static void add_digests(struct lane *lane) {
+    struct move_work *work = lane->work;
+    if (lane->digest.slots_count == 0) {
+        return;
+    }
     mutex_lock(&work->mutex);
-    work->progress.digest += sum;
-    work->progress.has_digest = ++work->digests_count == work->digests_expected;
+    work->progress.digest += lane->digest.sum;
+    work->digests_count += lane->digest.slots_count;
+    work->progress.has_digest = work->digests_count == work->digests_expected;
     mutex_unlock(&work->mutex);
+    lane->digest.sum = 0;
+    lane->digest.slots_count = 0;
 }
 
 /* Later parts wait, since the digest of the next slot must not see their effects. */
 static enum outcome take_digests(struct lane *lane, uint64_t seed) {
     struct worker *worker = lane->task.worker;
-    for (; lane->rest.length > 0 && has_budget(lane); lane->spent_bytes += LOOK_BYTES) {
+    struct move_digest *digest = &lane->digest;
+    if (digest->is_busy) {
+        if (!move_digest_step(digest)) {
+            return PART_RESTS;
+        }
+        lane->spent_bytes += digest->bytes;
+    }
+    for (; !digest->is_busy && lane->rest.length > 0 && has_budget(lane);
+         lane->spent_bytes += LOOK_BYTES) {
         const uint16_t slot = bytes_load_u16(lane->rest.bytes);
         if (slot >= SLOTS || !slot_set_has(&lane->work->stored, slot)) {
             return fail_as_damaged(lane->work);
         }
         if (store_owns(worker_store(worker), slot)) {
-            if (lane->digest.pieces != NULL) {
-                move_digest_step(&lane->digest);
-            } else if (!begin_digest(lane, slot, seed)) {
-                return worker_store_state(worker)->cut != NULL && worker->cut_waits ? PART_RESTS
-                                                                                    : PART_GOES_ON;
+            if (!begin_digest(lane, slot, seed)) {
+                return (worker_store_state(worker)->cut != NULL && worker->cut_waits) ||
+                               cutting_awaits_disk(worker)
+                           ? PART_RESTS
+                           : PART_GOES_ON;
             }
-            lane->spent_bytes += lane->digest.bytes;
-            if (lane->digest.pieces != NULL) {
-                return PART_GOES_ON;
-            }
-            add_digest(lane->work, lane->digest.sum);
+            lane->spent_bytes += digest->bytes;
         }
         lane->rest = span_of(lane->rest.bytes + sizeof(slot), lane->rest.length - sizeof(slot));
     }
-    return lane->rest.length == 0 ? PART_DONE : PART_GOES_ON;
+    if (lane->rest.length == 0) {
+        move_digest_close(digest);
+    }
+    if (lane->rest.length > 0 || digest->is_busy) {
+        return PART_GOES_ON;
+    }
+    add_digests(lane);
+    return PART_DONE;
 }
 
 /* ---- a lane's step ---- */

@@ -29,3 +29,7 @@ void store_task_wake(struct store_task *task) {
 bool store_task_is_idle(const struct store_task *task) {
     return atomic_load(&task->state) == TASK_IDLE;
 }
+
+void store_task_wake_callback(void *task) {
+    store_task_wake(task);
+}

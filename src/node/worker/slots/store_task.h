@@ -25,5 +25,7 @@ void store_task_init(struct store_task *task, struct worker *worker,
 /* A step begins after this call, and sees all that the caller wrote before. */
 void store_task_wake(struct store_task *task);
 bool store_task_is_idle(const struct store_task *task);
+/* store_task_wake() as a callback. */
+void store_task_wake_callback(void *task);
 
 #endif

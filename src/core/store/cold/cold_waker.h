@@ -1,0 +1,11 @@
+/* Cold waker: how stepwise work learns that the cold values for its next step have been read. */
+#ifndef TARN_STORE_COLD_WAKER_H
+#define TARN_STORE_COLD_WAKER_H
+
+struct cold_waker {
+    /* Called on any thread, and must take no mutex. NULL: the steps wait for the disk. */
+    void (*wake)(void *context);
+    void *context;
+};
+
+#endif
