@@ -8,6 +8,7 @@
 #include "core/undo/difference.h"
 
 #include "base/memory.h"
+#include "core/store/cold/cold.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/undo/key_comparison.h"
 #include "core/undo/key_marks.h"
@@ -20,6 +21,9 @@
 #define MEMORY_SAMPLES 5
 /* The memory that a smaller value takes only during its copy is not counted. */
 #define LARGE_BYTES ((size_t)256 * 1024)
+/* One fetch of cold values ends at so many bytes, or after so many names and buckets. */
+#define FETCH_BYTES ((size_t)2 * 1024 * 1024)
+#define FETCH_LOOKS 4096
 
 enum scan { SCAN_LIVE, SCAN_PAST, SCAN_NAMES };
 enum stage { STAGE_LOOK, STAGE_COMPARE, STAGE_ASK, STAGE_COPY, STAGE_WRITE };
@@ -62,6 +66,87 @@ struct difference {
     struct call *call;
     int64_t work_left;
 };
+
+/* ---- cold values ---- */
+
+/* A look at the names that the scans will come to next. */
+struct preview {
+    const struct difference *difference;
+    uint32_t slot;
+    struct buffer records;
+    size_t value_bytes;
+    size_t looks;
+};
+
+/* The store's entry with this name, or NULL. */
+static const struct entry *preview_find(const struct preview *preview, const struct store *store,
+                                        struct span key) {
+    const struct table_cell *cell = store_find(
+        store, preview->difference->database, (uint16_t)preview->slot, store_hash(store, key), key);
+    return cell == NULL ? NULL : table_cell_element(*cell);
+}
+
+/* Lists the record that the comparison of this key will need, if any. */
+static void preview_key(struct preview *preview, struct span key) {
+    const struct difference_plan *plan = &preview->difference->plan;
+    const struct entry *live = preview_find(preview, plan->store, key);
+    const struct entry *past = preview_find(preview, plan->part->store, key);
+    preview->looks++;
+    if (live != NULL && past != NULL && preview->value_bytes < FETCH_BYTES &&
+        key_comparison_reads(past, live)) {
+        const struct cold_record record = cold_record_of(plan->store, live);
+        buffer_append(&preview->records, &record, sizeof(record));
+        preview->value_bytes += record.length;
+    }
+}
+
+static void preview_visit(void *entry, void *preview) {
+    preview_key(preview, entry_key(entry));
+}
+
+static struct name *names_of(const struct difference *difference, size_t *count) {
+    *count = difference->names.length / sizeof(struct name);
+    return (struct name *)(void *)difference->names.bytes;
+}
+
+/* Has the cold values of the current name and of the following ones read together. */
+static void fetch(const struct difference *difference) {
+    const struct difference_plan *plan = &difference->plan;
+    struct preview preview = {.difference = difference, .slot = difference->slot};
+    size_t count;
+    const struct name *names = names_of(difference, &count);
+    ASSERT(difference->scan != SCAN_LIVE);
+    for (size_t i = difference->name_index; i < count; i++) {
+        preview_key(&preview, entry_key(names[i].entry));
+    }
+    uint64_t position = difference->position;
+    while (preview.value_bytes < FETCH_BYTES && preview.looks++ < FETCH_LOOKS &&
+           (position != 0 || ++preview.slot < difference->slot_end)) {
+        const struct table *table =
+            difference->scan == SCAN_NAMES
+                ? store_table(plan->choice->names, 0, (uint16_t)preview.slot)
+                : store_table(plan->part->store, difference->database, (uint16_t)preview.slot);
+        position = table == NULL ? 0 : table_scan(table, position, preview_visit, &preview);
+    }
+    plan->caller.fetch(plan->caller.context, (const void *)preview.records.bytes,
+                       preview.records.length / sizeof(struct cold_record));
+    buffer_free(&preview.records);
+}
+
+/* Gives the comparison the live key's cold value, if it needs one. False: a fetch has begun. */
+static bool provide_value(struct difference *difference) {
+    const struct difference_caller *caller = &difference->plan.caller;
+    const struct entry *live = place_entry(&difference->live);
+    if (live == NULL || caller->fetch == NULL || !key_comparison_reads(difference->past, live)) {
+        return true;
+    }
+    const struct cold_record record = cold_record_of(difference->plan.store, live);
+    difference->comparison.cold_value = caller->fetched(caller->context, &record);
+    if (difference->comparison.cold_value == NULL) {
+        fetch(difference);
+    }
+    return difference->comparison.cold_value != NULL;
+}
 
 /* ---- one name ---- */
 
@@ -193,6 +278,7 @@ static enum difference_permit ask(struct difference *difference, size_t growth) 
     const struct difference_write write = {.database = difference->database,
                                            .slot = difference->live.slot,
                                            .key = difference->live.key,
+                                           .value = difference->past,
                                            .growth_bytes = growth};
     return caller->write == NULL ? DIFFERENCE_GO : caller->write(caller->context, &write);
 }
@@ -260,6 +346,9 @@ static bool settle(struct difference *difference, const struct name *name) {
         look(difference, name);
         return true;
     case STAGE_COMPARE:
+        if (!provide_value(difference)) {
+            return false;
+        }
         compare(difference);
         return true;
     case STAGE_COPY:
@@ -271,11 +360,6 @@ static bool settle(struct difference *difference, const struct name *name) {
 }
 
 /* ---- scans ---- */
-
-static struct name *names_of(const struct difference *difference, size_t *count) {
-    *count = difference->names.length / sizeof(struct name);
-    return (struct name *)(void *)difference->names.bytes;
-}
 
 static void collect(void *element, void *context) {
     __builtin_prefetch(element);
@@ -388,7 +472,7 @@ static bool find_slot(struct difference *difference) {
     return false;
 }
 
-/* Works until the slot is done or the step is. False: a write must wait. */
+/* Works until the slot is done or the step is. False: a name must wait. */
 static bool work_on_slot(struct difference *difference) {
     while (difference->is_inside && difference->work_left > 0) {
         size_t count;

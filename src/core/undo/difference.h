@@ -33,8 +33,11 @@ struct difference_write {
     uint32_t database;
     uint16_t slot;
     struct span key;
-    size_t growth_bytes; /* about what the write adds to the memory */
+    const struct entry *value; /* that the key gets; NULL: the key is deleted */
+    size_t growth_bytes;       /* about what the write adds to the memory */
 };
+
+struct cold_record;
 
 /* The functions may be NULL. */
 struct difference_caller {
@@ -49,6 +52,11 @@ struct difference_caller {
     unsigned (*marks)(void *context, const struct place *place);
     /* Told of an entry of the choice's names if a key has that name, or had it at the moment. */
     void (*name_exists)(void *context, const struct entry *name);
+    /* Has the records of the next cold values read. The step then ends with DIFFERENCE_WAITS, and
+     * the next step comes after the reads. Without this function, steps wait for the disk. */
+    void (*fetch)(void *context, const struct cold_record *records, size_t count);
+    /* Returns a value of the last fetch, or NULL. */
+    const char *(*fetched)(void *context, const struct cold_record *record);
 };
 
 struct difference;

@@ -1,6 +1,7 @@
 #include "core/undo/key_comparison.h"
 
 #include "core/store/cold/cold.h"
+#include "core/store/cold/cold_codec.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/image/digest.h"
 
@@ -24,11 +25,18 @@ static bool differs_outside(const struct entry *past, const struct entry *live) 
            value_elements(past) != value_elements(live);
 }
 
+bool key_comparison_reads(const struct entry *past, const struct entry *live) {
+    return entry_is_cold(live) && !differs_outside(past, live);
+}
+
+/* Compares the next bytes of two strings of equal length. */
 static enum key_comparison_answer compare_strings(struct key_comparison *comparison,
                                                   const struct entry *live, int64_t *work_left) {
     char digits[2][NUMBER_TEXT_BYTES_MAX];
     const struct span one = value_string(comparison->past, digits[0]);
-    const struct span other = value_string(live, digits[1]);
+    const struct span other = entry_is_cold(live)
+                                  ? span_of(comparison->cold_value, value_string_length(live))
+                                  : value_string(live, digits[1]);
     ASSERT(one.length == other.length);
     const size_t offset = comparison->offset;
     const size_t most =
@@ -103,6 +111,17 @@ static bool watch(struct key_comparison *comparison, const struct place *live) {
     return true;
 }
 
+/* The live entry, or a warm copy for cold_give_back(). A string that was read needs no copy. */
+static const struct entry *borrow(const struct key_comparison *comparison, struct store *store,
+                                  const struct entry *live) {
+    if (!entry_is_cold(live) || comparison->cold_value == NULL) {
+        return cold_borrow(store, live);
+    }
+    const struct span value = span_of(comparison->cold_value, entry_locator(live).length);
+    return value_type_of(live) == VALUE_STRING ? live : cold_codec_decode(store, live, value);
+}
+
+/* A copy does not outlast the step, and so is compared whole. */
 enum key_comparison_answer key_comparison_step(struct key_comparison *comparison,
                                                struct place *live, int64_t *work_left) {
     const struct entry *entry = place_entry(live);
@@ -115,7 +134,7 @@ enum key_comparison_answer key_comparison_step(struct key_comparison *comparison
     if (comparison->tries == KEY_COMPARISON_TRIES || differs_outside(comparison->past, entry)) {
         return KEY_DIFFERS;
     }
-    const struct entry *warm = cold_borrow(live->store, entry);
+    const struct entry *warm = borrow(comparison, live->store, entry);
     enum key_comparison_answer answer;
     do {
         answer = value_type_of(warm) == VALUE_STRING

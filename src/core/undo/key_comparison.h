@@ -31,6 +31,8 @@ struct key_comparison {
     uint64_t writes; /* of the watched key, at the end of the last step */
     size_t offset;   /* of strings: they are equal up to here */
     struct key_comparison_side sides[2];
+    /* May be set before a step: the bytes of a cold live value. NULL: the step reads the disk. */
+    const char *cold_value;
 };
 
 enum key_comparison_answer { KEY_IS_SAME, KEY_DIFFERS, KEY_COMPARISON_GOES_ON };
@@ -40,6 +42,8 @@ static inline void key_comparison_begin(struct key_comparison *comparison, const
     *comparison = (struct key_comparison){.past = past, .now_ms = now_ms};
 }
 
+/* Whether the comparison of these entries needs a value from the disk. */
+bool key_comparison_reads(const struct entry *past, const struct entry *live);
 /* Compares the next piece of the live key, which must exist. Subtracts the compared bytes from
  * *work_left, and returns when that is used up. */
 enum key_comparison_answer key_comparison_step(struct key_comparison *comparison,

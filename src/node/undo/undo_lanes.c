@@ -3,8 +3,12 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
+#include "core/store/cold/cold_codec.h"
+#include "core/store/cold/cold_sweep.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
+#include "node/worker/cold/cold_reads.h"
+#include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/notes.h"
 #include "node/worker/slots/cutting.h"
@@ -27,6 +31,8 @@ struct lane {
 
     /* The worker's while the lane is busy. */
     struct difference *difference;
+    struct cold_batch *fetched;           /* the next cold values to compare, or NULL */
+    bool spills;                          /* a write waits for values to go to disk */
     uint64_t counts[DIFFERENCE_KINDS];    /* of this step */
     bool has_all_names[DIFFERENCE_KINDS]; /* the job takes no more keys of this kind */
     const char *obstacle;                 /* why this step had to wait */
@@ -104,11 +110,40 @@ static size_t spare_bytes(const struct node *node) {
                                     : part;
 }
 
-static enum difference_permit ask_for_room(struct lane *lane, size_t growth_bytes) {
+/* Whether spilling can make room for a write that has none yet. Like a client's write, the write may
+ * pass maxmemory until the sweep catches up. But a large value that cannot go to disk could then
+ * cause evictions, so the lane's own store must make the whole room first. */
+static enum difference_permit ask_for_spilling(struct lane *lane,
+                                               const struct difference_write *write) {
     struct worker *worker = lane->task.worker;
+    const struct node *node = worker->node;
+    const size_t cold_bytes = cold_codec_bytes(write->value);
+    if (write->growth_bytes <= spare_bytes(node) ||
+        (cold_bytes > 0 && cold_space_fits(node_cold(node), cold_bytes))) {
+        if (removal_has_room_for(worker, 0)) {
+            return DIFFERENCE_GO;
+        }
+    } else if (cold_sweep_is_exhausted(worker_store(worker))) {
+        return DIFFERENCE_REFUSE;
+    }
+    lane->spills = true;
+    return wait_for(lane, "values are being written to cold-dir");
+}
+
+/* Permits a write that fits below maxmemory, and waits if room may come. */
+static enum difference_permit ask_for_room(struct lane *lane,
+                                           const struct difference_write *write) {
+    struct worker *worker = lane->task.worker;
+    const size_t growth_bytes = write->growth_bytes;
     if (growth_bytes == 0 ||
         removal_has_room_for(worker, growth_bytes + spare_bytes(worker->node))) {
         return DIFFERENCE_GO;
+    }
+    if (node_cold(worker->node) != NULL && spilling_is_possible(worker->node)) {
+        const enum difference_permit permit = ask_for_spilling(lane, write);
+        if (permit != DIFFERENCE_REFUSE) {
+            return permit;
+        }
     }
     return list_is_empty(&worker_store(worker)->graveyard)
                ? DIFFERENCE_REFUSE
@@ -158,7 +193,7 @@ static enum difference_permit permit_write(void *context, const struct differenc
     if (cutting_holds_key(worker, write->slot, write->key)) {
         return wait_for(lane, "the image of a slot waits for the disk or for a replica");
     }
-    const enum difference_permit permit = ask_for_room(lane, write->growth_bytes);
+    const enum difference_permit permit = ask_for_room(lane, write);
     if (permit == DIFFERENCE_GO && !lane->has_note) {
         write_note(lane);
     }
@@ -206,7 +241,45 @@ static void note_existing(void *context, const struct entry *name) {
     existing->bytes[entry_integer(name)] = '1';
 }
 
+static void fetch_done(struct worker *worker, void *task) {
+    (void)worker;
+    store_task_wake(task);
+}
+
+/* Drops the last cold values, and has the next ones read. */
+static void fetch(void *context, const struct cold_record *records, size_t count) {
+    struct lane *lane = context;
+    cold_batch_free(lane->fetched);
+    lane->fetched = cold_batch_new();
+    for (size_t i = 0; i < count; i++) {
+        cold_batch_add(lane->fetched, &records[i]);
+    }
+    cold_batch_start(lane->task.worker, lane->fetched, fetch_done, &lane->task);
+    lane->obstacle = "values are being read from cold-dir";
+    lane->obstacle_since_us = 0;
+}
+
+/* The record's value, if the last fetch has it; or NULL. */
+static const char *fetched(void *context, const struct cold_record *record) {
+    const struct lane *lane = context;
+    return lane->fetched == NULL ? NULL : cold_batch_find(lane->fetched, record);
+}
+
 /* ---- a step, on the lane's worker ---- */
+
+/* Moves values to disk for the write that waits. Returns true if the lane may try again at once. */
+static bool spill(struct lane *lane) {
+    struct worker *worker = lane->task.worker;
+    lane->spills = false;
+    if (!removal_has_room_for(worker, 0)) {
+        return spilling_make_room(worker) != REMOVAL_ROOM_COMES;
+    }
+    if (cold_space_room(node_cold(worker->node)) != COLD_ROOM) {
+        return false;
+    }
+    cold_sweep_step(worker_store(worker));
+    return true;
+}
 
 /* Names the part's slots that have left meanwhile. The difference does not ask for empty ones. */
 static void check_slots(const struct lane *lane) {
@@ -227,6 +300,9 @@ static void check_slots(const struct lane *lane) {
 static enum difference_status compare(struct lane *lane) {
     struct worker *worker = lane->task.worker;
     const struct undo_job *job = lane->lanes->job;
+    if (lane->fetched != NULL && !cold_batch_is_read(lane->fetched)) {
+        return DIFFERENCE_WAITS;
+    }
     if (lane->difference == NULL) {
         lane->difference = difference_new(&(struct difference_plan){
             .part = lane->lanes->part,
@@ -239,7 +315,9 @@ static enum difference_status compare(struct lane *lane) {
                        .write = permit_write,
                        .found = count_key,
                        .marks = lane->lanes->newer == NULL ? NULL : marks_of,
-                       .name_exists = note_existing},
+                       .name_exists = note_existing,
+                       .fetch = fetch,
+                       .fetched = fetched},
         });
     }
     struct call call = {.environment = &worker->executor.environment, .now_ms = worker->now_ms};
@@ -287,6 +365,7 @@ static void time_obstacle(struct lane *lane, enum difference_status status) {
     }
 }
 
+/* Gives the step's counts to the job. The last step frees what the lane holds. */
 static void end_step(struct lane *lane, bool is_over) {
     struct undo_job *job = lane->lanes->job;
     uint64_t same_count = 0;
@@ -294,6 +373,8 @@ static void end_step(struct lane *lane, bool is_over) {
         same_count = difference_same_count(lane->difference);
         difference_free(lane->difference);
         lane->difference = NULL;
+        cold_batch_free(lane->fetched);
+        lane->fetched = NULL;
     }
     mutex_lock(&job->mutex);
     for (size_t kind = 0; kind < DIFFERENCE_KINDS; kind++) {
@@ -315,6 +396,7 @@ static bool is_busy(const struct lane *lane) {
     return is_busy;
 }
 
+/* The lane's part of a tick. True: the next tick is to take another step. */
 static bool lane_step(struct store_task *task) {
     struct lane *lane = (struct lane *)task;
     struct undo_job *job = lane->lanes->job;
@@ -331,7 +413,7 @@ static bool lane_step(struct store_task *task) {
         time_obstacle(lane, status);
     }
     end_step(lane, status == DIFFERENCE_DONE);
-    return status == DIFFERENCE_GOES_ON;
+    return status == DIFFERENCE_GOES_ON || (lane->spills && spill(lane));
 }
 
 /* ---- the job's thread ---- */

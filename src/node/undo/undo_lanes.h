@@ -4,7 +4,8 @@
  *  1. An APPLY writes only when and where a client could: it waits for pauses, leases, held slots
  *     and keys, and room in the log. It fails on a node that is no primary.
  *  2. A slot that the shard does not have whole when its turn comes is left, and named in the job.
- *  3. A key gets its old value only if that fits below maxmemory. No key is evicted for it.
+ *  3. A key gets its old value only if that fits below maxmemory. No key is evicted for it. With
+ *     cold-size-max, the write waits until other values have gone to disk.
  *  4. The log has the job's note before its first write. The writes of each step stand between
  *     NOTE_UNDO_BEGIN and NOTE_UNDO_END.
  *

@@ -21,6 +21,7 @@
  *     go frees it.
  *  6. A node of the same cluster need not be asked anything first. So START writes the first piece,
  *     too. FINISH wakes the client's worker itself. Each saves a wake-up of the thread.
+ *  7. Cold values stay cold. PIECE lists their records, and the job's thread reads them.
  *
  * Inside EXEC the worker itself does all of that, and waits for the target, as redis-server does.
  * What goes out, and what is made of the answers, is redis-server's: AUTH, SELECT, then RESTORE (in
@@ -34,7 +35,7 @@
  *
  * migrate.c has the pool and the jobs, migrate_keys.c the steps on the keys' owners,
  * migrate_transfer.c the talk with the target, migrate_target.c connections, migrate_leftovers.c
- * the file, migrate_commands.c the command.
+ * the file, migrate_cold.c the reads of cold values, migrate_commands.c the command.
  *
  * Lifecycle: migrate_new(), migrate_end() while the workers still run, migrate_free() when they
  * have ended. Threads are made when they are needed.
@@ -45,6 +46,7 @@
 #include "base/buffer.h"
 #include "base/io/mutex.h"
 #include "base/io/thread.h"
+#include "core/store/cold/cold_record.h"
 #include "node/moves/migrate/migrate_target.h"
 #include "node/worker/blocking.h"
 #include "node/worker/slots/key_holds.h"
@@ -56,6 +58,8 @@
 /* Jobs that are under way at once; others wait. */
 #define MIGRATE_THREADS_MAX 8
 #define MIGRATE_PIECE_BYTES ((size_t)256 * 1024)
+/* Cold values are read together up to about this size. */
+#define MIGRATE_COLD_BYTES ((size_t)2 * 1024 * 1024)
 /* Keys of a round of leftovers, but for those of one bucket. */
 #define MIGRATE_ROUND_KEYS 1000
 
@@ -82,7 +86,9 @@ struct migrate_key {
     uint64_t version;     /* while it is watched: WATCH_NO_MEMORY: it is not */
     uint16_t slot;
     bool is_sent;
-    bool is_taken; /* by the target */
+    bool is_taken;             /* by the target */
+    struct cold_record record; /* of a cold value, until that is read; holds the file */
+    struct block *cold_value;  /* from then until it is sent */
 };
 
 /* What is to be sent next: head, then part and block, then tail. */
@@ -103,6 +109,7 @@ enum migrate_result {
     MIGRATE_CLASH,     /* START, COLLECT: one of them is held by another job */
     MIGRATE_NO_MEMORY, /* START */
     MIGRATE_PAUSED,    /* FINISH: nothing may be changed now */
+    MIGRATE_COLD,      /* PIECE: goes on after migrate_cold_read() */
     MIGRATE_UNFINISHED /* PIECE: goes on with the next tick */
 };
 
@@ -141,6 +148,7 @@ struct migrate_job {
     /* Where the sending is: of PIECE. */
     bool has_piece; /* START has written the first one */
     uint32_t next_key;
+    uint32_t listed_end;    /* the keys from next_key up to here may have a record */
     bool is_measuring;      /* the collection at next_key */
     bool is_inside;         /* its payload has begun */
     uint64_t position;      /* in it */
@@ -215,6 +223,13 @@ struct migrate_sink {
 };
 /* All that START or COLLECT has found, piece by piece. */
 bool migrate_send_all(struct migrate_job *job, const struct migrate_sink *sink);
+
+/* ---- cold values (migrate_cold.c) ---- */
+
+/* Reads the records that PIECE has listed. Waits for the disk, and needs no store. */
+void migrate_cold_read(struct migrate_job *job);
+/* Drops the key's record or cold value, if there is one. */
+void migrate_cold_drop(struct migrate_key *key);
 
 /* ---- leftovers (migrate_leftovers.c) ---- */
 

@@ -1,6 +1,7 @@
 /* MIGRATE. */
 #include "base/io/tls/tls_options.h"
 #include "base/numbers.h"
+#include "core/commands/value_needs.h"
 #include "node/config/parts.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/worker/cluster.h"
@@ -219,6 +220,7 @@ const struct command migrate_commands[] = {
                   .step = 1}},
         .find_keys = find_keys,
         .find_key_flags = find_key_flags,
+        .skips_value = value_skip_all, /* The job's thread reads cold values. */
         .session = migrate_command,
         .group = "generic",
         .since = "2.6.0",

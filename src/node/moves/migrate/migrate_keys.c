@@ -2,6 +2,8 @@
 #include "base/numbers.h"
 #include "base/protocol/resp_command.h"
 #include "core/commands/call.h"
+#include "core/store/cold/cold.h"
+#include "core/store/cold/cold_codec.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/payload_translation.h"
@@ -44,6 +46,7 @@ static bool is_unchanged(const struct migrate_job *job, const struct migrate_key
 
 /* ---- START ---- */
 
+/* Ends the hold and the watch of one key. */
 static void let_go(struct migrate_job *job, struct migrate_key *key) {
     struct store *store = keyspace_store(job->migrate->node->keyspace, key->slot);
     if (key->version != WATCH_NO_MEMORY) {
@@ -51,6 +54,7 @@ static void let_go(struct migrate_job *job, struct migrate_key *key) {
         key->version = WATCH_NO_MEMORY;
     }
     key_holds_remove(job->migrate->node, &key->hold);
+    migrate_cold_drop(key);
 }
 
 static void let_all_go(struct migrate_job *job) {
@@ -74,6 +78,7 @@ static enum migrate_result start(struct migrate_job *job, struct worker *worker)
     enum migrate_result result = hold_all(job);
     admission_refresh(worker); /* Writes to the keys wait from this tick on. */
     struct call call = call_of(job, worker);
+    call.command = &migrate_commands[0]; /* So the lookups warm no value. */
     bool has_any = false;
     for (uint32_t i = 0; i < job->plan.keys_count && result == MIGRATE_DONE; i++) {
         struct migrate_key *key = &job->keys[i];
@@ -212,9 +217,9 @@ static void append_small(struct migrate_job *job, const struct migrate_key *key,
 
 /* The whole payload but its footer: the block goes from where it is. */
 static void append_block(struct migrate_job *job, const struct migrate_key *key,
-                         const struct entry *entry, int64_t ttl_ms) {
+                         struct block *block, int64_t ttl_ms) {
     struct migrate_piece *piece = &job->piece;
-    piece->block = block_hold(entry_block(entry));
+    piece->block = block_hold(block);
     buffer_append_byte(&piece->part, RDB_TYPE_STRING);
     rdb_length_append(&piece->part, piece->block->length);
     size_t payload_bytes = piece->part.length + piece->block->length + DUMP_FOOTER_BYTES;
@@ -281,7 +286,41 @@ static void piece_clear(struct migrate_piece *piece) {
     piece->is_broken = false;
 }
 
-enum next { NEXT_KEY, NEXT_PIECE, NEXT_TICK };
+enum next { NEXT_KEY, NEXT_PIECE, NEXT_TICK, NEXT_READ };
+
+/* Lists the records of the cold keys from next_key on, for migrate_cold_read(). */
+static void list_cold(struct migrate_job *job) {
+    size_t bytes = 0;
+    uint32_t i = job->next_key;
+    for (; i < job->plan.keys_count && i - job->next_key < MIGRATE_ROUND_KEYS &&
+           bytes < MIGRATE_COLD_BYTES;
+         i++) {
+        struct migrate_key *key = &job->keys[i];
+        struct place place = place_of(job, key);
+        migrate_cold_drop(key);
+        if (place_is_cold(&place)) {
+            key->record = cold_record_of(place.store, table_cell_element(*place.cell));
+            cold_file_hold(key->record.file);
+            bytes += key->record.length;
+        }
+    }
+    job->listed_end = i;
+}
+
+/* Appends the whole command for a cold key whose value has been read. */
+static enum next append_cold(struct migrate_job *job, struct migrate_key *key,
+                             const struct place *place, int64_t ttl_ms) {
+    const struct entry *entry = table_cell_element(*place->cell);
+    key->is_sent = true;
+    if (entry_locator(entry).kind == ENTRY_BLOCK) {
+        append_block(job, key, key->cold_value, ttl_ms);
+        return NEXT_PIECE;
+    }
+    const struct entry *copy = cold_codec_decode(place->store, entry, block_span(key->cold_value));
+    append_small(job, key, copy, ttl_ms);
+    cold_give_back(place->store, entry, copy);
+    return NEXT_KEY;
+}
 
 /* What the key at next_key adds to the piece. */
 static enum next append_key(struct migrate_job *job, struct migrate_key *key, int64_t now_ms) {
@@ -296,6 +335,9 @@ static enum next append_key(struct migrate_job *job, struct migrate_key *key, in
     if (!job->is_inside && !find_ttl(entry, now_ms, job->sends_moments, &ttl_ms)) {
         return NEXT_KEY;
     }
+    if (entry_is_cold(entry)) {
+        return key->cold_value == NULL ? NEXT_READ : append_cold(job, key, &place, ttl_ms);
+    }
     if (entry_kind_is_large(entry_kind(entry))) {
         if (!job->is_inside && (job->is_measuring || job->payload_bytes == 0) &&
             !measure(job, entry)) {
@@ -307,13 +349,14 @@ static enum next append_key(struct migrate_job *job, struct migrate_key *key, in
     }
     key->is_sent = true;
     if (entry_kind(entry) == ENTRY_BLOCK) {
-        append_block(job, key, entry, ttl_ms);
+        append_block(job, key, entry_block(entry), ttl_ms);
         return NEXT_PIECE;
     }
     append_small(job, key, entry, ttl_ms);
     return NEXT_KEY;
 }
 
+/* Writes the next piece. A piece ends before a cold value that has not been read. */
 static enum migrate_result next_piece(struct migrate_job *job, struct worker *worker) {
     const uint64_t encoded_bytes = job->encoded_bytes;
     if (!job->is_measuring) {
@@ -324,13 +367,18 @@ static enum migrate_result next_piece(struct migrate_job *job, struct worker *wo
            job->piece.head.length < MIGRATE_PIECE_BYTES) {
         struct migrate_key *key = &job->keys[job->next_key];
         next = key->version == WATCH_NO_MEMORY ? NEXT_KEY : append_key(job, key, worker->now_ms);
-        if (next != NEXT_TICK && !job->is_inside) {
+        if (next != NEXT_TICK && next != NEXT_READ && !job->is_inside) {
+            migrate_cold_drop(key);
             job->next_key++;
             job->payload_bytes = 0;
         }
     }
     job->piece.is_last = job->next_key == job->plan.keys_count;
     worker->work.cut_bytes += job->encoded_bytes - encoded_bytes;
+    if (next == NEXT_READ && job->piece.head.length == 0) {
+        list_cold(job);
+        return MIGRATE_COLD;
+    }
     return next == NEXT_TICK ? MIGRATE_UNFINISHED : MIGRATE_DONE;
 }
 

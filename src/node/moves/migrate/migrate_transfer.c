@@ -217,8 +217,8 @@ bool migrate_send_all(struct migrate_job *job, const struct migrate_sink *sink) 
         migrate_keys_rewind(job);
     }
     do {
-        if (!job->has_piece) {
-            migrate_step(job, MIGRATE_PIECE);
+        while (!job->has_piece && migrate_step(job, MIGRATE_PIECE) == MIGRATE_COLD) {
+            migrate_cold_read(job);
         }
         job->has_piece = false;
         if (!send_piece(&sending, &job->piece)) {

@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
+#include "core/store/cold/cold_space.h"
 #include "node/replication/feeding/primary_heal.h"
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/following/primary_link.h"
@@ -155,10 +156,23 @@ static void publish(struct anti_entropy *entropy) {
                                 replica_links_healed(replicator->replica_links));
 }
 
+/* The time of a round: digest-check-period, or longer if the disk of cold values would be too busy.
+ * The time grows by doubling, because each change of the period shifts the running round. */
+static int64_t period_of(const struct replicator *replicator) {
+    const struct cold_space *space = node_cold(&replicator->server->node);
+    const uint64_t bytes = space == NULL ? 0 : cold_figure(&space->figures.live_bytes);
+    int64_t period_ms = replicator->settings.digest_period_ms;
+    while (period_ms > 0 && (uint64_t)period_ms < bytes / ANTI_ENTROPY_COLD_BYTES_PER_MS) {
+        period_ms *= 2;
+    }
+    return period_ms;
+}
+
+/* Asks the workers for the digests that are due. */
 static void ask(struct anti_entropy *entropy, uint32_t replicas) {
     const struct replicator *replicator = entropy->replicator;
     const struct digest_pace pace = {
-        .period_ms = replicator->settings.digest_period_ms,
+        .period_ms = period_of(replicator),
         .replicas = replicas,
     };
     struct digest_request request;

@@ -14,6 +14,8 @@
 
 /* Digests that are asked for in one step. */
 #define ANTI_ENTROPY_ASKED_MAX 64
+/* A round reads all cold values, on average no faster than this. */
+#define ANTI_ENTROPY_COLD_BYTES_PER_MS 16000
 
 struct anti_entropy;
 

@@ -2,8 +2,13 @@
  * held when its cut began. */
 #include "core/store/image/cut.h"
 
+#include "base/io/memory_disk.h"
 #include "base/memory.h"
 #include "core/commands/effect.h"
+#include "core/store/cold/cold.h"
+#include "core/store/cold/cold_compaction.h"
+#include "core/store/cold/cold_visits.h"
+#include "core/store/cold/cold_walk.h"
 #include "core/store/fields.h"
 #include "core/store/hash/expiring_value.h"
 #include "core/store/hash/hash_value.h"
@@ -40,6 +45,14 @@ struct fixture {
     uint32_t next_slot; /* whose cut begins next */
     bool has_huge_values;
     bool is_cluster; /* no value goes to another slot, and the memory of slots is counted */
+
+    /* With cold values. */
+    struct disk disk;
+    struct cold_space *space;
+    struct list jobs; /* that have not run yet */
+    uint32_t wakes;
+    uint64_t own_reads; /* by position_of() */
+    atomic_uint_least64_t memory_bytes;
 };
 
 static struct store *store_of(const struct fixture *fixture) {
@@ -65,6 +78,11 @@ static struct fixture *fixture_open(uint64_t seed) {
 static void fixture_close(struct fixture *fixture) {
     store_free(fixture->source);
     store_free(fixture->target);
+    if (fixture->space != NULL) {
+        cold_space_free(fixture->space); /* Asserts that all files were released. */
+        memory_disk_close(&fixture->disk);
+    }
+    ck_assert_uint_eq(fixture->memory_bytes, 0);
     memory_free(fixture);
 }
 
@@ -223,10 +241,20 @@ static void change(struct fixture *fixture) {
 
 /* ---- the target of a cut ---- */
 
+static uint64_t reads_of(const struct fixture *fixture) {
+    return fixture->space == NULL ? 0 : cold_figure(&fixture->space->figures.reads);
+}
+
+static void count_wake(void *context) {
+    ((struct fixture *)context)->wakes++;
+}
+
 static uint64_t position_of(void *context) {
     struct fixture *fixture = context;
     uint16_t slot = (uint16_t)fixture->next_slot++;
+    fixture->own_reads -= reads_of(fixture);
     fixture->begun_digests[slot] = digest_slot(fixture->source, slot, SEED);
+    fixture->own_reads += reads_of(fixture);
     return slot;
 }
 
@@ -267,6 +295,8 @@ static struct cut *cut_of(struct fixture *fixture) {
         .slot_count = SLOTS,
         .step_bytes = STEP_BYTES,
         .has_access = true,
+        .waker = {.wake = count_wake, .context = fixture},
+        .memory_bytes = &fixture->memory_bytes,
     });
 }
 
@@ -709,6 +739,159 @@ START_TEST(digest_beside_another_cut_is_whole_or_refused) {
 }
 END_TEST
 
+/* ---- cold values ---- */
+
+/* Keeps the job for later. Jobs run in any order. */
+static void submit(void *context, struct cold_job *job) {
+    struct fixture *fixture = context;
+    (below(fixture, 2) == 0 ? list_push_back : list_push_front)(&fixture->jobs, &job->link);
+}
+
+/* Runs one job. False: none waits. */
+static bool run_job(struct fixture *fixture) {
+    struct list *link = list_pop_front(&fixture->jobs);
+    if (link != NULL) {
+        struct cold_job *job = LIST_ENTRY(link, struct cold_job, link);
+        job->run(job);
+    }
+    return link != NULL;
+}
+
+static bool spill_visit(void *context, const struct cold_walk *walk, struct table_cell *cell) {
+    struct fixture *fixture = context;
+    if (below(fixture, 3) != 0 &&
+        cold_spillable_bytes(fixture->source, walk->database, table_cell_element(*cell)) > 0) {
+        cold_spill(fixture->source, (uint16_t)walk->slot, cell);
+    }
+    return true;
+}
+
+/* Spills two thirds of the warm values, also in a slot that is half cut. */
+static void spill_most(struct fixture *fixture) {
+    const struct cold_walk_plan plan = {
+        .slot_max = SLOTS - 1, .visit = spill_visit, .context = fixture};
+    struct cold_walk walk = {0};
+    cold_visits_end(fixture->source, COLD_MEMORY_IS_EXCEEDED, 0);
+    while (!cold_walk_step(&walk, fixture->source, &plan)) {
+    }
+    while (cold_space_write(fixture->space)) {
+    }
+}
+
+/* A source whose values are mostly cold. */
+static struct fixture *cold_open(uint64_t seed) {
+    struct fixture *fixture = fixture_open(seed);
+    fixture->has_huge_values = seed % 2 == 0;
+    fixture->is_cluster = true;
+    list_init(&fixture->jobs);
+    memory_disk_open(&fixture->disk);
+    fixture->space = cold_space_new(&(struct cold_space_plan){.disk = &fixture->disk,
+                                                              .buffer_bytes = COLD_BLOCK_BYTES,
+                                                              .value_bytes_min = 1,
+                                                              .context = fixture,
+                                                              .submit = submit});
+    fixture->space->size_max = UINT32_MAX;
+    cold_attach(fixture->source, fixture->space);
+    for (int i = 0; i < 1000; i++) {
+        change(fixture);
+    }
+    spill_most(fixture);
+    return fixture;
+}
+
+static void cold_close(struct fixture *fixture) {
+    while (run_job(fixture)) {
+    }
+    fixture_close(fixture);
+}
+
+/* What may happen between two steps. */
+static void change_cold(struct fixture *fixture) {
+    for (uint64_t i = below(fixture, 6); i > 0; i--) {
+        change(fixture);
+    }
+    if (below(fixture, 16) == 0) {
+        spill_most(fixture);
+    }
+    if (below(fixture, 4) == 0) {
+        store_bury_step(fixture->source, 1000);
+        cold_compaction_step(fixture->source, false);
+        run_job(fixture);
+    }
+}
+
+START_TEST(cut_holds_cold_values_and_leaves_the_reading_to_jobs) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(10); seed++) {
+        struct fixture *fixture = cold_open(seed);
+        struct cut *cut = cut_of(fixture);
+        for (bool is_done = false; !is_done;) {
+            fixture->own_reads = reads_of(fixture);
+            is_done = cut_step(cut, &(struct cut_work){0});
+            ck_assert_uint_eq(reads_of(fixture), fixture->own_reads);
+            const bool waits = cut_awaits_disk(cut);
+            const uint32_t wakes = fixture->wakes;
+            change_cold(fixture);
+            ck_assert(!waits || cut_awaits_disk(cut) || fixture->wakes > wakes);
+        }
+        ck_assert_uint_gt(fixture->wakes, 0);
+        cut_free(cut);
+        ck_assert_uint_eq(fixture->keys, keys_of(fixture->target));
+        for (uint16_t slot = 0; slot < SLOTS; slot++) {
+            if (digest_slot(fixture->target, slot, SEED) != fixture->begun_digests[slot]) {
+                ck_abort_msg("seed %u: slot %u differs", (unsigned)seed, slot);
+            }
+        }
+        cold_close(fixture);
+    }
+}
+END_TEST
+
+START_TEST(cut_pauses_for_a_stalled_disk_and_can_end_before_its_jobs) {
+    struct fixture *fixture = cold_open(2);
+    struct cut *cut = cut_of(fixture);
+    while (!cut_awaits_disk(cut)) {
+        ck_assert(!cut_step(cut, &(struct cut_work){0}));
+    }
+    struct cut_work work = {0};
+    cut_step(cut, &work);
+    ck_assert_uint_eq(work.buckets + work.bytes, 0);
+    ck_assert_uint_lt(fixture->slots_done, SLOTS);
+    ck_assert_uint_gt(fixture->memory_bytes, 0);
+    cut_free(cut);
+    ck_assert(run_job(fixture));
+    ck_assert_uint_eq(fixture->wakes, 0);
+    cold_close(fixture);
+}
+END_TEST
+
+START_TEST(digest_of_gathered_cold_slots_is_the_sum_of_their_moments) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(4); seed++) {
+        struct fixture *fixture = cold_open(seed);
+        struct slot_digest *digest = slot_digest_new_sum(
+            &(struct slot_digest_plan){.store = fixture->source,
+                                       .seed = SEED,
+                                       .step_bytes = STEP_BYTES,
+                                       .waker = {.wake = count_wake, .context = fixture}});
+        uint64_t sum = 0;
+        for (unsigned tag = 0; tag < TAGS; tag++) {
+            char text[TEXT_BYTES];
+            const uint16_t slot = slot_of_key(key_write(fixture, text, sizeof(text), tag));
+            digest_under_change(fixture, slot, true);
+            sum += digest_slot(fixture->source, slot, SEED);
+            slot_digest_add(digest, slot);
+        }
+        while (!slot_digest_step(digest, &(struct cut_work){0})) {
+            change_cold(fixture);
+        }
+        struct slot_digest_result result;
+        slot_digest_result(digest, &result);
+        ck_assert_uint_eq(result.sum, sum);
+        slot_digest_free(digest);
+        cold_close(fixture);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         cut_holds_what_each_slot_held_when_its_cut_began,
@@ -723,6 +906,9 @@ int main(void) {
         hash_that_goes_to_another_slot_is_in_the_image_of_its_first,
         digest_by_a_cut_is_that_of_the_moment_when_it_began,
         digest_beside_another_cut_is_whole_or_refused,
+        cut_holds_cold_values_and_leaves_the_reading_to_jobs,
+        cut_pauses_for_a_stalled_disk_and_can_end_before_its_jobs,
+        digest_of_gathered_cold_slots_is_the_sum_of_their_moments,
     };
     return unit_run(unit_suite("cut", tests, UNIT_COUNT(tests)));
 }
