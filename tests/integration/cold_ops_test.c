@@ -133,6 +133,20 @@ START_TEST(only_save_rules_other_than_the_default_apply) {
 }
 END_TEST
 
+START_TEST(a_shutdown_still_saves_while_the_log_is_being_switched_on) {
+    struct server server = server_start("--appendonly no --rdb-key-save-delay 300000", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "SET key value");
+    EXPECT(client, "+OK", "CONFIG SET appendonly yes cold-size-max 1gb");
+    redisFree(client);
+    kill(server.pid, SIGTERM);
+    ck_assert_int_eq(waitpid(server.pid, NULL, 0), server.pid);
+    server_restart(&server, WITH_COLD, NULL);
+    ck_assert_str_eq(node_ask(&server, "GET key").bytes, "value");
+    server_stop(&server);
+}
+END_TEST
+
 START_TEST(a_full_share_is_named_once_in_the_log_and_by_the_doctor) {
     struct server server = server_start(WITH_LOG, "--cold-size-max 9mb", NULL);
     redisContext *client = server_connect(&server);
@@ -222,6 +236,7 @@ int main(void) {
         a_reload_sets_the_folder_until_it_is_in_use,
         a_start_without_the_option_removes_only_abandoned_cold_files,
         only_save_rules_other_than_the_default_apply,
+        a_shutdown_still_saves_while_the_log_is_being_switched_on,
         a_full_share_is_named_once_in_the_log_and_by_the_doctor,
         values_that_have_to_stay_are_named_when_they_fill_the_memory,
         cold_files_leave_room_for_the_log_and_two_snapshots,

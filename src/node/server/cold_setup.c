@@ -145,7 +145,7 @@ bool cold_setup_apply(struct server *server, struct buffer *error) {
         buffer_append_string(error, "cold-spills-all needs a build with --enable-checks");
         return false;
     }
-    /* The drill rests while maxmemory is set, so tests of eviction and of OOM keep their subject. */
+    /* The drill rests while maxmemory is set, so tests of eviction and OOM keep their subject. */
     if (drills(node) && size_max == 0 && node->store_options->maxmemory_setting == 0) {
         size_max = COLD_DRILL_SIZE_MAX;
     }

@@ -304,6 +304,13 @@ static enum shutdown_result carry_out(struct server *server, enum shutdown_actio
     }
 }
 
+/* Suspended save rules count until the log is on, because only a save keeps the data until then. */
+static bool has_save_rules(const struct server *server) {
+    const struct server_options *options = &server->options->server;
+    return node_state(&server->node)->log_gates ? options_have_save_rules(options)
+                                                : options->save.count > 0;
+}
+
 bool shutdown_prepare(struct server *server, int signal_number) {
     const struct server_options *options = &server->options->server;
     uint64_t asked = atomic_load(&server->shutdowns_asked);
@@ -312,7 +319,7 @@ bool shutdown_prepare(struct server *server, int signal_number) {
     struct shutdown_step step;
     shutdown_step_init(&step, &(struct shutdown_wish){
                                   .flags = flags,
-                                  .has_save_rules = options_have_save_rules(options),
+                                  .has_save_rules = has_save_rules(server),
                                   .has_timeout = options->shutdown_timeout > 0,
                                   .may_follow = server->seat != NULL || node_is_led(&server->node),
                               });
