@@ -370,6 +370,26 @@ START_TEST(a_read_waits_for_room_but_is_never_refused) {
 }
 END_TEST
 
+START_TEST(a_request_reads_the_values_beyond_its_limit_itself) {
+    struct rig rig = rig_start(_i, false);
+    EXPECT(rig.client, ":67108864", "SETRANGE huge 67108863 x");
+    freeze(rig.client, 1);
+    /* One value counts once, however often the request names it. */
+    EXPECT(rig.client, "+OK", "MULTI");
+    for (int i = 0; i < 64; i++) {
+        EXPECT(rig.client, "+QUEUED", "GETBIT a 0");
+    }
+    EXPECT(rig.client, "+QUEUED", "APPEND key:0 x");
+    EXPECT_PART(rig.client, ":0 :1001]", "EXEC");
+    ck_assert_int_eq(info(rig.client, "tarn_cold_blocking_reads"), 0);
+    EXPECT(rig.client, ":1001", "EVAL return(redis.call('append',KEYS[2],'x')) 2 huge key:1");
+    ck_assert_int_eq(info(rig.client, "tarn_cold_blocking_reads"), 1);
+    EXPECT(rig.client, ":1", "DEL huge");
+    redisFree(rig.client);
+    server_stop(&rig.server);
+}
+END_TEST
+
 /* The tag b is on the first shard, and the tag a on the second. */
 START_TEST(forwarded_requests_and_transactions_over_shards_fetch_ahead) {
     struct server nodes[2];
@@ -417,6 +437,7 @@ int main(void) {
         a_request_sees_what_happened_to_its_key_during_the_read,
         a_blocked_client_keeps_no_fetched_values,
         a_read_waits_for_room_but_is_never_refused,
+        a_request_reads_the_values_beyond_its_limit_itself,
         forwarded_requests_and_transactions_over_shards_fetch_ahead,
     };
     return unit_run(server_suite("cold_fetch", tests, UNIT_COUNT(tests)));

@@ -14,6 +14,9 @@
 #define LANES READ_QUEUE_DEPTH
 /* A batch takes at most so many lanes, so that a large batch leaves room for others. */
 #define BATCH_LANES_MAX (LANES / 2)
+/* A new record is compared with so many earlier ones. So a transaction that uses a few large values
+ * many times does not seem large. */
+#define RECENT_RECORDS 8
 
 struct cold_batch {
     struct list link; /* in cold_reads.batches while the batch wants a lane */
@@ -69,6 +72,12 @@ struct cold_batch *cold_batch_new(void) {
 
 void cold_batch_add(struct cold_batch *batch, const struct cold_record *record) {
     ASSERT(batch->values == NULL);
+    for (size_t i = 1; i <= RECENT_RECORDS && i <= batch->count; i++) {
+        const struct cold_record *recent = &batch->reads[batch->count - i].record;
+        if (recent->offset == record->offset && recent->file == record->file) {
+            return;
+        }
+    }
     if (batch->count == 1) {
         batch->capacity = REQUESTS_MAX;
         batch->reads = memory_alloc(batch->capacity * sizeof(*batch->reads));

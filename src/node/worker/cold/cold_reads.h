@@ -28,7 +28,7 @@ typedef void (*cold_batch_done)(struct worker *worker, void *context);
 struct cold_batch *cold_batch_new(void);
 /* Adds the result of cold_record_of(), while the store is still locked. Duplicates are allowed. */
 void cold_batch_add(struct cold_batch *batch, const struct cold_record *record);
-/* The bytes of all values that were added. */
+/* The bytes of all values that were added. A duplicate may count again. */
 size_t cold_batch_bytes(const struct cold_batch *batch);
 
 /* Has a batch with at least one record read. The reads go to the disk at the end of the worker's
