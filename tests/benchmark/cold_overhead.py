@@ -1,7 +1,7 @@
 """Two rows of `cold`: the cost of GET and SET with cold-size-max off, and with it on while all values are warm.
 
 The measure is the server of --before, or without it the server with the option off. The targets are smaller than the
-noise of processor time on most machines. So callgrind also counts the instructions outside the kernel.
+noise of processor time on most machines. So callgrind also counts the worker's instructions outside the kernel.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ COUNTED_PASSES = 3  # the lowest count has the least work of timers, and no star
 PIPELINE = 16
 COMMANDS = ("get", "set")
 TARGETS = {"off": 1.01, "on": 1.03}
+CALLGRIND = "valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file={dir}/counts"
 OPTIONS = "--port {port} --dir {dir} --workers 1 --save '' --auto-aof-rewrite-percentage 0 --maxmemory 4gb"
 
 
@@ -55,12 +56,13 @@ def times(bench: Bench) -> dict[str, Figures]:
 
 
 def take_count(server: Server) -> int:
-    """The instructions that a server under callgrind has run since the last call."""
+    """The instructions that the busiest thread of a server under callgrind has run since the last call."""
     subprocess.run(["vgdb", f"--pid={server.pid}", "dump"], check=True, capture_output=True)
-    path = next(Path(server.directory).glob("counts.*"))
-    count = int(path.read_text("utf-8").rpartition("totals:")[2])
-    path.unlink()
-    return count
+    counts = []
+    for path in Path(server.directory).glob("counts.*"):
+        counts.append(int(path.read_text("utf-8").rpartition("totals:")[2]))
+        path.unlink()
+    return max(counts)
 
 
 def instructions(bench: Bench) -> dict[str, Figures]:
@@ -68,7 +70,7 @@ def instructions(bench: Bench) -> dict[str, Figures]:
     figures: dict[str, Figures] = {command: {} for command in COMMANDS}
     keys = bench.keys or COUNTED_KEYS
     for program in programs_of(bench):
-        line = "valgrind --tool=callgrind --callgrind-out-file={dir}/counts " + program.command + " --hz 1"
+        line = f"{CALLGRIND} {program.command} --hz 1"
         with replace(program, command=line).start(SERVER_CORE) as server:
             server.wait_until_loaded()
             for command in reversed(COMMANDS):
