@@ -209,6 +209,15 @@ static inline void server_wait_ready(const struct server *server) {
     ck_abort_msg("the server does not answer");
 }
 
+/* Switches the drill of cold values off if the running test is among the words of TARN_TEST_WARM.
+ * utils/test takes these words from tests/cold-exempt.txt. */
+static inline void server_apply_exemptions(void) {
+    const char *exempt = getenv("TARN_TEST_WARM");
+    if (exempt != NULL && tcase_name() != NULL && strstr(exempt, tcase_name()) != NULL) {
+        unsetenv("TARN_TEST_COLD");
+    }
+}
+
 /* Starts the program in the server's folder, and does not wait for it. */
 static inline void server_spawn(struct server *server, const char *option, va_list more) {
     const char *program = getenv("TARN_SERVER");
@@ -230,6 +239,7 @@ static inline void server_spawn(struct server *server, const char *option, va_li
     }
     ck_assert_uint_lt(count, SERVER_ARGUMENTS_MAX - 2);
     workers_apply(arguments, &count);
+    server_apply_exemptions();
     server->pid = fork();
     ck_assert_int_ge(server->pid, 0);
     if (server->pid == 0) {
