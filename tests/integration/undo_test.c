@@ -57,7 +57,11 @@ static void expect_undo(redisContext *client, long long at_ms, const char *more,
     expect_end(client, begin(client, "APPLY", at_ms, more), part);
 }
 
+/* The job has its past, and does not end for a while. */
 static void expect_running(redisContext *client, long long id) {
+    while (strstr(ask(client, "UNDO STATUS %lld", id).bytes, "state receiving") != NULL) {
+        server_sleep_ms(5);
+    }
     server_sleep_ms(100);
     ck_assert_ptr_nonnull(strstr(ask(client, "UNDO STATUS %lld", id).bytes, "state running"));
 }

@@ -214,9 +214,15 @@ static void slot_done(void *context, uint16_t slot, uint64_t position, uint64_t 
     (void)context, (void)slot, (void)position, (void)keys;
 }
 
+static void cut_wake(void *context) {
+    struct world *world = context;
+    world->cut_sleeps = false;
+}
+
 /* Most keys are in one slot, so that slot is cut most often. */
 static void cut_begin(struct world *world) {
     struct store *store = side_store(&world->spilling);
+    const bool waits_for_disk = world_below(world, 4) == 0;
     store_random(store, 0, &world->random, &world->cut_slot);
     world->image = store_new(&(struct store_plan){.options = store->options,
                                                   .slot_first = world->cut_slot,
@@ -231,6 +237,7 @@ static void cut_begin(struct world *world) {
         .slot_first = world->cut_slot,
         .slot_count = 1,
         .step_bytes = 1 + world_below(world, 2000),
+        .waker = {.wake = waits_for_disk ? NULL : cut_wake, .context = world},
         .has_no_packs = world_below(world, 3) == 0,
     });
 }
@@ -239,7 +246,10 @@ void clients_cut(struct world *world) {
     if (world->cut == NULL) {
         cut_begin(world);
     }
-    const bool is_done = cut_step(world->cut, &(struct cut_work){0});
+    const bool is_done = !world->cut_sleeps && cut_step(world->cut, &(struct cut_work){0});
+    world->cut_sleeps |= !is_done && cut_awaits_disk(world->cut);
+    world_check(world, !world->cut_sleeps || !list_is_empty(&world->jobs),
+                "a job will wake a cut that waits");
     if (is_done) {
         world->totals->images++;
         world_check(world,
@@ -251,5 +261,6 @@ void clients_cut(struct world *world) {
         cut_free(world->cut);
         store_free(world->image);
         world->cut = NULL;
+        world->cut_sleeps = false;
     }
 }

@@ -59,6 +59,7 @@ struct world {
 
     struct cut *cut;
     struct store *image; /* loads the cut's chunks */
+    bool cut_sleeps;     /* until its waker is called */
     uint16_t cut_slot;
     uint64_t cut_digest; /* of the plain side, when the cut began */
 };
