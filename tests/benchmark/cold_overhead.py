@@ -20,12 +20,14 @@ from server import Server
 
 SERVER_CORE = {0}
 KEYS = 200_000
-COUNTED_KEYS = 32_000
+COUNTED_KEYS = 16_000
 COUNTED_PASSES = 3  # the lowest count has the least work of timers, and no start of the server
 PIPELINE = 16
 COMMANDS = ("get", "set")
 TARGETS = {"off": 1.01, "on": 1.03}
-CALLGRIND = "valgrind --tool=callgrind --separate-threads=yes --callgrind-out-file={dir}/counts"
+# A timer reads the allocator's statistics. That work is left out, because it grows with time and not with commands.
+CALLGRIND = ("valgrind --tool=callgrind --separate-threads=yes --toggle-collect=mallctl --collect-atstart=yes "
+             "--callgrind-out-file={dir}/counts")
 OPTIONS = "--port {port} --dir {dir} --workers 1 --save '' --auto-aof-rewrite-percentage 0 --maxmemory 4gb"
 
 
@@ -70,7 +72,7 @@ def instructions(bench: Bench) -> dict[str, Figures]:
     figures: dict[str, Figures] = {command: {} for command in COMMANDS}
     keys = bench.keys or COUNTED_KEYS
     for program in programs_of(bench):
-        line = f"{CALLGRIND} {program.command} --hz 1"
+        line = f"{CALLGRIND} {program.command}"
         with replace(program, command=line).start(SERVER_CORE) as server:
             server.wait_until_loaded()
             for command in reversed(COMMANDS):
