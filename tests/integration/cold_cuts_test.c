@@ -9,6 +9,7 @@
 #define PLAIN "--workers 2 --appendonly yes --enable-debug-command yes --rdbcompression no"
 #define COLD PLAIN " --cold-size-max 1gb"
 #define COLLECTIONS 4
+#define DIGESTS "DEBUG DIGEST-VALUE {c}pack {c}set {c}list {c}json"
 
 static const struct cold_keys strings = {.count = 3000, .value_bytes = 4000};
 static const struct cold_keys long_strings = {.prefix = "long:", .count = 2, .value_bytes = 600001};
@@ -18,7 +19,7 @@ struct source {
     struct server server;
     redisContext *client;
     struct cold_disk *disk;
-    struct reply_text digest; /* of the data while it was warm */
+    struct reply_text digest; /* of the collections while they were warm */
 };
 
 /* Leaves room for a third of the data. A sanitized server gets no limit, because its allocator
@@ -53,7 +54,7 @@ static void fill(struct source *source) {
     EXPECT(client, ":1", "EXPIRE {c}pack 100000");
     cold_fill(client, long_strings);
     cold_fill(client, strings);
-    source->digest = client_ask(client, "DEBUG DIGEST");
+    source->digest = client_ask(client, DIGESTS);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
     for (int i = 0; info(client, "tarn_cold_keys") < strings.count * 9 / 10; i++) {
         ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
@@ -95,8 +96,14 @@ static void expect_gentle_reads(const struct source *source) {
     ck_assert_int_eq(info(source->client, "tarn_cold_blocking_reads"), 0);
 }
 
+/* The server has exactly the keys and values that fill() has written. */
 static void expect_data(const struct server *server, const struct source *source) {
-    ck_assert_str_eq(node_ask(server, "DEBUG DIGEST").bytes, source->digest.bytes);
+    redisContext *client = server_connect(server);
+    EXPECT(client, ":3006", "DBSIZE");
+    EXPECT(client, source->digest.bytes, DIGESTS);
+    cold_expect(client, strings);
+    cold_expect(client, long_strings);
+    redisFree(client);
 }
 
 START_TEST(snapshot_and_rdb_file_have_the_cold_values) {
@@ -107,7 +114,6 @@ START_TEST(snapshot_and_rdb_file_have_the_cold_values) {
     expect_info(source.client, "rdb_bgsave_in_progress", 0);
     expect_gentle_reads(&source);
     ck_assert_int_lt(info(source.client, "tarn_cold_reads"), strings.count / 4);
-    expect_data(&source.server, &source);
     server_kill(&source.server);
     server_restart(&source.server, PLAIN, NULL);
     expect_data(&source.server, &source);
@@ -154,6 +160,7 @@ START_TEST(replica_gets_the_cold_values_and_has_equal_slot_digests) {
     }
     ck_assert_int_eq(info(source.client, "tarn_digest_differences"), 0);
     expect_gentle_reads(&source);
+    expect_same(source.client, replica);
     redisFree(replica);
     server_stop(&server);
     source_stop(&source);

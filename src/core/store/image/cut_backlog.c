@@ -158,18 +158,25 @@ static bool is_started(const struct batch *batch) {
     return batch->errand.space != NULL;
 }
 
-/* Appends the item to the open batch, or to a new one. */
-static void add_item(struct cut_backlog *backlog, struct item *item) {
-    struct batch *batch = cut_backlog_is_empty(backlog)
-                              ? NULL
-                              : LIST_ENTRY(backlog->batches.previous, struct batch, link);
-    if (batch == NULL || is_started(batch) || batch->image_bytes >= backlog->batch_bytes) {
-        batch = memory_alloc_zeroed(sizeof(*batch));
-        batch->errand.work = batch_read;
-        batch->errand.free = batch_free;
-        list_init(&batch->items);
-        list_push_back(&backlog->batches, &batch->link);
+/* The last batch if it still takes items, or else a new one. */
+static struct batch *open_batch(struct cut_backlog *backlog) {
+    if (!cut_backlog_is_empty(backlog)) {
+        struct batch *last = LIST_ENTRY(backlog->batches.previous, struct batch, link);
+        if (!is_started(last) && last->image_bytes < backlog->batch_bytes) {
+            return last;
+        }
     }
+    struct batch *batch = memory_alloc_zeroed(sizeof(*batch));
+    batch->errand.work = batch_read;
+    batch->errand.free = batch_free;
+    list_init(&batch->items);
+    list_push_back(&backlog->batches, &batch->link);
+    return batch;
+}
+
+/* Appends the item to the open batch, and counts the item's bytes. */
+static void add_item(struct cut_backlog *backlog, struct item *item) {
+    struct batch *batch = open_batch(backlog);
     list_push_back(&batch->items, &item->link);
     batch->image_bytes += item->image_bytes;
     backlog->image_bytes += item->image_bytes;

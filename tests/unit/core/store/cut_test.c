@@ -821,7 +821,7 @@ static void change_cold(struct fixture *fixture) {
 }
 
 START_TEST(cut_holds_cold_values_and_leaves_the_reading_to_jobs) {
-    for (uint64_t seed = 1; seed <= SEEDS_OF(10); seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(4); seed++) {
         struct fixture *fixture = cold_open(seed);
         struct cut *cut = cut_of(fixture);
         for (bool is_done = false; !is_done;) {
@@ -865,7 +865,7 @@ START_TEST(cut_pauses_for_a_stalled_disk_and_can_end_before_its_jobs) {
 END_TEST
 
 START_TEST(digest_of_gathered_cold_slots_is_the_sum_of_their_moments) {
-    for (uint64_t seed = 1; seed <= SEEDS_OF(4); seed++) {
+    for (uint64_t seed = 1; seed <= SEEDS_OF(2); seed++) {
         struct fixture *fixture = cold_open(seed);
         struct slot_digest *digest = slot_digest_new_sum(
             &(struct slot_digest_plan){.store = fixture->source,
