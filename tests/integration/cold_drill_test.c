@@ -52,10 +52,24 @@ START_TEST(debug_and_memory_see_a_cold_value_like_a_warm_one) {
 }
 END_TEST
 
+START_TEST(values_that_compaction_brings_back_count_against_maxmemory) {
+    struct server server = server_start(OPTIONS, "--cold-spills-all yes --appendonly no", NULL);
+    redisContext *client = server_connect(&server);
+    EXPECT(client, "+OK", "DEBUG POPULATE 3000 key 1000");
+    ck_assert_int_eq(info(client, "tarn_cold_keys"), 3000);
+    EXPECT(client, "+OK", "CONFIG SET maxmemory 10gb"); /* The drill rests. */
+    expect_info(client, "tarn_cold_files", 0);
+    ck_assert_int_lt(info(client, "mem_not_counted_for_evict"), 200000);
+    redisFree(client);
+    server_stop(&server);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         the_variable_spills_values_on_a_primary_on_a_replica_and_after_a_start,
         debug_and_memory_see_a_cold_value_like_a_warm_one,
+        values_that_compaction_brings_back_count_against_maxmemory,
     };
     return unit_run(unit_suite("cold drill", tests, UNIT_COUNT(tests)));
 }

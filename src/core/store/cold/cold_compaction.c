@@ -37,6 +37,9 @@ void cold_compaction_free(struct cold_compaction *compaction) {
     buffer_free(&compaction->items);
     buffer_free(&compaction->keys);
     memory_free(compaction->values);
+    /* A job's memory must not stay in this thread's cache. There it would be subtracted twice from
+     * the memory that maxmemory counts, and its later release would look like growth. */
+    memory_forget_freed();
     compaction->values = NULL;
     compaction->value_bytes = 0;
     compaction->items_done = 0;

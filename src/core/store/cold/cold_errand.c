@@ -1,5 +1,7 @@
 #include "core/store/cold/cold_errand.h"
 
+#include "base/memory.h"
+
 /* The job. The mutex keeps the owner from dropping the errand while the waker runs. */
 static void run(struct cold_job *job) {
     struct cold_errand *errand = (struct cold_errand *)job;
@@ -41,5 +43,7 @@ void cold_errand_drop(struct cold_errand *errand) {
     }
     if (!is_running) {
         errand->free(errand);
+        /* In this thread's cache, the job's memory would lower the count for maxmemory. */
+        memory_forget_freed();
     }
 }
