@@ -532,8 +532,8 @@ static int open_all(struct server *server) {
     int code =
         check_client_ports(server->options) && load_tls(server) ? load_users(server) : EX_CONFIG;
     code = code != 0 ? code : persistence_claim(server);
-    code = code != 0 ? code : open_cold(server);
     code = code != 0 ? code : listen_all(server);
+    code = code != 0 ? code : open_cold(server);
     if (code != 0) {
         return code;
     }
