@@ -101,7 +101,7 @@ static inline void redis_remove_files(const char *path) {
 /* Once it has been stopped. */
 static inline void redis_remove_folder(struct redis *redis) {
     /* Of redis-server, and of one of ours that took over. */
-    static const char *const folders[] = {"appendonlydir", "log", "log.old", "undo"};
+    static const char *const folders[] = {"appendonlydir", "cold", "log", "log.old", "undo"};
     for (size_t i = 0; i < UNIT_COUNT(folders); i++) {
         char path[128];
         snprintf(path, sizeof(path), "%s/%s", redis->folder, folders[i]);
