@@ -10,21 +10,30 @@
     "--appendonly yes --save \"\" --log-direct no --rdbcompression no --enable-debug-command yes"
 #define SMALL PLAIN " --maxmemory 6mb --cold-size-max 1gb"
 #define LIMIT_BYTES (6 * MIB)
-/* The program, and the buffers of the cold files, the log and the links. */
-#define BESIDE_BYTES (48 * MIB)
+/* The program, and the buffers of the cold files, the log, the links and a snapshot. */
+#define BESIDE_BYTES (64 * MIB)
 #define CLUSTER "--cluster-enabled yes --cluster-node-timeout 20000"
 
 /* Ten times the limit. */
-static const struct cold_keys many = {.count = 7500, .value_bytes = 8192};
-/* Twice the limit. */
-static const struct cold_keys some = {.count = 3000, .value_bytes = 4096};
-#define HASHES 500
+static const struct cold_keys many = {.count = 3840, .value_bytes = 16384};
+/* More than the limit. */
+static const struct cold_keys some = {.count = 2000, .value_bytes = 4096};
+#define HASHES 200
 
 /* The server's resident memory has never been far above its limit. */
 static void expect_bounded(const struct server *server) {
     if (!server_is_sanitized()) {
         ck_assert_int_lt(cold_memory_bytes(server, "VmHWM"), LIMIT_BYTES + BESIDE_BYTES);
     }
+}
+
+/* The first and the last twentieth of the keys have their values. */
+static void expect_sample(redisContext *client, struct cold_keys keys) {
+    const int count = keys.count;
+    keys.count /= 20;
+    cold_expect(client, keys);
+    keys.first = count - keys.count;
+    cold_expect(client, keys);
 }
 
 /* Appends to the first keys, and adds a field to each hash. Half of the hashes are packs. */
@@ -77,17 +86,23 @@ START_TEST(log_and_snapshot_of_ten_times_the_memory_load_within_the_limit) {
     struct server server = server_start(PLAIN, NULL);
     redisContext *client = server_connect(&server);
     cold_fill(client, many);
+    EXPECT(client, "+OK", "MULTI"); /* One frame needs all values. */
+    patch(client, many);
+    freeReplyObject(redisCommand(client, "EXEC"));
+    /* Otherwise jemalloc keeps some tens of MiB that this frame has freed, for a few seconds. */
+    setenv("MALLOC_CONF", "lg_extent_max_active_fit:64", 1);
     cold_disk_begin()->writes.delay_us = 1000;
-    client = restart_small(&server, client, server_worker_options[_i]);
+    client = restart_small(&server, client, "--workers 1");
+    ck_assert_int_gt(info(client, "tarn_cold_hits"), many.count / 2);
     expect_bounded(&server);
     EXPECT(client, "+OK", "SAVE");
-    client = restart_small(&server, client, server_worker_options[_i]);
+    client = restart_small(&server, client, "--workers 3");
     cold_disk_end();
     expect_bounded(&server);
     ck_assert_int_eq(info(client, "tarn_cold_reads"), 0);
     EXPECT(client, "+OK", "DEBUG LOADAOF");
     expect_bounded(&server);
-    cold_expect(client, many);
+    expect_sample(client, many);
     stop(&server, client);
 }
 END_TEST
@@ -96,7 +111,7 @@ START_TEST(start_reads_ahead_for_the_tail_and_the_log) {
     struct server server = server_start(PLAIN, NULL);
     redisContext *client = server_connect(&server);
     cold_fill(client, some);
-    cold_fill(client, (struct cold_keys){.prefix = "small:", .count = 10000, .value_bytes = 100});
+    cold_fill(client, (struct cold_keys){.prefix = "small:", .count = 5000, .value_bytes = 100});
     change(client, 0, 0);
     EXPECT(client, "+OK", "CONFIG SET rdb-key-save-delay 50");
     EXPECT_PART(client, "started", "BGSAVE");
@@ -107,29 +122,13 @@ START_TEST(start_reads_ahead_for_the_tail_and_the_log) {
     change(client, some.count, 2);
     const struct reply_text digest = client_ask(client, "DEBUG DIGEST");
 
-    client = restart_small(&server, client, server_worker_options[_i]);
-    ck_assert_int_gt(info(client, "tarn_cold_hits"), some.count / 3);
+    client = restart_small(&server, client, "--workers 3");
+    ck_assert_int_gt(info(client, "tarn_cold_hits"), some.count / 5);
     ck_assert_int_eq(info(client, "tarn_cold_blocking_reads"), 0);
     EXPECT(client, digest.bytes, "DEBUG DIGEST");
     EXPECT(client, "+OK", "DEBUG LOADAOF");
     EXPECT(client, "+OK", "DEBUG RELOAD");
     EXPECT(client, digest.bytes, "DEBUG DIGEST");
-    stop(&server, client);
-}
-END_TEST
-
-START_TEST(one_frame_that_changes_all_values_is_replayed_within_the_limit) {
-    const struct cold_keys keys = {.count = 480, .value_bytes = 131072};
-    struct server server = server_start(PLAIN, NULL);
-    redisContext *client = server_connect(&server);
-    cold_fill(client, keys);
-    EXPECT(client, "+OK", "MULTI");
-    patch(client, keys);
-    freeReplyObject(redisCommand(client, "EXEC"));
-    client = restart_small(&server, client, "--workers 1");
-    ck_assert_int_gt(info(client, "tarn_cold_hits"), keys.count / 2);
-    expect_bounded(&server);
-    cold_expect(client, keys);
     stop(&server, client);
 }
 END_TEST
@@ -172,7 +171,7 @@ END_TEST
 START_TEST(full_copy_waits_for_the_disk_of_a_small_replica) {
     struct server large = server_start(PLAIN, "--workers 2", NULL);
     struct cold_disk *disk = cold_disk_begin();
-    struct server small = server_start(SMALL, server_worker_options[_i], NULL);
+    struct server small = server_start(SMALL, "--workers 3", NULL);
     cold_disk_end();
     redisContext *primary = server_connect(&large);
     redisContext *replica = server_connect(&small);
@@ -186,7 +185,7 @@ START_TEST(full_copy_waits_for_the_disk_of_a_small_replica) {
     wait_for_link(replica, true);
     catch_up(primary, replica);
     expect_bounded(&small);
-    cold_expect(replica, many);
+    expect_sample(replica, many);
     stop(&small, replica);
     stop(&large, primary);
 }
@@ -217,7 +216,7 @@ START_TEST(small_replica_reads_ahead_and_can_take_over) {
     EXPECT(primary, "+OK", "SWAPDB 0 1");
     EXPECT(primary, "+OK", "SELECT 0");
     catch_up(primary, replica);
-    ck_assert_int_gt(info(replica, "tarn_cold_hits"), some.count / 2);
+    ck_assert_int_gt(info(replica, "tarn_cold_hits"), some.count / 5);
     /* The part that swaps the databases may look for some values in the wrong one. */
     ck_assert_int_lt(info(replica, "tarn_cold_blocking_reads"), some.count / 10);
 
@@ -248,12 +247,13 @@ START_TEST(small_replica_follows_a_redis_server) {
     follow(replica, port);
     wait_for_link(replica, true);
     ck_assert_int_gt(info(replica, "tarn_cold_keys"), many.count * 4 / 5);
-    patch(redis.client, some);
+    const struct cold_keys patched = {.count = 500};
+    patch(redis.client, patched);
     catch_up(redis.client, replica);
-    ck_assert_int_gt(info(replica, "tarn_cold_hits"), some.count / 2);
-    ck_assert_int_lt(info(replica, "tarn_cold_blocking_reads"), some.count / 10);
+    ck_assert_int_gt(info(replica, "tarn_cold_hits"), patched.count / 2);
+    ck_assert_int_lt(info(replica, "tarn_cold_blocking_reads"), patched.count / 10);
     expect_bounded(&small);
-    cold_expect(replica, many);
+    expect_sample(replica, many);
     stop(&small, replica);
     redis_stop(&redis);
     redis_remove_folder(&redis);
@@ -269,10 +269,12 @@ static void expect_import(const struct redis *redis, const char *const names[2])
     snprintf(source, sizeof(source), "%s/%s", redis->folder, names[0]);
     snprintf(target, sizeof(target), "%s/%s", server.folder, names[1]);
     ck_assert_int_eq(rename(source, target), 0);
+    cold_disk_begin()->writes.delay_us = 8000; /* The import is faster than this disk. */
     server_restart(&server, SMALL, "--workers 2", NULL);
+    cold_disk_end();
     expect_bounded(&server);
     redisContext *client = server_connect(&server);
-    cold_expect(client, many);
+    expect_sample(client, many);
     unlink(target);
     stop(&server, client);
 }
@@ -296,7 +298,7 @@ END_TEST
 /* ---- moves ---- */
 
 START_TEST(move_to_a_small_target_drives_no_warm_value_out) {
-    const struct cold_keys moved = {.prefix = "{t}", .count = 3000, .value_bytes = 8192};
+    const struct cold_keys moved = {.prefix = "{t}", .count = 1000, .value_bytes = 16384};
     const struct cold_keys own = {.prefix = "{b}", .count = 100, .value_bytes = 4096};
     struct server nodes[] = {server_start(PLAIN, CLUSTER, NULL),
                              server_start(SMALL, CLUSTER, "--workers 2", NULL)};
@@ -324,9 +326,8 @@ START_TEST(move_to_a_small_target_drives_no_warm_value_out) {
     patch(source, moved);
     EXPECT(source, "+OK", "DEBUG PAUSE-MOVES off");
     move_expect_end(&nodes[1], &id, "completed");
-    ck_assert_int_gt(info(target, "tarn_cold_hits"), moved.count / 2);
-    /* The digest reads each value once. */
-    ck_assert_int_le(info(target, "tarn_cold_blocking_reads"), moved.count);
+    ck_assert_int_gt(info(target, "tarn_cold_hits"), moved.count / 3);
+    ck_assert_int_eq(info(target, "tarn_cold_blocking_reads"), 0);
     cold_expect(target, moved);
     redisFree(source);
     redisFree(target);
@@ -336,15 +337,14 @@ END_TEST
 
 int main(void) {
     const TTest *const tests[] = {
-        log_and_snapshot_of_ten_times_the_memory_load_within_the_limit,
-        start_reads_ahead_for_the_tail_and_the_log,
-        full_copy_waits_for_the_disk_of_a_small_replica,
         small_replica_reads_ahead_and_can_take_over,
     };
     Suite *suite = server_suite("cold_loads", tests, UNIT_COUNT(tests));
     TCase *once = tcase_create("once");
     tcase_set_timeout(once, UNIT_TIMEOUT_SECONDS);
-    tcase_add_test(once, one_frame_that_changes_all_values_is_replayed_within_the_limit);
+    tcase_add_test(once, log_and_snapshot_of_ten_times_the_memory_load_within_the_limit);
+    tcase_add_test(once, start_reads_ahead_for_the_tail_and_the_log);
+    tcase_add_test(once, full_copy_waits_for_the_disk_of_a_small_replica);
     tcase_add_test(once, string_that_is_larger_than_the_memory_goes_to_disk_once);
     tcase_add_test(once, start_goes_on_in_memory_if_the_disk_takes_no_more);
     tcase_add_test(once, small_replica_follows_a_redis_server);

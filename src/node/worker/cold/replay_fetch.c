@@ -175,7 +175,7 @@ void replay_fetch_prepare(void *context, const struct effect_record *record) {
     const uint64_t published = atomic_load_explicit(&owner->heap_bytes, memory_order_relaxed);
     if (worker_store(owner)->heap.used_bytes > published + COLD_BUFFER_BYTES) {
         intake_bound(fetch->node, fetch->stores,
-                     2 * REPLAY_FETCH_BYTES_MAX + (size_t)spilling_margin(node));
+                     REPLAY_FETCH_BYTES_MAX + (size_t)spilling_margin(node));
     }
     warm_place(fetch, place_of_effect(record));
 }
