@@ -449,6 +449,21 @@ START_TEST(an_unreadable_disk_ends_the_server_and_the_restart_has_all_values) {
 }
 END_TEST
 
+/* ---- scripts ---- */
+
+START_TEST(a_script_may_use_more_values_than_memory_holds) {
+    struct rig rig = rig_start(_i, LARGE_DISK);
+    const struct cold_keys keys = keys_of("key:", 32 * MIB);
+    cold_fill(rig.client, keys);
+    const char *script = "for _, key in ipairs(redis.call('KEYS', '*')) do "
+                         "redis.call('GETRANGE', key, 0, 0) end "
+                         "return tonumber(redis.call('INFO', 'cold'):match('cold_keys:(%d+)'))";
+    ck_assert_int_gt(run(rig.client, "EVAL %s 0", script), keys.count / 2);
+    cold_expect(rig.client, keys);
+    rig_stop(&rig);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         writers_wait_for_a_slow_disk_and_memory_stays_bounded,
@@ -459,6 +474,7 @@ int main(void) {
         the_disk_is_switched_on_lowered_and_switched_off_at_run_time,
         a_cache_shrinks_to_a_lowered_limit,
         values_on_disk_need_the_log,
+        a_script_may_use_more_values_than_memory_holds,
         files_shrink_after_deletion_expiry_and_flushing,
         a_hot_sorted_set_stays_in_memory_during_a_bulk_load,
         an_expired_large_value_is_not_read,

@@ -59,13 +59,13 @@ enum thread_trait {
         "replicator (for the turn to cut an image), workers, log-writer, log-syncer")              \
     ROW(REPLICATOR, "replicator", THREAD_APART,                                                    \
         "the links to replicas and to the primary, slot moves, anti-entropy",                      \
-        "a stop of the workers; at the end also their work, and redis files (5)")                  \
+        "a stop of the workers, cold-reader; at the end the workers' work, redis files (5)")       \
     ROW(CLUSTER, "cluster", THREAD_APART,                                                          \
         "the cluster bus, the Raft state and its files, the balancer",                             \
         "a stop of the workers, only when the node gives up its lease")                            \
     ROW(WORKER, "worker", THREAD_NUMBERED | THREAD_KEEPS_MASK,                                     \
         "its connections; a store, while it has the lock; the whole node, in a stop",              \
-        "web, log-writer, log-syncer, other workers (1), import (2), undo (3)")                    \
+        "web, log-writer, log-syncer, cold threads, other workers (1), import (2), undo (3)")      \
     ROW(WEB, "web", THREAD_APART,                                                                  \
         "the HTTP listeners and connections, the figures of metrics and of the page",              \
         "nobody")                                                                                  \

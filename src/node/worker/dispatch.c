@@ -7,6 +7,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/fetching.h"
+#include "node/worker/cold/intake.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/hot_keys.h"
@@ -368,6 +369,9 @@ void dispatch_queued(struct worker *worker, struct connection *connection,
                      const struct queued_command *queued) {
     notes_watch_group(worker);
     run(worker, connection, queued, NULL);
+    if (UNLIKELY(node_cold(worker->node) != NULL)) {
+        intake_bound_group(worker);
+    }
     if ((queued->command->command->rules & RULE_FLUSHES_ALL) != 0) {
         save_after_flush(connection);
     }

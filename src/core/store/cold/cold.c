@@ -97,7 +97,7 @@ void cold_record_drop(struct cold_store *cold, const struct cold_locator *locato
         cold->has_open_file &= cold->open_row != locator->file;
         cold->record_bytes -= row->file->end;
         cold->files_count--;
-        cold_file_release(row->file);
+        cold_file_retire(row->file);
         *row = (struct cold_file_row){0};
     }
 }

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-/* A string can grow below this part of maxmemory without care. The sweep frees more than that in
+/* A string below this part of maxmemory needs no protection. The sweep frees more than that in
  * other values before it passes the string again. */
 #define GROWING_PART 16
 

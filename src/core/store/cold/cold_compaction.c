@@ -57,7 +57,7 @@ static bool is_over_share(const struct cold_space *space) {
 static bool has_too_much_dead(const struct cold_store *cold) {
     const struct cold_space *space = cold->space;
     const uint64_t dead_bytes = cold->record_bytes - cold->live_bytes;
-    if (cold_figure(&space->figures.file_bytes) >= cold_space_limit(space) / 20 * 17) {
+    if (cold_figure(&space->figures.active_bytes) >= cold_space_limit(space) / 20 * 17) {
         return dead_bytes > cold->record_bytes / 8;
     }
     return dead_bytes > cold->record_bytes / 3 && dead_bytes >= space->plan.buffer_bytes;

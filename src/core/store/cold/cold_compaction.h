@@ -4,7 +4,7 @@
  *   idle -> listing -> reading -> rewriting -> listing ... -> idle
  *
  * A job of the space does the reading, so no step waits for the disk. While the live bytes exceed
- * their share, as after cold-size-max was lowered, a pass brings values back to free memory.
+ * their share, as after cold-size-max was lowered, a pass warms values if memory has room.
  *
  * One thread: the store's.
  */
@@ -23,7 +23,7 @@ struct cold_compaction {
     bool is_running;
     bool has_walked;      /* the batch is the last one of the pass */
     bool has_moved;       /* the pass has rewritten a value */
-    int64_t fruitless_ms; /* when a pass last ended without that */
+    int64_t fruitless_ms; /* when a pass last ended without a rewrite */
     struct cold_walk walk;
     uint16_t slot_min;
     uint16_t slot_max;

@@ -172,7 +172,7 @@ enum cold_room cold_space_room(const struct cold_space *space) {
         cold_figure(&space->figures.live_bytes) >= cold_space_share(space)) {
         return COLD_NO_ROOM;
     }
-    const uint64_t file_bytes = cold_figure(&space->figures.file_bytes);
+    const uint64_t file_bytes = cold_figure(&space->figures.active_bytes);
     if (file_bytes >= cold_space_limit(space) / 10 * 9) {
         return cold_space_dead_bytes(space) > file_bytes / 8 ? COLD_ROOM_COMES : COLD_NO_ROOM;
     }
@@ -181,7 +181,7 @@ enum cold_room cold_space_room(const struct cold_space *space) {
 }
 
 bool cold_space_fits(const struct cold_space *space, size_t size_bytes) {
-    return cold_figure(&space->figures.file_bytes) + size_bytes <= cold_space_limit(space);
+    return cold_figure(&space->figures.active_bytes) + size_bytes <= cold_space_limit(space);
 }
 
 void cold_space_submit(struct cold_space *space, struct cold_job *job) {
@@ -243,7 +243,6 @@ static void file_remove(struct cold_space *space, struct cold_file *file) {
         (void)disk->remove(disk->context, name);
     }
     cold_count(&space->figures.file_bytes, -(int64_t)file->size_bytes);
-    cold_count(&space->figures.record_bytes, -(int64_t)file->end);
     cold_count(&space->figures.files, -1);
     memory_free(file);
 }
@@ -273,6 +272,7 @@ bool cold_space_write(struct cold_space *space) {
 static void file_grow(struct cold_file *file, uint64_t size_bytes) {
     size_bytes = whole_blocks(size_bytes);
     cold_count(&file->space->figures.file_bytes, (int64_t)(size_bytes - file->size_bytes));
+    cold_count(&file->space->figures.active_bytes, (int64_t)(size_bytes - file->size_bytes));
     file->size_bytes = size_bytes;
 }
 
@@ -306,6 +306,12 @@ void cold_file_release(struct cold_file *file) {
     list_push_back(&space->released_files, &file->link);
     mutex_unlock(&space->mutex);
     wake_writer(space);
+}
+
+void cold_file_retire(struct cold_file *file) {
+    cold_count(&file->space->figures.active_bytes, -(int64_t)file->size_bytes);
+    cold_count(&file->space->figures.record_bytes, -(int64_t)file->end);
+    cold_file_release(file);
 }
 
 void cold_file_name(const struct cold_file *file, char name[DISK_NAME_BYTES_MAX]) {
@@ -386,13 +392,15 @@ static int copy_written(const struct cold_file *file, uint64_t offset, char *tar
     return got == (int64_t)size_bytes ? 0 : got < 0 ? (int)got : -ENODATA;
 }
 
+/* Works in pieces, so that a long value does not hold the space's mutex for long. */
 int cold_file_copy(struct cold_file *file, uint64_t offset, char *target, size_t length) {
-    if (offset + length > atomic_load(&file->written)) {
-        length = copy_buffered(file, offset, target, length);
-    }
     int error = 0;
     for (size_t at = 0; at < length && error == 0; at += READ_BYTES_MAX) {
-        error = copy_written(file, offset + at, target + at, lower(length - at, READ_BYTES_MAX));
+        size_t piece = lower(length - at, READ_BYTES_MAX);
+        if (offset + at + piece > atomic_load(&file->written)) {
+            piece = copy_buffered(file, offset + at, target + at, piece);
+        }
+        error = piece == 0 ? 0 : copy_written(file, offset + at, target + at, piece);
     }
     return error;
 }

@@ -49,7 +49,7 @@ struct cold_space_plan {
     void (*wake_writer)(void *context);
     /* Runs the job soon, on any thread. NULL: jobs run at once. */
     void (*submit)(void *context, struct cold_job *job);
-    /* A value could not be read twice. The function must not return. */
+    /* Two reads of a value have failed. The function must not return. */
     void (*lose)(void *context, const char *report);
 };
 
@@ -57,8 +57,9 @@ struct cold_space_plan {
 struct cold_figures {
     atomic_uint_least64_t keys;
     atomic_uint_least64_t live_bytes;   /* of records that a key or a visit refers to */
-    atomic_uint_least64_t record_bytes; /* of all records, live or dead */
+    atomic_uint_least64_t record_bytes; /* of all records, live or dead, but in retired files */
     atomic_uint_least64_t file_bytes;   /* set aside on the disk */
+    atomic_uint_least64_t active_bytes; /* the same without retired files */
     atomic_uint_least64_t files;
     atomic_uint_least64_t batch_bytes; /* memory of values that were fetched ahead */
     /* Since the start. */
@@ -156,6 +157,9 @@ void cold_space_submit(struct cold_space *space, struct cold_job *job);
 struct cold_file *cold_file_new(struct cold_space *space, uint64_t size_bytes);
 struct cold_file *cold_file_hold(struct cold_file *file);
 void cold_file_release(struct cold_file *file);
+/* Releases the first reference, once the file has no live record. Readers may still hold the file,
+ * but the file no longer counts against the limit: a reader may itself be waiting for room. */
+void cold_file_retire(struct cold_file *file);
 void cold_file_name(const struct cold_file *file, char name[DISK_NAME_BYTES_MAX]);
 
 /* The checksum of a record with this value at this offset. */

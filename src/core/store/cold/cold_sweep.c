@@ -14,6 +14,8 @@
 /* A round's result holds for a second, and one more ms for so many bytes of the heap. So fruitless
  * rounds take a few percent of a worker's time at most. */
 #define HEAP_BYTES_PER_MS ((size_t)64 * 1024)
+/* Idle times are whole seconds, so stores that differ by less than this count as equal. */
+#define IDLER_MS 500
 /* The elements of large collections that one step may measure. */
 #define STEP_ELEMENTS_MAX 8192
 
@@ -25,6 +27,13 @@ static unsigned score_of_idle(uint64_t seconds) {
         score += SCORE_STEPS;
     }
     return score + (unsigned)seconds;
+}
+
+/* The shortest idle time with this score, in seconds. */
+static int64_t idle_of_score(unsigned score) {
+    return score < SCORE_STEPS
+               ? score
+               : (int64_t)(SCORE_STEPS + score % SCORE_STEPS) << (score / SCORE_STEPS - 1);
 }
 
 static bool is_lfu(const struct store *store) {
@@ -57,7 +66,7 @@ static void fade(struct cold_sweep *sweep, int64_t halvings) {
     sweep->samples >>= shift;
 }
 
-/* The score from which on a quarter of the bytes lie. One score can hold most bytes, such as all
+/* The lowest score of the idlest quarter of the bytes. One score can hold most bytes, such as all
  * values that were used in this second. The higher scores then suffice if they have a sixteenth. */
 static unsigned find_threshold(const struct cold_sweep *sweep) {
     uint64_t total = 0;
@@ -71,6 +80,25 @@ static unsigned find_threshold(const struct cold_sweep *sweep) {
     }
     const bool is_coarse = above + sweep->score_bytes[score] > total / 2;
     return is_coarse && above > total / 16 ? score + 1 : score;
+}
+
+/* Renews the threshold, and tells other stores. Under LFU one score counts as a second. */
+static void set_threshold(struct store *store) {
+    struct cold_sweep *sweep = &store->cold->sweep;
+    const unsigned idle_max = score_of_idle(ENTRY_ACCESS_MAX);
+    sweep->threshold = find_threshold(sweep);
+    sweep->threshold_ms = store->now_ms;
+    /* Just after a change of the policy, the histogram may still have scores of LFU. */
+    const int64_t idle = is_lfu(store) || sweep->threshold > idle_max
+                             ? sweep->threshold
+                             : idle_of_score(sweep->threshold);
+    atomic_store_explicit(&sweep->last_use_ms, store->now_ms - idle * MS_PER_SECOND,
+                          memory_order_relaxed);
+}
+
+bool cold_sweep_is_idler(const struct store *store, const struct store *other) {
+    return atomic_load_explicit(&store->cold->sweep.last_use_ms, memory_order_relaxed) + IDLER_MS <
+           atomic_load_explicit(&other->cold->sweep.last_use_ms, memory_order_relaxed);
 }
 
 /* ---- steps ---- */
@@ -125,8 +153,7 @@ void cold_sweep_step(struct store *store) {
     }
     struct step step = {.store = store, .threshold = COLD_SCORES};
     if (sweep->samples >= SAMPLES_MIN || sweep->has_few_values) {
-        sweep->threshold = find_threshold(sweep);
-        sweep->threshold_ms = store->now_ms;
+        set_threshold(store);
         step.threshold = sweep->threshold;
     }
     const struct cold_walk_plan plan = {

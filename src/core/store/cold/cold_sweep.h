@@ -21,11 +21,12 @@
 struct cold_sweep {
     struct cold_walk walk;
     uint64_t score_bytes[COLD_SCORES]; /* halved each second and each round */
-    uint64_t samples;                  /* likewise */
+    uint64_t samples;                  /* values in the histogram, halved with it */
     int64_t halved_ms;
-    bool has_few_values; /* the last round found too few samples to wait for */
+    bool has_few_values; /* the store has too few warm values to fill the histogram */
     unsigned threshold;  /* the lowest score that is spilled */
     int64_t threshold_ms;
+    atomic_int_least64_t last_use_ms; /* of a value at the threshold */
 
     /* Upper bounds of the bytes that could be spilled: those that a round has passed and left, and
      * all that the heap has grown by since the round began. */
@@ -34,7 +35,7 @@ struct cold_sweep {
     size_t heap_bytes;        /* at the last review */
     int64_t round_ended_ms;
     atomic_bool is_exhausted;
-    atomic_size_t exhausted_heap_bytes_max; /* a heap that grows beyond this size ends that */
+    atomic_size_t exhausted_heap_bytes_max; /* a larger heap is no longer exhausted */
 };
 
 /* One bounded step. The caller has asked cold_space_room(). Never inside a command. */
@@ -49,6 +50,10 @@ void cold_sweep_review(struct store *store, bool is_pressing);
 /* Whether the next review would leave the store exhausted, if its heap has so many bytes. Another
  * worker can see a heap's growth before the store's own worker has reviewed it. Any thread. */
 bool cold_sweep_is_exhausted_at(const struct store *store, size_t heap_bytes);
+
+/* Whether the sweep of `store` takes clearly idler values than that of `other`. A sweep that rests
+ * seems to get idler values as time passes. Any thread. */
+bool cold_sweep_is_idler(const struct store *store, const struct store *other);
 
 /* Whether a cold entry was used so lately, or so often, that its value belongs in memory. */
 bool cold_sweep_wants(const struct store *store, const struct entry *entry);

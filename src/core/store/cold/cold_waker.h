@@ -3,7 +3,7 @@
 #define TARN_STORE_COLD_WAKER_H
 
 struct cold_waker {
-    /* Called on any thread, and must take no mutex. NULL: the steps wait for the disk. */
+    /* Called on any thread, with the mutex of the space. NULL: the steps wait for the disk. */
     void (*wake)(void *context);
     void *context;
 };

@@ -67,7 +67,8 @@ static bool writer_wait(struct cold_threads *threads, bool retries) {
 static void writer_run(void *context) {
     struct cold_threads *threads = context;
     int logged_error = 0;
-    while (writer_wait(threads, logged_error != 0)) {
+    while (writer_wait(threads,
+                       logged_error != 0 || atomic_load(&threads->space->queued_buffers) > 0)) {
         while (cold_space_write(threads->space)) {
         }
         const int error = atomic_load(&threads->space->write_error);

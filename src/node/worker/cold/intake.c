@@ -10,6 +10,8 @@
 
 /* An import exceeds maxmemory by so many bytes before it spills. */
 #define IMPORT_SLACK_BYTES COLD_BUFFER_BYTES
+/* The same for a script or EXEC, whose spilling holds up other clients. */
+#define GROUP_SLACK_BYTES ((int64_t)8 * 1024 * 1024)
 /* A thread that waits for a compaction's read looks again after this time. */
 #define PAUSE_NS 200000
 
@@ -57,7 +59,7 @@ static bool free_some(struct store *store, struct cold_space *space) {
         store_bury_step(store, TICK_BURIED_ELEMENTS_MAX);
         return true;
     }
-    cold_visits_end(store, COLD_MEMORY_IS_EXCEEDED, 0);
+    cold_visits_end(store, COLD_MEMORY_IS_FULL, 0);
     cold_sweep_review(store, false);
     const enum cold_compaction_state compaction = cold_compaction_step(store, false);
     const enum cold_room room = cold_space_room(space);
@@ -112,6 +114,16 @@ void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes) 
     const int64_t growth = publish(node, stores);
     if (node_is_over_memory_by(node, (int64_t)slack_bytes)) {
         free_bytes(node, stores, 2 * growth);
+    }
+}
+
+/* The last command's growth is tolerated, so a loop over one large value reads that value once. */
+void intake_bound_group(const struct worker *worker) {
+    const struct node *node = worker->node;
+    const int64_t growth = publish(node, worker->locks.usable);
+    if (growth > 0 &&
+        node_is_over_memory_by(node, GROUP_SLACK_BYTES + spilling_margin(node) + growth)) {
+        free_bytes(node, worker->locks.usable, 2 * growth);
     }
 }
 

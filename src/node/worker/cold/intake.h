@@ -2,7 +2,8 @@
  * at the target of a move. Such data cannot be refused. It waits while spilling makes room, and it
  * stays in memory if no room can be made.
  *
- * All functions accept a node without a cold space. None may be called inside a data command.
+ * Unless a function says otherwise, the node need not have a cold space. No function may be called
+ * inside a data command.
  */
 #ifndef TARN_WORKER_INTAKE_H
 #define TARN_WORKER_INTAKE_H
@@ -25,6 +26,9 @@ void intake_wait(const struct node *node);
 /* Between two effects or imported keys, with these stores (bits) locked. If memory is more than
  * slack_bytes above maxmemory, spills more than the stores have just grown by. */
 void intake_bound(const struct node *node, uint64_t stores, size_t slack_bytes);
+/* intake_bound() after a command of a script or of EXEC, on a node with a cold space. One script
+ * may use more values than memory holds. */
+void intake_bound_group(const struct worker *worker);
 /* intake_bound() for struct import_room, under a stop. The context is the node. */
 void intake_bound_import(void *context);
 

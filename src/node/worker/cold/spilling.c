@@ -95,6 +95,19 @@ static bool sweep(struct worker *worker, struct store *store) {
     return true;
 }
 
+/* Asks a worker with idler values to sweep in this worker's place. False: there is none. */
+static bool ask_idler_worker(const struct worker *worker) {
+    const struct node *node = worker->node;
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (cold_sweep_is_idler(node->keyspace->stores[i], worker_store(worker)) &&
+            may_have_values(node->workers[i]) && cold_space_room(node_cold(node)) == COLD_ROOM) {
+            worker_ask_chores(node->workers[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
 void spilling_drill(struct worker *worker) {
     for (uint64_t left = worker->locks.usable; left != 0; left &= left - 1) {
         cold_drill_step(worker_store(worker->node->workers[locks_first(left)]));
@@ -107,7 +120,7 @@ void spilling_step(struct worker *worker) {
         (worker->cron_is_due ? cold_drill_renew : cold_drill_step)(store);
     }
     review(worker, store);
-    bool goes_on = spilling_is_due(worker) && sweep(worker, store);
+    bool goes_on = spilling_is_due(worker) && !ask_idler_worker(worker) && sweep(worker, store);
     /* Compaction has to keep up with the sweep. */
     enum cold_compaction_state state = COLD_COMPACTION_GOES_ON;
     for (uint64_t i = 0; i <= 2 * worker->work.sweeps && state == COLD_COMPACTION_GOES_ON; i++) {
@@ -132,7 +145,7 @@ enum removal_room spilling_make_room(struct worker *worker) {
         }
     }
     if (!spilling_is_possible(node)) {
-        /* The last question is repeated, because another store may have grown meanwhile. */
+        /* Another store may have got values to spill meanwhile, so that test is repeated. */
         const bool is_full = removal_is_short_by(worker, 0) && !spilling_tolerates_excess(node) &&
                              !spilling_is_possible(node);
         return is_full ? REMOVAL_NO_ROOM : REMOVAL_ROOM;

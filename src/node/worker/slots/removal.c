@@ -1,6 +1,7 @@
 #include "node/worker/slots/removal.h"
 
 #include "base/memory.h"
+#include "core/store/cold/cold_sweep.h"
 #include "core/store/eviction.h"
 #include "core/store/expiry.h"
 #include "node/worker/cold/spilling.h"
@@ -312,6 +313,10 @@ static bool evict(struct worker *worker, struct worker *owner, uint32_t steps_ma
     int64_t began_us = worker->executor.clock_us();
     bool is_done = evict_some(worker, worker_store(owner), steps_max, bytes);
     end_cycle(worker, "eviction-cycle", began_us);
+    if (worker_store(owner)->cold != NULL) {
+        /* Otherwise the evictions would hide that new, spillable values have come. */
+        cold_sweep_review(worker_store(owner), false);
+    }
     worker_publish_heap(owner);
     atomic_store_explicit(&owner->eviction_best, is_done ? best_of(owner) : 0,
                           memory_order_release);

@@ -196,6 +196,45 @@ START_TEST(compaction_bounds_the_dead_bytes_at_a_bounded_cost) {
 }
 END_TEST
 
+START_TEST(files_that_only_readers_hold_keep_no_writer_waiting) {
+    static struct cold_file *held[KEYS];
+    struct cold_fixture fixture;
+    fixture_open(&fixture);
+    fill(&fixture, put_cold);
+    for (unsigned i = 0; i < KEYS; i++) {
+        const struct entry *entry = call_harness_entry(&fixture.harness, name_of(i).text);
+        held[i] = cold_file_hold(cold_record_of(fixture.store, entry).file);
+        fixture_run(&fixture, i % 2 == 0 ? "DEL %s" : "EXISTS %s", name_of(i).text);
+    }
+    atomic_store(&fixture.space->size_max, (uint64_t)KEYS * VALUE_BYTES);
+    ck_assert_int_eq(cold_space_room(fixture.space), COLD_ROOM_COMES);
+    compact(&fixture, false);
+    ck_assert_int_eq(cold_space_room(fixture.space), COLD_ROOM);
+    for (unsigned i = 0; i < KEYS; i++) {
+        cold_file_release(held[i]);
+    }
+    fixture_close(&fixture);
+}
+END_TEST
+
+START_TEST(the_store_with_older_values_is_the_idler_one) {
+    struct cold_fixture old;
+    struct cold_fixture young;
+    fixture_open(&old);
+    fixture_open(&young);
+    fill(&old, put);
+    fixture_pass(&old, 60000);
+    fixture_pass(&young, 60000);
+    fill(&young, put);
+    sweep(&old, 1);
+    sweep(&young, 1);
+    ck_assert(cold_sweep_is_idler(old.store, young.store));
+    ck_assert(!cold_sweep_is_idler(young.store, old.store));
+    fixture_close(&young);
+    fixture_close(&old);
+}
+END_TEST
+
 START_TEST(a_limit_of_zero_brings_the_values_back_only_into_free_memory) {
     struct cold_fixture fixture;
     fixture_open(&fixture);
@@ -254,6 +293,8 @@ int main(void) {
         the_sweep_is_exhausted_by_values_that_must_stay_until_others_come,
         an_old_exhaustion_is_checked_again_before_keys_are_evicted,
         compaction_bounds_the_dead_bytes_at_a_bounded_cost,
+        files_that_only_readers_hold_keep_no_writer_waiting,
+        the_store_with_older_values_is_the_idler_one,
         a_limit_of_zero_brings_the_values_back_only_into_free_memory,
         the_drill_spills_new_changed_and_read_values_so_that_the_disk_is_read,
         the_drill_postpones_large_values_beyond_its_allowance,
