@@ -21,7 +21,7 @@ import cold_overhead
 from cold_data import DATA_PER_MEMORY, MIB, VALUE_BYTES, Data, fields_of, wait_until
 from peers import TARN, Bench, Figures, Program, in_turns, ratio_of
 from rows import KEY_SIZE
-from server import Server, store_start
+from server import Refused, Server, store_start
 
 SERVER_CORE = {0}
 MEMORY_MIB = 64
@@ -115,6 +115,10 @@ class Comparison:
         before = server.cpu_seconds()
         self.figures["load rate"][name].append(self.bench.fill(server, *self.data.set_words())["per_second"])
         come_to_rest(server)
+        if name == TARN:  # The paced snapshot for this load would otherwise come during the reads.
+            with suppress(Refused):
+                server.ask("BGREWRITEAOF")
+            come_to_rest(server)
         self.figures["load"][name].append((server.cpu_seconds() - before) * 1e6 / self.data.keys)
         os.sync()
 

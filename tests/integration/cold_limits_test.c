@@ -449,7 +449,23 @@ START_TEST(an_unreadable_disk_ends_the_server_and_the_restart_has_all_values) {
 }
 END_TEST
 
-/* ---- scripts ---- */
+/* ---- transactions and scripts ---- */
+
+START_TEST(watched_values_go_to_disk_and_cost_no_key) {
+    struct rig rig = rig_start(_i, LARGE_DISK EVICTING);
+    const struct cold_keys keys = keys_of("key:", 8 * MIB);
+    cold_fill(rig.client, keys);
+    for (int i = 0; i < keys.count; i++) {
+        run(rig.client, "WATCH key:%d", i);
+    }
+    cold_expect(rig.client, keys);
+    run(rig.client, "MULTI");
+    run(rig.client, "SET key:0 small");
+    EXPECT(rig.client, "[+OK]", "EXEC");
+    ck_assert_int_eq(info(rig.client, "evicted_keys"), 0);
+    rig_stop(&rig);
+}
+END_TEST
 
 START_TEST(a_script_may_use_more_values_than_memory_holds) {
     struct rig rig = rig_start(_i, LARGE_DISK);
@@ -474,6 +490,7 @@ int main(void) {
         the_disk_is_switched_on_lowered_and_switched_off_at_run_time,
         a_cache_shrinks_to_a_lowered_limit,
         values_on_disk_need_the_log,
+        watched_values_go_to_disk_and_cost_no_key,
         a_script_may_use_more_values_than_memory_holds,
         files_shrink_after_deletion_expiry_and_flushing,
         a_hot_sorted_set_stays_in_memory_during_a_bulk_load,

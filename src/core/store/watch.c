@@ -120,8 +120,16 @@ uint64_t watch_version(const struct watch_table *watches, uint32_t database, str
     return watch_of(watches, database, key)->version;
 }
 
-bool watch_has(const struct watch_table *watches, uint32_t database, struct span key) {
-    return find(watches, database, key) != NULL;
+void watch_keep_warm(struct watch_table *watches, uint32_t database, struct span key) {
+    const struct table_cell *cell = find(watches, database, key);
+    ASSERT(cell != NULL);
+    ((struct watch *)table_cell_element(*cell))->keeps_warm = true;
+}
+
+bool watch_is_kept_warm(const struct watch_table *watches, uint32_t database, struct span key) {
+    const struct table_cell *cell = find(watches, database, key);
+    const struct watch *watch = cell == NULL ? NULL : table_cell_element(*cell);
+    return watch != NULL && (watch->keeps_warm || !list_is_empty(&watch->queue));
 }
 
 uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key) {

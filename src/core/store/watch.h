@@ -33,6 +33,7 @@ struct watch {
     uint32_t removals; /* places in its queue for which its removal makes it ready */
     uint32_t database;
     uint32_t key_length;
+    bool keeps_warm; /* watch_keep_warm() */
     char key[];
 };
 
@@ -68,8 +69,11 @@ uint64_t watch_version(const struct watch_table *watches, uint32_t database, str
 /* A number that grows with every write to the key, also with one that WATCH ignores, such as XACK.
  * The key must be watched. */
 uint64_t watch_writes(const struct watch_table *watches, uint32_t database, struct span key);
-/* Whether a client watches the key, or waits for it. */
-bool watch_has(const struct watch_table *watches, uint32_t database, struct span key);
+/* Keeps the value of a watched key in memory until the key has no watcher. For a watcher that keeps
+ * a position in the value: a collection that comes back from disk may have other positions. */
+void watch_keep_warm(struct watch_table *watches, uint32_t database, struct span key);
+/* Whether that was asked for the key, or a command waits for the key. WATCH keeps no value. */
+bool watch_is_kept_warm(const struct watch_table *watches, uint32_t database, struct span key);
 
 /* What an effect does to a key. */
 enum watch_touch {

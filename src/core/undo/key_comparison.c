@@ -106,6 +106,7 @@ static bool watch(struct key_comparison *comparison, const struct place *live) {
         watch_add(&store->watches, &store->heap, live->database, live->key) == WATCH_NO_MEMORY) {
         return false;
     }
+    watch_keep_warm(&store->watches, live->database, live->key);
     comparison->is_watching = true;
     comparison->writes = watch_writes(&store->watches, live->database, live->key);
     return true;

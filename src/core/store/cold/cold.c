@@ -139,16 +139,14 @@ uint64_t cold_slot_bytes(const struct store *store, uint16_t slot) {
 
 /* ---- to disk ---- */
 
-/* Watched keys stay: MIGRATE and undo keep a position in a value for as long as the watch's version
- * is the same, and a rebuilt collection has other positions. Half of the rows are kept for
- * compaction. */
+/* Half of the rows of files are kept for compaction. */
 size_t cold_spillable_bytes(const struct store *store, uint32_t database,
                             const struct entry *entry) {
     const size_t bytes = entry_is_cold(entry) ? 0 : cold_codec_bytes(entry);
     if (bytes < store->cold->space->plan.value_bytes_min ||
         store->cold->files_count >= ROWS_MAX / 2 || cold_arrivals_is_growing(store, entry) ||
         (watch_table_is_used(&store->watches) &&
-         watch_has(&store->watches, database, entry_key(entry)))) {
+         watch_is_kept_warm(&store->watches, database, entry_key(entry)))) {
         return 0;
     }
     return entry_kind_is_large(entry_kind(entry)) ? value_memory_bytes(store, entry, 1) : bytes;

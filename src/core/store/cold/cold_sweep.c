@@ -184,7 +184,7 @@ bool cold_sweep_is_exhausted_at(const struct store *store, size_t heap_bytes) {
                                               memory_order_relaxed);
 }
 
-/* A value can become spillable without growth, for example when its watch ends. So the result of a
+/* A value can become spillable without growth, for example when a MIGRATE ends. So the result of a
  * round holds only for a time. */
 void cold_sweep_review(struct store *store, bool is_pressing) {
     struct cold_sweep *sweep = &store->cold->sweep;

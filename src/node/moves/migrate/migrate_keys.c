@@ -339,6 +339,7 @@ static enum next append_key(struct migrate_job *job, struct migrate_key *key, in
         return key->cold_value == NULL ? NEXT_READ : append_cold(job, key, &place, ttl_ms);
     }
     if (entry_kind_is_large(entry_kind(entry))) {
+        watch_keep_warm(&place.store->watches, place.database, place.key);
         if (!job->is_inside && (job->is_measuring || job->payload_bytes == 0) &&
             !measure(job, entry)) {
             return NEXT_TICK;

@@ -2,6 +2,7 @@
 
 #include "core/store/cold/cold_space.h"
 #include "core/store/cold/cold_sweep.h"
+#include "node/worker/cold/spilling.h"
 
 /* Memory is nearly full when less than this part of maxmemory is free. */
 #define FREE_PART 10
@@ -22,14 +23,15 @@ static const struct {
     [COLD_STATUS_WRITE_ERROR] = {"write_error", "Writes to cold-dir fail. Check the disk."},
 };
 
-/* Whether memory is nearly full, and no store has enough values left that could go to disk. */
+/* Whether data nearly fills the memory, and no store has enough values left to spill. */
 static bool is_memory_full(const struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         if (!cold_sweep_is_exhausted(node->keyspace->stores[i])) {
             return false;
         }
     }
-    return node_is_over_memory_by(node, -node->store_options->maxmemory / FREE_PART);
+    return !node_has_flag(node, NODE_IS_LOADING) && !spilling_tolerates_excess(node) &&
+           node_is_over_memory_by(node, -node->store_options->maxmemory / FREE_PART);
 }
 
 enum cold_status cold_status_of(const struct node *node) {

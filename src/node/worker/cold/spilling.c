@@ -46,7 +46,7 @@ bool spilling_is_possible(const struct node *node) {
 }
 
 bool spilling_tolerates_excess(const struct node *node) {
-    return cold_space_room(node_cold(node)) != COLD_NO_ROOM &&
+    return node->store_options->cold_size_max != 0 &&
            (int64_t)node_heap_bytes(node) < node->store_options->maxmemory / 10 * 9 &&
            !node_is_over_memory_by(node, SPILLING_EXCESS_BYTES_MAX);
 }

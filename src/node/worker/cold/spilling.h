@@ -36,9 +36,9 @@ void spilling_drill(struct worker *worker);
 bool spilling_is_due(struct worker *worker);
 /* Whether spilling can free memory, now or after a wait. */
 bool spilling_is_possible(const struct node *node);
-/* Whether maxmemory-policy has to leave an excess alone, because the excess is not data: the disk
- * has room, and the stores take less than nine tenths of maxmemory. Evicting a cold key frees few
- * bytes, so the buffer of one large request or reply would otherwise cost all keys. */
+/* Whether maxmemory-policy has to leave an excess alone, because the excess is not data: the stores
+ * take less than nine tenths of maxmemory. Evicting a cold key frees few bytes, so the buffer
+ * of one large request or reply would otherwise cost all keys. */
 bool spilling_tolerates_excess(const struct node *node);
 
 /* Spills a bounded amount while memory is above maxmemory. Evicts nothing. With REMOVAL_ROOM_COMES

@@ -116,11 +116,12 @@ START_TEST(values_outside_the_limits_stay_in_memory) {
 }
 END_TEST
 
-START_TEST(a_watched_value_stays_in_memory) {
+START_TEST(a_watcher_can_keep_a_value_in_memory) {
     struct cold_fixture fixture;
     fixture_open(&fixture);
     fixture_run(&fixture, "SET k " WORDS WORDS);
     watch_add(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
+    watch_keep_warm(&fixture.store->watches, 0, span_of_string("k"));
     ck_assert(!fixture_spill(&fixture, "k"));
     watch_drop(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
     ck_assert(fixture_spill(&fixture, "k"));
@@ -145,7 +146,7 @@ int main(void) {
     const TTest *tests[] = {
         each_form_keeps_its_encoding_and_order_and_returns_to_its_record,
         values_outside_the_limits_stay_in_memory,
-        a_watched_value_stays_in_memory,
+        a_watcher_can_keep_a_value_in_memory,
         a_value_that_changed_but_kept_its_length_does_not_return,
     };
     return unit_run(unit_suite("cold codec", tests, UNIT_COUNT(tests)));

@@ -166,6 +166,7 @@ START_TEST(an_old_exhaustion_is_checked_again_before_keys_are_evicted) {
     fixture_open(&fixture);
     fixture_run(&fixture, "SETRANGE k 100000 x");
     watch_add(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
+    watch_keep_warm(&fixture.store->watches, 0, span_of_string("k"));
     sweep(&fixture, 1);
     ck_assert(cold_sweep_is_exhausted(fixture.store));
     watch_drop(&fixture.store->watches, &fixture.store->heap, 0, span_of_string("k"));
