@@ -700,9 +700,10 @@ START_TEST(log_that_snapshots_hold_does_not_grow_with_each_start) {
 }
 END_TEST
 
-/* Each start of a cluster's node is a promotion, too. */
+/* Each start of a cluster's node is a promotion, too. A promoted node keeps a backlog until
+ * repl-backlog-ttl has passed, and the promotion may come before the start's trim. */
 START_TEST(log_of_a_node_that_is_alone_in_its_cluster_does_not_grow_either) {
-    static const char *const clustered = "--cluster-enabled yes " NO_WINDOW;
+    static const char *const clustered = "--cluster-enabled yes --repl-backlog-ttl 1 " NO_WINDOW;
     struct server server = server_start(server_worker_options[_i], clustered, NULL);
     ask(&server, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
     for (int i = 0; i < 4; i++) {
