@@ -236,7 +236,9 @@ START_TEST(undo_compares_cold_values_and_restores_more_than_fits_in_memory) {
     const long long id = job_begin(client, "APPLY AT %lld", at_ms);
     expect_service(&source);
     expect_job(client, id, "changed", changed.count);
-    expect_gentle_reads(&source);
+    ck_assert_int_eq(info(client, "tarn_cold_hits"), 0);
+    /* The sweep and compaction may move some values while the job waits for its reads. */
+    ck_assert_int_lt(info(client, "tarn_cold_blocking_reads"), strings.count / 10);
     expect_data(&source.server, &source);
 
     EXPECT(client, "+OK", "FLUSHALL");

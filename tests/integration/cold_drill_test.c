@@ -59,7 +59,11 @@ START_TEST(values_that_compaction_brings_back_count_against_maxmemory) {
     ck_assert_int_eq(info(client, "tarn_cold_keys"), 3000);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 10gb"); /* The drill rests. */
     expect_info(client, "tarn_cold_files", 0);
-    ck_assert_int_lt(info(client, "mem_not_counted_for_evict"), 200000);
+    /* Compaction releases its files before its memory. */
+    for (int i = 0; info(client, "mem_not_counted_for_evict") >= 200000; i++) {
+        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+        server_sleep_ms(10);
+    }
     redisFree(client);
     server_stop(&server);
 }

@@ -401,8 +401,9 @@ START_TEST(forwarded_requests_and_transactions_over_shards_fetch_ahead) {
     faces_start(nodes, 2, worker_options[_i]);
     faces_form(nodes, 2, 2);
     redisContext *client = standalone_connect(&nodes[0]);
-    const struct cold_keys sides[2] = {{.prefix = "{b}", .count = 5, .value_bytes = 300000},
-                                       {.prefix = "{a}", .count = 5, .value_bytes = 300000}};
+    /* Less than a third of the values is warmed, so compaction moves no value during a read. */
+    const struct cold_keys sides[2] = {{.prefix = "{b}", .count = 16, .value_bytes = 300000},
+                                       {.prefix = "{a}", .count = 16, .value_bytes = 300000}};
     for (size_t i = 0; i < 2; i++) {
         owners[i] = server_connect(&nodes[i]);
         cold_fill(owners[i], sides[i]);

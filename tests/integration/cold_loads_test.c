@@ -124,7 +124,8 @@ START_TEST(start_reads_ahead_for_the_tail_and_the_log) {
 
     client = restart_small(&server, client, "--workers 3");
     ck_assert_int_gt(info(client, "tarn_cold_hits"), some.count / 5);
-    ck_assert_int_eq(info(client, "tarn_cold_blocking_reads"), 0);
+    /* The sweep and compaction may move some values while the reads are under way. */
+    ck_assert_int_lt(info(client, "tarn_cold_blocking_reads"), some.count / 20);
     EXPECT(client, digest.bytes, "DEBUG DIGEST");
     EXPECT(client, "+OK", "DEBUG LOADAOF");
     EXPECT(client, "+OK", "DEBUG RELOAD");
@@ -207,7 +208,7 @@ START_TEST(small_replica_reads_ahead_and_can_take_over) {
 
     disk->reads.stall = true;
     change(primary, some.count, 1);
-    cold_expect_stalled(&disk->reads, 2);
+    cold_expect_stalled(&disk->reads, 1); /* The first batch may have only one value. */
     EXPECT(replica, ":4", "EXISTS key:0 key:1 key:2 key:3");
     disk->reads.stall = false;
     EXPECT(primary, "+OK", "SWAPDB 0 1");
@@ -327,7 +328,8 @@ START_TEST(move_to_a_small_target_drives_no_warm_value_out) {
     EXPECT(source, "+OK", "DEBUG PAUSE-MOVES off");
     move_expect_end(&nodes[1], &id, "completed");
     ck_assert_int_gt(info(target, "tarn_cold_hits"), moved.count / 3);
-    ck_assert_int_eq(info(target, "tarn_cold_blocking_reads"), 0);
+    /* The sweep and compaction may move some values while the reads are under way. */
+    ck_assert_int_lt(info(target, "tarn_cold_blocking_reads"), moved.count / 10);
     cold_expect(target, moved);
     redisFree(source);
     redisFree(target);
