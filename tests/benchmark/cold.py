@@ -73,6 +73,18 @@ def come_to_rest(server: Server) -> None:
     wait_until("the server rests", rests)
 
 
+def unpin(server: Server) -> None:
+    """Lets all threads of the server use all cores, as they do by default."""
+    for thread in os.listdir(f"/proc/{server.pid}/task"):
+        with suppress(ProcessLookupError):
+            os.sched_setaffinity(int(thread), range(os.cpu_count() or 1))
+
+
+def stolen_seconds() -> float:
+    """The time so far for which the host of a virtual machine has stopped the cores."""
+    return int(Path("/proc/stat").read_text("ascii").split()[8]) / os.sysconf("SC_CLK_TCK")
+
+
 def read_bytes(server: Server) -> int:
     """The bytes that the server has read from the device, and not from the page cache."""
     return int(Path(f"/proc/{server.pid}/io").read_text("ascii").partition("read_bytes:")[2].split()[0])
@@ -105,7 +117,9 @@ class Comparison:
     def get(self, server: Server, *words: object) -> dict[str, float]:
         """Reads uniform keys. Each load has a seed of its own, so that it finds no earlier load's keys in a cache."""
         self.loads += 1
+        stolen = stolen_seconds()
         result = self.bench.load(server, *self.data.get_words(), "--seed", self.loads, *words)
+        result["stolen"] = (stolen_seconds() - stolen) / result["seconds"]
         if result["misses"] > 0:
             raise RuntimeError("a server has lost keys")
         return dict(result)
@@ -144,7 +158,12 @@ class Comparison:
     def paced(self, servers: dict[str, Server]) -> None:
         """The p99 of GET at a fixed rate."""
         seconds = LATENCY_RUNS * self.bench.seconds
-        results = {name: self.get(server, *PACED, "--seconds", seconds) for name, server in servers.items()}
+        results = {f"{TARN} on one core": self.get(servers[TARN], *PACED, "--seconds", seconds)}
+        for name, server in servers.items():
+            unpin(server)
+            results[name] = self.get(server, *PACED, "--seconds", seconds)
+        for name, result in results.items():
+            self.figures["p99 stolen"][name].append(100 * result["stolen"])
         for name, result in (results | {DISK: self.bare_disk(seconds)}).items():
             self.figures["p99"][name].append(result["p99_us"] / 1000)
             self.figures["p99 rate"][name].append(result["per_second"])
@@ -153,6 +172,7 @@ class Comparison:
     def warm(self, server: Server, number: int) -> None:
         """The p99.9 of GET of warm keys: alone, beside paced reads of cold keys, and beside as many warm reads."""
         seconds = LATENCY_RUNS * self.bench.seconds
+        unpin(server)
         self.bench.fill(server, "--command", "set", *WARM_KEYS)
         others = [("quiet", ()), ("beside cold", PACED), ("beside warm", PACED + WARM_KEYS)]
         for name, words in in_turns(others, number):
@@ -227,7 +247,8 @@ class Comparison:
         for row in self.rows:
             print(f"{row:<10}{self.row_text(row)}")
             for detail, title, digits in (("rate", "per second", 0), ("read", "KiB read from the device per GET", 1),
-                                          ("cpu", "CPU per read, us", 1)):
+                                          ("cpu", "CPU per read, us", 1),
+                                          ("stolen", "% of a core that the host withheld", 1)):
                 if f"{row} {detail}" in self.figures:
                     print(f"{'':<12}{title}: {self.medians(f'{row} {detail}', digits)}")
         print(f"{'':<10}resident memory, MiB: {self.medians('resident', 0)}", flush=True)
