@@ -111,8 +111,8 @@ static size_t spare_bytes(const struct node *node) {
 }
 
 /* Whether spilling can make room for a write that has none yet. Like a client's write, the write
- * may pass maxmemory until the sweep catches up. But a large value that cannot go to disk could then
- * cause evictions, so the lane's own store must make the whole room first. */
+ * may pass maxmemory until the sweep catches up. But a large value that cannot go to disk could
+ * then cause evictions, so the lane's own store must make the whole room first. */
 static enum difference_permit ask_for_spilling(struct lane *lane,
                                                const struct difference_write *write) {
     struct worker *worker = lane->task.worker;
