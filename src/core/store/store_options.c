@@ -97,16 +97,6 @@ static const struct option rows[] = {
                 "maxmemory-policy applies. 0 keeps all values in memory. Needs appendonly yes.",
     },
     {
-        .name = "cold-dir",
-        .type = OPTION_STRING,
-        .flags = OPTION_PROTECTED,
-        .offset = offsetof(struct store_options, cold_dir),
-        .default_text = "cold",
-        .help = "The folder for cold-size-max, best on a local SSD. A relative path begins at dir. "
-                "Each start writes the files anew, so they need no backup. Once cold-size-max "
-                "has been set, another folder needs a restart.",
-    },
-    {
         .name = "cold-spills-all",
         .type = OPTION_BOOL,
         .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,

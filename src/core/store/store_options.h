@@ -1,7 +1,7 @@
 /* The store's options: memory limit and eviction, expiry, lazy freeing, and the sizes up to which a
  * collection keeps its compact encoding. Plain fields, read by any worker, written only under a
  * stop of all workers; see base/option.h. The rows are in store_options.c. Numbers from 0 up unless
- * said.
+ * said. Snapshots and undo copy the struct by assignment, so no field may own memory.
  */
 #ifndef TARN_STORE_STORE_OPTIONS_H
 #define TARN_STORE_STORE_OPTIONS_H
@@ -57,8 +57,7 @@ struct store_options {
     int64_t lfu_decay_time; /* minutes */
 
     int64_t cold_size_max; /* bytes of all cold files; 0: no value goes to disk */
-    char *cold_dir;
-    bool cold_spills_all; /* for tests */
+    bool cold_spills_all;  /* for tests */
 
     int64_t active_expire_effort; /* 1 to 10 */
 

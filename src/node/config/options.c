@@ -866,6 +866,16 @@ static const struct option rows[] = {
                 "bytes or as a part of the file system that dir is on. Beyond it the window gets "
                 "shorter. With 0, only log-size-max and the free room limit them.",
     },
+    {
+        .name = "cold-dir",
+        .type = OPTION_STRING,
+        .flags = OPTION_PROTECTED,
+        .offset = offsetof(struct server_options, cold_dir),
+        .default_text = "cold",
+        .help = "The folder for cold-size-max, best on a local SSD. A relative path begins at dir. "
+                "Each start writes the files anew, so they need no backup. Once cold-size-max "
+                "has been set, another folder needs a restart.",
+    },
     {.name = NULL, .help = "What a primary does for its replicas"},
     {
         .name = "repl-backlog-size",

@@ -115,6 +115,7 @@ struct server_options {
     int64_t log_segment_size;          /* bytes */
     int64_t undo_window_s;
     int64_t undo_window_size; /* as log_size_max */
+    char *cold_dir;
 
     /* Replication */
     struct option_list replicaof; /* host and port; none: a primary */

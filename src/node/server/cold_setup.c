@@ -44,7 +44,7 @@ static bool check_size(const struct options *options, uint32_t workers, struct b
 /* Returns true if there is no reason against cold-dir. Otherwise appends the reason to `error`. */
 static bool accept_folder(const struct options *options, const char *reason, struct buffer *error) {
     if (reason != NULL) {
-        buffer_format(error, "Cannot use cold-dir '%s': %s", options->store.cold_dir, reason);
+        buffer_format(error, "Cannot use cold-dir '%s': %s", options->server.cold_dir, reason);
     }
     return reason == NULL;
 }
@@ -64,7 +64,7 @@ void cold_setup_check(const struct options *options, struct buffer *notes, struc
     char path[PATH_MAX];
     find_home(home);
     if (!check_size(options, server_worker_count(&options->server), error) ||
-        !accept_folder(options, cold_folder_find(home, options->store.cold_dir, path), error)) {
+        !accept_folder(options, cold_folder_find(home, options->server.cold_dir, path), error)) {
         buffer_append_byte(error, '\n');
     }
     if (options->store.maxmemory_setting == 0) {
@@ -81,7 +81,7 @@ static bool check_in_use(const struct server *server, struct buffer *error) {
                                     "first, and wait until tarn_cold_bytes in INFO is 0");
         return false;
     }
-    if (options->store.cold_size_max == 0 || strcmp(options->store.cold_dir, setup->option) == 0) {
+    if (options->store.cold_size_max == 0 || strcmp(options->server.cold_dir, setup->option) == 0) {
         return true;
     }
     buffer_format(error, "cold-dir '%s' is in use. Another folder needs a restart", setup->option);
@@ -101,7 +101,7 @@ static bool drills(const struct node *node) {
 static bool open_space(struct server *server, struct buffer *error) {
     struct node *node = &server->node;
     struct cold_setup *setup = server->cold_setup;
-    const char *option = node->store_options->cold_dir;
+    const char *option = server->options->server.cold_dir;
     struct disk disk;
     const char *reason = cold_folder_find(setup->home, option, setup->path);
     reason = reason != NULL ? reason : cold_folder_open(&disk, setup->path);
@@ -162,7 +162,7 @@ bool cold_setup_begin(struct server *server, struct buffer *error) {
     struct cold_setup *setup = server->cold_setup;
     find_home(setup->home);
     saving_file_name(server->options->server.dbfilename, setup->snapshot_name);
-    if (cold_folder_find(setup->home, server->options->store.cold_dir, setup->path) == NULL) {
+    if (cold_folder_find(setup->home, server->options->server.cold_dir, setup->path) == NULL) {
         cold_folder_clean(setup->path);
     }
     return cold_setup_apply(server, error);

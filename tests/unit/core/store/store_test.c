@@ -556,8 +556,17 @@ START_TEST(store_lfu_counter_rises_with_touches_and_falls_with_minutes) {
 }
 END_TEST
 
+START_TEST(store_options_own_no_memory_so_a_copy_is_safe) {
+    for (size_t i = 0; i < store_option_table.count; i++) {
+        const struct option *row = &store_option_table.rows[i];
+        ck_assert_msg(row->type != OPTION_STRING && row->type != OPTION_LIST, "%s", row->name);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        store_options_own_no_memory_so_a_copy_is_safe,
         store_counts_stay_true_whatever_comes_and_goes,
         store_takes_an_entry_out_without_freeing_it,
         store_gives_a_database_its_memory_at_the_first_key,
