@@ -472,9 +472,8 @@ START_TEST(a_daemon_goes_on_without_its_parent) {
     client_send(client, "SHUTDOWN NOSAVE");
     expect_closed(client);
     redisFree(client);
-    for (int i = 0; file_exists(folder, "pid") && i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        server_sleep_ms(10);
-    }
+    memcpy(server.folder, folder, sizeof(folder));
+    server_expect_log(&server, "ready to exit"); /* The last line comes after the pid file goes. */
     ck_assert(!file_exists(folder, "pid"));
     server_remove_folder(folder);
 }
