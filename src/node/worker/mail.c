@@ -20,6 +20,18 @@ void worker_post_to_store(struct worker *worker, struct post *post) {
     }
 }
 
+/* The timer of worker_ask_chores_in() has ended. */
+static void chores_are_due(void *context) {
+    struct worker *worker = context;
+    atomic_store(&worker->has_chores, true);
+}
+
+void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms) {
+    if (!loop_timer_is_running(timer)) {
+        loop_timer_start(worker->loop, timer, wait_ms, 0, chores_are_due, worker);
+    }
+}
+
 /* It is home: its next request runs, unless the last one is blocked. */
 static void arrive(struct worker *worker, struct connection *connection) {
     connection_arrived(connection);

@@ -276,6 +276,9 @@ static inline void worker_ask_chores(struct worker *worker) {
     }
 }
 
+/* The same after a wait, on the worker's thread. A timer that is running keeps its deadline. */
+void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms);
+
 /* The worker's own store. The calling thread, which may be another worker's, has locked it. */
 static inline struct store *worker_store(const struct worker *worker) {
     ASSERT_IN_TESTS(locks_is_held(worker->node, worker->index));

@@ -3,12 +3,12 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/random.h"
-#include "core/store/cold/cold_space.h"
 #include "node/replication/feeding/primary_heal.h"
 #include "node/replication/feeding/replica_links.h"
 #include "node/replication/following/primary_link.h"
 #include "node/replication/following/replica_fetch.h"
 #include "node/snapshot/replication.h"
+#include "node/worker/cold/cold_status.h"
 #include "node/worker/slots/digesting.h"
 #include "node/worker/stop.h"
 
@@ -159,8 +159,7 @@ static void publish(struct anti_entropy *entropy) {
 /* The time of a round: digest-check-period, or longer if the disk of cold values would be too busy.
  * The time grows by doubling, because each change of the period shifts the running round. */
 static int64_t period_of(const struct replicator *replicator) {
-    const struct cold_space *space = node_cold(&replicator->server->node);
-    const uint64_t bytes = space == NULL ? 0 : cold_figure(&space->figures.live_bytes);
+    const uint64_t bytes = cold_status_live_bytes(&replicator->server->node);
     int64_t period_ms = replicator->settings.digest_period_ms;
     while (period_ms > 0 && (uint64_t)period_ms < bytes / ANTI_ENTROPY_COLD_BYTES_PER_MS) {
         period_ms *= 2;

@@ -76,7 +76,7 @@ static bool free_some(struct store *store, struct cold_space *space) {
     if (compaction == COLD_COMPACTION_WAITS) {
         nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
     }
-    /* The room may be in files that a cut holds, and no cut goes on meanwhile. */
+    /* A store with nothing to compact gives up: the dead bytes may be another store's. */
     return compaction != COLD_COMPACTION_RESTS || cold_space_room(space) == COLD_ROOM;
 }
 

@@ -19,7 +19,7 @@
 
 #include "node/worker/cold/cold_reads.h"
 
-/* The values of one unit that are fetched: so many bytes, and the value that passes them. */
+/* Fetching for one unit ends with the value that takes the total past this size. */
 #define REPLAY_FETCH_BYTES_MAX ((size_t)4 * 1024 * 1024)
 /* Later units are listed up to so many bytes of values, or so many changes. */
 #define REPLAY_FETCH_AHEAD_BYTES ((size_t)1024 * 1024)

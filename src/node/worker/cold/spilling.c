@@ -14,18 +14,12 @@ int64_t spilling_margin(const struct node *node) {
     return part < SPILLING_MARGIN_BYTES_MAX ? part : SPILLING_MARGIN_BYTES_MAX;
 }
 
-static void look_again(void *context) {
-    struct worker *worker = context;
-    atomic_store(&worker->has_chores, true);
-}
-
 void spilling_look_again_soon(struct worker *worker) {
-    if (!loop_timer_is_running(&worker->cold_timer)) {
-        loop_timer_start(worker->loop, &worker->cold_timer, LOOK_MS, 0, look_again, worker);
-    }
+    worker_ask_chores_in(worker, &worker->cold_timer, LOOK_MS);
 }
 
-bool spilling_is_due(struct worker *worker) {
+/* Whether memory has reached the margin, so that one more warm value drives another one out. */
+static bool is_due(struct worker *worker) {
     return removal_is_short_by(worker, -spilling_margin(worker->node));
 }
 
@@ -120,7 +114,7 @@ void spilling_step(struct worker *worker) {
         (worker->cron_is_due ? cold_drill_renew : cold_drill_step)(store);
     }
     review(worker, store);
-    bool goes_on = spilling_is_due(worker) && !ask_idler_worker(worker) && sweep(worker, store);
+    bool goes_on = is_due(worker) && !ask_idler_worker(worker) && sweep(worker, store);
     /* Compaction has to keep up with the sweep. */
     enum cold_compaction_state state = COLD_COMPACTION_GOES_ON;
     for (uint64_t i = 0; i <= 2 * worker->work.sweeps && state == COLD_COMPACTION_GOES_ON; i++) {

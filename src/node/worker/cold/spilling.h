@@ -32,8 +32,6 @@ void spilling_step(struct worker *worker);
 /* After each command of a test build: a step of the drill in all usable stores (cold_drill.h). */
 void spilling_drill(struct worker *worker);
 
-/* Whether memory has reached the margin, so that one more warm value drives another one out. */
-bool spilling_is_due(struct worker *worker);
 /* Whether spilling can free memory, now or after a wait. */
 bool spilling_is_possible(const struct node *node);
 /* Whether maxmemory-policy has to leave an excess alone, because the excess is not data: the stores

@@ -97,15 +97,9 @@ void removal_delete(struct worker *worker, uint32_t database, uint16_t slot,
 
 /* ---- the next piece ---- */
 
-static void wake(void *context) {
-    struct worker *worker = context;
-    atomic_store(&worker->has_chores, true);
-}
-
+/* Schedules the next step of active expiry. */
 static void wake_in(struct worker *worker, uint64_t wait_ms) {
-    if (!loop_timer_is_running(&worker->removal_timer)) {
-        loop_timer_start(worker->loop, &worker->removal_timer, wait_ms, 0, wake, worker);
-    }
+    worker_ask_chores_in(worker, &worker->removal_timer, wait_ms);
 }
 
 /* A cycle began at that moment and is over. Answers the time that it took. */
@@ -278,8 +272,8 @@ static uint64_t tick_evictions_max(const struct store_options *options) {
     return most > TICK_EVICTIONS_MAX ? most : TICK_EVICTIONS_MAX;
 }
 
-/* Whether values can go to disk, so that no key may be evicted. */
-static bool can_spill(const struct node *node) {
+/* Whether no key may be evicted: values can go to disk, or the excess is only clients' buffers. */
+static bool spares_keys(const struct node *node) {
     return node_cold(node) != NULL &&
            (spilling_is_possible(node) || spilling_tolerates_excess(node));
 }
@@ -289,7 +283,7 @@ static bool can_spill(const struct node *node) {
 static bool evict_some(struct worker *worker, struct store *store, uint32_t steps_max,
                        int64_t bytes) {
     uint64_t tick_max = tick_evictions_max(store->options);
-    for (uint32_t i = 0; removal_is_short_by(worker, bytes) && !can_spill(worker->node); i++) {
+    for (uint32_t i = 0; removal_is_short_by(worker, bytes) && !spares_keys(worker->node); i++) {
         if (worker->work.evictions >= tick_max) {
             worker->evicts_on = true;
             return true;
@@ -412,7 +406,7 @@ void removal_evict_step(struct worker *worker) {
     removal_note_keys(worker);
     bool is_asked = atomic_load_explicit(&worker->is_asked_for_room, memory_order_relaxed);
     int64_t bytes = is_asked ? -slack_of(options) : 0;
-    if (!can_spill(worker->node) && is_short_of_memory_now(worker, bytes)) {
+    if (!spares_keys(worker->node) && is_short_of_memory_now(worker, bytes)) {
         struct worker *owner = best_owner(worker);
         if (owner != NULL && lock_or_ask(worker, owner)) {
             evict(worker, owner, UINT32_MAX, bytes);
