@@ -21,6 +21,8 @@ START_TEST(a_start_and_its_check_refuse_the_same_options) {
         {"--cold-dir", ".", "a folder of their own"},
         {"--cold-dir", "log/cold", "a folder of their own"},
         {"--cold-dir", "log/../divergence/", "a folder of their own"},
+        {"--cold-dir", "dump.rdb", "a folder of their own"},
+        {"--cold-dir", "dump.snapshot", "a folder of their own"},
         {"--cold-dir", "missing/cold", "No such file"},
         {"--cold-dir", "server.log", "Not a directory"},
     };

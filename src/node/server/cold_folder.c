@@ -11,10 +11,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The server renames or empties these folders, or refuses foreign files there. */
-static const char *const taken_folders[] = {SAVING_LOG,        SAVING_LOG_TEMPORARY, SAVING_LOG_OLD,
-                                            SAVING_DIVERGENCE, CLUSTER_FOLDER,       BASES_FOLDER};
-
 /* Writes "folder/name". Returns 0 or an errno. */
 static int join(const char *folder, const char *name, char path[PATH_MAX]) {
     const int length =
@@ -38,12 +34,17 @@ static int resolve(const char *home, const char *name, char path[PATH_MAX]) {
     return join(above, basename(whole), path);
 }
 
-/* Whether the path is `home` itself, or lies in one of the taken folders. */
-static bool is_taken(const char *home, const char *path) {
-    for (size_t i = 0; i < sizeof(taken_folders) / sizeof(taken_folders[0]); i++) {
+/* Whether the path is `home` itself, or a place that the server renames, replaces or empties. */
+static bool is_taken(const char *home, const struct server_options *options, const char *path) {
+    char snapshot[DISK_NAME_BYTES_MAX];
+    saving_file_name(options->dbfilename, snapshot);
+    const char *const names[] = {SAVING_LOG,        SAVING_LOG_TEMPORARY, SAVING_LOG_OLD,
+                                 SAVING_DIVERGENCE, CLUSTER_FOLDER,       BASES_FOLDER,
+                                 snapshot,          options->dbfilename};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         char taken[PATH_MAX] = "";
-        if (resolve(home, taken_folders[i], taken) == 0 &&
-            strncmp(path, taken, strlen(taken)) == 0 && strcspn(path + strlen(taken), "/") == 0) {
+        if (resolve(home, names[i], taken) == 0 && strncmp(path, taken, strlen(taken)) == 0 &&
+            strcspn(path + strlen(taken), "/") == 0) {
             return true;
         }
     }
@@ -61,10 +62,11 @@ static int check_access(const char *path) {
     return !S_ISDIR(status.st_mode) ? ENOTDIR : access(path, W_OK | X_OK) == 0 ? 0 : errno;
 }
 
-const char *cold_folder_find(const char *home, const char *option, char path[PATH_MAX]) {
+const char *cold_folder_find(const char *home, const struct server_options *options,
+                             char path[PATH_MAX]) {
     path[0] = '\0';
-    int error = resolve(home, option, path);
-    if (error == 0 && is_taken(home, path)) {
+    int error = resolve(home, options->cold_dir, path);
+    if (error == 0 && is_taken(home, options, path)) {
         return "the server keeps other files there, and cold values need a folder of their own";
     }
     error = error != 0 ? error : check_access(path);

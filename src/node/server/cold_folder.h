@@ -5,12 +5,14 @@
 #define TARN_SERVER_COLD_FOLDER_H
 
 #include "base/io/disk.h"
+#include "node/config/options.h"
 
 #include <limits.h>
 
-/* Finds the absolute path, without links, for this value of cold-dir. The folder itself need not
- * exist yet. Returns NULL, or the reason why cold files cannot lie there. */
-const char *cold_folder_find(const char *home, const char *option, char path[PATH_MAX]);
+/* Finds the absolute path of cold-dir, without links. The folder itself need not exist yet.
+ * Returns NULL, or the reason why cold files cannot lie there. */
+const char *cold_folder_find(const char *home, const struct server_options *options,
+                             char path[PATH_MAX]);
 
 /* Makes or opens the folder, claims it, and removes old cold files. Returns NULL, or the reason for
  * a failure. */

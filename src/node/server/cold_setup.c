@@ -64,7 +64,7 @@ void cold_setup_check(const struct options *options, struct buffer *notes, struc
     char path[PATH_MAX];
     find_home(home);
     if (!check_size(options, server_worker_count(&options->server), error) ||
-        !accept_folder(options, cold_folder_find(home, options->server.cold_dir, path), error)) {
+        !accept_folder(options, cold_folder_find(home, &options->server, path), error)) {
         buffer_append_byte(error, '\n');
     }
     if (options->store.maxmemory_setting == 0) {
@@ -101,14 +101,14 @@ static bool drills(const struct node *node) {
 static bool open_space(struct server *server, struct buffer *error) {
     struct node *node = &server->node;
     struct cold_setup *setup = server->cold_setup;
-    const char *option = server->options->server.cold_dir;
+    const struct server_options *options = &server->options->server;
     struct disk disk;
-    const char *reason = cold_folder_find(setup->home, option, setup->path);
+    const char *reason = cold_folder_find(setup->home, options, setup->path);
     reason = reason != NULL ? reason : cold_folder_open(&disk, setup->path);
     if (!accept_folder(server->options, reason, error)) {
         return false;
     }
-    snprintf(setup->option, sizeof(setup->option), "%s", option);
+    snprintf(setup->option, sizeof(setup->option), "%s", options->cold_dir);
     struct cold_space *space = cold_threads_start(&(struct cold_space_plan){
         .disk = &disk,
         .secret = node->keyspace->secret,
@@ -162,7 +162,7 @@ bool cold_setup_begin(struct server *server, struct buffer *error) {
     struct cold_setup *setup = server->cold_setup;
     find_home(setup->home);
     saving_file_name(server->options->server.dbfilename, setup->snapshot_name);
-    if (cold_folder_find(setup->home, server->options->server.cold_dir, setup->path) == NULL) {
+    if (cold_folder_find(setup->home, &server->options->server, setup->path) == NULL) {
         cold_folder_clean(setup->path);
     }
     return cold_setup_apply(server, error);
