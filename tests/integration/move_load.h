@@ -19,11 +19,17 @@
 #define MOVE_SLOT "15891"
 #define MOVE_LOAD_FIELDS 64
 
-/* Asks the target for these slots: "FIRST LAST". Returns the move's id. */
+/* Asks the target for these slots: "FIRST LAST". Returns the move's id.
+ * The source of the last move may learn of that move's end later than the test. */
 static inline struct reply_text move_begin(const struct server *target, const char *range) {
     char command[64];
     snprintf(command, sizeof(command), "CLUSTER MIGRATION IMPORT %s", range);
-    const struct reply_text id = node_ask(target, command);
+    struct reply_text id = node_ask(target, command);
+    for (int i = 0;
+         i < SERVER_PATIENCE_SECONDS * 100 && strstr(id.bytes, "already the owner") != NULL; i++) {
+        server_sleep_ms(10);
+        id = node_ask(target, command);
+    }
     ck_assert_msg(id.length == 40, "%s: %s", command, id.bytes);
     return id;
 }
