@@ -541,6 +541,7 @@ static struct saving_figures figures_read(const struct saving *saving, uint64_t 
         .spare_bytes = saving_disk_spare(saving),
         .disk_asks = saving_disk_asks(saving, grown_bytes, now_ms),
         .is_replica = state->is_replica,
+        .is_incomplete = state->is_replica && node_has_flag(node, NODE_IS_INCOMPLETE),
         .has_log = state->log != NULL,
         .has_log_on = state->log != NULL && state->log_gates,
     };

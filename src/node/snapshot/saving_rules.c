@@ -117,11 +117,12 @@ enum saving_job saving_rules_ask(const struct saving_step *step,
     if (saving_step_is_busy(step)) {
         return SAVING_JOBS;
     }
-    enum saving_job job = switch_asked(step, options, figures);
-    if (job == SAVING_JOBS && save_asks(step, options, figures)) {
-        job = SAVING_SNAPSHOT;
-    } else if (job == SAVING_JOBS && growth_asks(step, options, figures)) {
-        job = SAVING_REWRITE;
+    const enum saving_job job = switch_asked(step, options, figures);
+    if (job != SAVING_JOBS || figures->is_incomplete) {
+        return job;
     }
-    return job;
+    if (save_asks(step, options, figures)) {
+        return SAVING_SNAPSHOT;
+    }
+    return growth_asks(step, options, figures) ? SAVING_REWRITE : SAVING_JOBS;
 }

@@ -44,11 +44,13 @@ struct saving_figures {
     uint64_t spare_bytes;  /* by which the log can grow before room is short */
     bool disk_asks;        /* the log comes near its maximum, and a snapshot would help */
     bool is_replica;
-    bool has_log;    /* of any kind */
-    bool has_log_on; /* as appendonly wants it */
+    bool is_incomplete; /* a replica in the middle of its full copy */
+    bool has_log;       /* of any kind */
+    bool has_log_on;    /* as appendonly wants it */
 };
 
-/* SAVING_JOBS: none. */
+/* The job that is due, or SAVING_JOBS. No snapshot is due during a replica's full copy, because the
+ * snapshot would fail and raise an alert. */
 enum saving_job saving_rules_ask(const struct saving_step *step,
                                  const struct server_options *options,
                                  const struct saving_figures *figures);

@@ -194,8 +194,25 @@ START_TEST(suspended_save_rules_neither_save_nor_refuse_writes) {
 }
 END_TEST
 
+START_TEST(a_replica_begins_no_snapshot_until_its_copy_is_whole) {
+    struct bench bench;
+    bench_init(&bench, MIB);
+    bench.options.save = (struct save_points){.points = {{.seconds = 1, .changes = 1}}, .count = 1};
+    bench.figures.now_ms = PAUSE_MS;
+    bench.figures.is_replica = true;
+    for (uint64_t changes = 0; changes < 2; changes++) {
+        bench.figures.changes = changes;
+        bench.figures.is_incomplete = true;
+        ck_assert_int_eq(asked(&bench, 100 * MIB), SAVING_JOBS);
+        bench.figures.is_incomplete = false;
+        ck_assert_int_eq(asked(&bench, 100 * MIB), changes == 0 ? SAVING_REWRITE : SAVING_SNAPSHOT);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        a_replica_begins_no_snapshot_until_its_copy_is_whole,
         growth_waits_ten_times_as_long_as_the_last_snapshot_took,
         the_pause_ends_at_the_limit_that_bounds_a_restart,
         a_short_disk_and_save_rules_do_not_wait_for_the_pause,
