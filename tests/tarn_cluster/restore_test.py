@@ -63,6 +63,8 @@ class Restoring(Tools):
         self.create(1)
         node = self.nodes[0]
         self.assertIn("to the end of the file", self.restore(rdb_file(MANY)[:-20], status=REFUSED))
+        self.assertIn("Unexpected EOF reading RDB file", self.restore(
+            rdb_file(MANY)[:-20], "--server", "redis-server", status=REFUSED))
         self.assertEqual(self.data(), DATA)
 
         said = self.restore(rdb_file(MANY, EXPIRED + EMPTY_SET + b"\xf5" + rdb_string(LIBRARY) + ABSENT_DATABASE),

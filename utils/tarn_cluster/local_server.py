@@ -15,6 +15,8 @@ PROGRAMS = ("tarn-server", "redis-server")
 BUILT = "../../build/server"    # where utils/run puts tarn-server
 USUAL_DATABASES = 16
 LOG_LINES = 3
+# After a failed load, redis-server prints a check of the file, which would hide the cause.
+CHECK_PREFIXES = ("[offset ", "[info]", "[additional info]", "--- ")
 POLL_SECONDS = 0.05
 
 
@@ -76,10 +78,11 @@ class LocalServer:
         return DatabaseLink(Address(self._socket, 0), Access(), database, answer_seconds_max)
 
     def is_ready(self) -> bool:
-        """Whether it has loaded its file. Waits a moment if not."""
+        """Whether the server has loaded its file. Waits a moment if not. Raises NodeError if the load has failed."""
         if self._process.poll() is not None:
             with open(self._log, encoding="utf-8", errors="replace") as log:
-                said = "".join(log.readlines()[-LOG_LINES:]).strip()
+                lines = [line for line in log if not line.startswith(CHECK_PREFIXES)]
+            said = "".join(lines[-LOG_LINES:]).strip()
             raise NodeError(f"{self._program} cannot load {self._path}; --server names another program:\n{said}")
         link = self.link()
         try:
