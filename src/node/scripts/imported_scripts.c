@@ -1,6 +1,7 @@
 #include "node/scripts/imported_scripts.h"
 
 #include "node/worker/access/login.h"
+#include "node/worker/cold/intake.h"
 #include "node/worker/dispatch.h"
 
 #include <string.h>
@@ -67,6 +68,7 @@ void imported_script_call(struct script_run *run, const struct queued_command *c
         .is_in_script = true,
     };
     row->run(&call);
+    intake_bound_import(run->worker->node);
 }
 
 void imported_script_sort(lua_State *lua, struct span command) {

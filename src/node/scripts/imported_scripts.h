@@ -33,7 +33,7 @@ void imported_scripts_end(struct imported_scripts *scripts);
 static inline bool script_is_imported(const struct script_run *run) {
     return (run->connection->flags & CONNECTION_IMPORTS) != 0;
 }
-/* Runs a command that the script may call. */
+/* Runs one command of an imported script, and then spills if memory is short. Under a stop. */
 void imported_script_call(struct script_run *run, const struct queued_command *command);
 /* Sorts the reply of SMEMBERS and its like, which is on the top of the stack, as Redis before 7.0
  * did for scripts (rule 3 above). Leaves the replies of other commands as they are. */

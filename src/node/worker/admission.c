@@ -867,13 +867,25 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                          pin_waits_bar(worker->node, NULL, database, command));
 }
 
+/* Whether the command is neither a script nor EXEC. */
+static bool is_single(const struct command_entry *entry) {
+    return (entry->command->rules & (RULE_RUNS_SCRIPT | RULE_RUNS_QUEUE)) == 0;
+}
+
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
     if (LIKELY(room == REMOVAL_ROOM) ||
-        (request->is_step && !participant_needs_admission(connection)) ||
-        (flags_of(worker, connection, request) & COMMAND_DENY_OOM) == 0) {
+        (request->is_step && !participant_needs_admission(connection))) {
         return ADMISSION_GRANTED;
+    }
+    const unsigned flags = flags_of(worker, connection, request);
+    if ((flags & COMMAND_DENY_OOM) == 0) {
+        /* A script that writes would have to wait for the disk with its stores locked. */
+        const bool waits = room == REMOVAL_ROOM_COMES && (flags & WRITES) != 0 &&
+                           worker->node->store_options->cold_size_max != 0 &&
+                           !holds_for(connection, request->command, is_single);
+        return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {
         return held_for(worker, WAIT_FOR_MEMORY);

@@ -100,8 +100,8 @@ int64_t admission_heard_from_ms(const struct node *node);
 bool admission_may_serve(const struct worker *worker, uint32_t database,
                          const struct queued_command *command);
 
-/* Makes room for the command, whatever it is, on the worker where it is to run: only what needs
- * some is held or refused. */
+/* Evicts or spills before any command, on the worker that will run the command. Only a command that
+ * can take more memory is held or refused. */
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request);
 
