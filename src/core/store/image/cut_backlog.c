@@ -103,7 +103,7 @@ static void item_prepare(struct item *item, struct buffer *reads) {
     }
 }
 
-/* Fills all holes of the batch. */
+/* Fills all holes of the batch, and releases their files: the cut's target may stall for long. */
 static void batch_read(struct cold_errand *errand) {
     struct batch *batch = (struct batch *)errand;
     struct buffer reads = BUFFER_EMPTY;
@@ -115,6 +115,9 @@ static void batch_read(struct cold_errand *errand) {
     }
     cold_read_all((void *)reads.bytes, reads.length / sizeof(struct cold_read));
     buffer_free(&reads);
+    LIST_FOR_EACH(link, &batch->items) {
+        holes_free(&LIST_ENTRY(link, struct item, link)->holes);
+    }
 }
 
 /* Frees the batch and the items that are left. */
