@@ -200,7 +200,7 @@ START_TEST(writes_are_refused_at_a_full_share_until_keys_are_deleted) {
     struct cold_keys keys = fill_until_refused(&rig, keys_of("key:", 2 * SMALL_DISK_BYTES));
     ck_assert_int_ge(info(rig.client, "tarn_cold_bytes"), SMALL_SHARE_BYTES);
     cold_expect(rig.client, keys);
-    ck_assert_int_le(cold_files_bytes(&rig.server), SMALL_DISK_BYTES);
+    expect_files_within(&rig, SMALL_DISK_BYTES);
     for (int i = 0; i < keys.count; i += 2) {
         run(rig.client, "DEL key:%d", i);
     }
@@ -219,7 +219,7 @@ START_TEST(a_cache_evicts_from_the_disk_at_a_full_share) {
     struct cold_keys young = keys_of("young:", MIB);
     for (int i = 0; i < 16; i++, young.first += young.count) {
         cold_fill(rig.client, young);
-        ck_assert_int_le(info(rig.client, "tarn_cold_file_bytes"), SMALL_DISK_BYTES);
+        expect_files_within(&rig, SMALL_DISK_BYTES);
     }
     ck_assert_int_gt(run(rig.client, "DBSIZE"), old.count);
     ck_assert_int_lt(cold_check(rig.client, old), old_cold);
@@ -233,7 +233,8 @@ START_TEST(the_policy_acts_when_values_that_must_stay_fill_the_memory) {
     struct cold_keys small = {.count = MEMORY_BYTES / 16, .value_bytes = 63};
     cold_fill(rig.client, large);
     small.first = fill_until_refused(&rig, small).count;
-    ck_assert_int_ge(info(rig.client, "tarn_cold_keys"), large.count * 9 / 10);
+    const long long warm_max = info(rig.client, "maxmemory") / 10 / VALUE_BYTES + 1;
+    ck_assert_int_ge(info(rig.client, "tarn_cold_keys"), large.count - warm_max);
     ck_assert_int_le(info(rig.client, "tarn_cold_keys"), large.count);
     cold_expect(rig.client, large);
     EXPECT(rig.client, "+OK", "CONFIG SET maxmemory-policy allkeys-lru");
@@ -255,7 +256,7 @@ START_TEST(the_disk_is_switched_on_lowered_and_switched_off_at_run_time) {
     cold_fill(rig.client, keys);
 
     EXPECT(rig.client, "+OK", "CONFIG SET cold-size-max 4mb");
-    fill_until_refused(&rig, keys_of("more:", 2 * MEMORY_BYTES));
+    fill_until_refused(&rig, keys_of("more:", info(rig.client, "maxmemory") + MIB));
     EXPECT(rig.client, "+OK", "CONFIG SET maxmemory 64mb");
     expect_files_within(&rig, 4 * MIB);
 
@@ -480,6 +481,60 @@ START_TEST(a_script_may_use_more_values_than_memory_holds) {
 }
 END_TEST
 
+/* The second loop sends each script in a transaction. */
+START_TEST(scripts_wait_for_a_stalled_disk_and_hold_up_no_other_client) {
+    struct rig rig = rig_start_with_disk(_i, LARGE_DISK);
+    const int count = 192;
+    const long long value_bytes = 128 * KIB;
+    redisContext *writer = server_connect(&rig.server);
+    rig.disk->writes.stall = true;
+    for (int i = 0; i < count; i++) {
+        redisAppendCommand(writer, _i == 0 ? "PING" : "MULTI");
+        redisAppendCommand(writer, "EVAL %s 1 key:%d %lld",
+                           "redis.call('SETRANGE', KEYS[1], ARGV[1], 'x')", i, value_bytes);
+        redisAppendCommand(writer, _i == 0 ? "PING" : "EXEC");
+    }
+    for (int is_sent = 0; !is_sent;) {
+        ck_assert_int_eq(redisBufferWrite(writer, &is_sent), REDIS_OK);
+    }
+    cold_expect_stalled(&rig.disk->writes, 1);
+    ck_assert_int_lt(keys_at_rest(rig.client) * value_bytes, MEMORY_BYTES + 8 * MIB);
+    EXPECT(rig.client, ":0", "DEL absent");
+    EXPECT(rig.client, ":1", "EVAL_RO return(1) 0");
+    rig.disk->writes.stall = false;
+    expect_soon(rig.client, ":192", "DBSIZE");
+    redisFree(writer);
+    rig_stop(&rig);
+}
+END_TEST
+
+/* ---- the end ---- */
+
+/* The first server stands still after its last line of the log, as if it had many keys to free. */
+START_TEST(the_next_server_takes_the_folder_before_the_last_one_has_exited) {
+    struct rig rig = rig_start(_i, LARGE_DISK);
+    const struct cold_keys keys = keys_of("key:", 6 * MIB);
+    cold_fill(rig.client, keys);
+    cold_expect(rig.client, keys);
+    redisFree(rig.client);
+    const pid_t first = rig.server.pid;
+    ck_assert_int_eq(kill(first, SIGTERM), 0);
+    while (server_log_count(&rig.server, "ready to exit") == 0) {
+    }
+    if (!server_is_sanitized()) { /* The search for leaks uses this signal itself. */
+        ck_assert_int_eq(kill(first, SIGSTOP), 0);
+    }
+    server_restart(&rig.server, NO_SNAPSHOTS, LARGE_DISK, "--workers 1 --maxmemory 4mb", NULL);
+    rig.client = server_connect(&rig.server);
+    expect_at_least(&rig, "tarn_cold_written_bytes", MIB);
+    ck_assert_int_eq(kill(first, SIGCONT), 0);
+    ck_assert_int_eq(waitpid(first, NULL, 0), first);
+    ck_assert_int_ge(cold_files_bytes(&rig.server), MIB);
+    cold_expect(rig.client, keys);
+    rig_stop(&rig);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         writers_wait_for_a_slow_disk_and_memory_stays_bounded,
@@ -492,6 +547,8 @@ int main(void) {
         values_on_disk_need_the_log,
         watched_values_go_to_disk_and_cost_no_key,
         a_script_may_use_more_values_than_memory_holds,
+        scripts_wait_for_a_stalled_disk_and_hold_up_no_other_client,
+        the_next_server_takes_the_folder_before_the_last_one_has_exited,
         files_shrink_after_deletion_expiry_and_flushing,
         a_hot_sorted_set_stays_in_memory_during_a_bulk_load,
         an_expired_large_value_is_not_read,

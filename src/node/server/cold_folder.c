@@ -73,17 +73,18 @@ const char *cold_folder_find(const char *home, const struct server_options *opti
     return error == 0 ? NULL : strerror(error);
 }
 
-const char *cold_folder_open(struct disk *disk, const char *path) {
-    int error = disk_open(disk, path);
+const char *cold_folder_open(struct disk *claim, const char *path, struct disk *files) {
+    int error = disk_open(claim, path);
     if (error != 0) {
         return strerror(-error);
     }
-    error = disk->lock(disk->context);
-    error = error != 0 ? error : cold_space_clean(disk);
+    error = claim->lock(claim->context);
+    error = error != 0 ? error : cold_space_clean(claim);
+    error = error != 0 ? error : disk_open(files, path);
     if (error == 0) {
         return NULL;
     }
-    disk_close(disk);
+    disk_close(claim);
     return error == -EBUSY ? "the folder is in use by another server" : strerror(-error);
 }
 

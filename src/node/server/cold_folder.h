@@ -15,8 +15,8 @@ const char *cold_folder_find(const char *home, const struct server_options *opti
                              char path[PATH_MAX]);
 
 /* Makes or opens the folder, claims it, and removes old cold files. Returns NULL, or the reason for
- * a failure. */
-const char *cold_folder_open(struct disk *disk, const char *path);
+ * a failure. Both disks are the folder. `claim` holds the lock, and may be closed first. */
+const char *cold_folder_open(struct disk *claim, const char *path, struct disk *files);
 
 /* Removes the cold files that a killed server has left, unless another server uses the folder. A
  * folder without cold files is not touched. */

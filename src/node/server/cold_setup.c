@@ -104,7 +104,7 @@ static bool open_space(struct server *server, struct buffer *error) {
     const struct server_options *options = &server->options->server;
     struct disk disk;
     const char *reason = cold_folder_find(setup->home, options, setup->path);
-    reason = reason != NULL ? reason : cold_folder_open(&disk, setup->path);
+    reason = reason != NULL ? reason : cold_folder_open(&setup->claim, setup->path, &disk);
     if (!accept_folder(server->options, reason, error)) {
         return false;
     }
@@ -117,6 +117,7 @@ static bool open_space(struct server *server, struct buffer *error) {
     });
     if (space == NULL) {
         buffer_format(error, "Cannot start a thread for cold values: %s", strerror(errno));
+        disk_close(&setup->claim);
         return false;
     }
     for (uint32_t i = 0; i < node->worker_count; i++) {
@@ -166,6 +167,15 @@ bool cold_setup_begin(struct server *server, struct buffer *error) {
         cold_folder_clean(setup->path);
     }
     return cold_setup_apply(server, error);
+}
+
+void cold_setup_end(struct server *server) {
+    struct cold_space *space = node_cold(&server->node);
+    if (space != NULL) {
+        cold_threads_end(space);
+        cold_space_leave(space);
+        disk_close(&server->cold_setup->claim);
+    }
 }
 
 /* ---- over time ---- */

@@ -19,6 +19,7 @@ struct cold_setup {
     char snapshot_name[DISK_NAME_BYTES_MAX];
     char option[PATH_MAX]; /* cold-dir */
     char path[PATH_MAX];
+    struct disk claim; /* holds the lock of cold-dir */
 
     /* Worker 0's: what the server's log has said. */
     unsigned told_statuses; /* a bit for each enum cold_status */
@@ -35,6 +36,9 @@ void cold_setup_check(const struct options *options, struct buffer *notes, struc
 bool cold_setup_begin(struct server *server, struct buffer *error);
 /* Puts the options into effect. Under a stop. False: `error` says why not. */
 bool cold_setup_apply(struct server *server, struct buffer *error);
+/* After the workers' end: ends the threads, and empties and unlocks cold-dir. So the next server
+ * can start while this one still frees its keys. */
+void cold_setup_end(struct server *server);
 
 /* Renews the disk's budget (cold_budget.h). The main thread calls the function each second. */
 void cold_setup_watch(struct server *server);

@@ -566,9 +566,7 @@ static void close_all(struct server *server) {
     }
     cluster_close(server);
     remove_unix_socket(server);
-    if (node_cold(&server->node) != NULL) {
-        cold_threads_end(node_cold(&server->node));
-    }
+    cold_setup_end(server);
     persistence_stop(server);
     free_replicator(server);
     if (server->pid_file != NULL) {

@@ -153,6 +153,13 @@ int cold_space_clean(const struct disk *disk) {
     return error != 0 ? error : cleaning.error;
 }
 
+void cold_space_leave(struct cold_space *space) {
+    mutex_lock(&space->writing);
+    space->has_left = true;
+    (void)cold_space_clean(space->plan.disk);
+    mutex_unlock(&space->writing);
+}
+
 uint64_t cold_space_limit(const struct cold_space *space) {
     return lower(cold_figure(&space->size_max), cold_figure(&space->disk_room));
 }
@@ -240,7 +247,9 @@ static void file_remove(struct cold_space *space, struct cold_file *file) {
         char name[DISK_NAME_BYTES_MAX];
         cold_file_name(file, name);
         disk->close(file->handle);
-        (void)disk->remove(disk->context, name);
+        if (!space->has_left) { /* The next server uses the same names. */
+            (void)disk->remove(disk->context, name);
+        }
     }
     cold_count(&space->figures.file_bytes, -(int64_t)file->size_bytes);
     cold_count(&space->figures.files, -1);
@@ -251,7 +260,8 @@ bool cold_space_write(struct cold_space *space) {
     mutex_lock(&space->writing);
     mutex_lock(&space->mutex);
     struct list *released = list_pop_front(&space->released_files);
-    struct list *queued = list_is_empty(&space->queue) ? NULL : space->queue.next;
+    struct list *queued =
+        space->has_left || list_is_empty(&space->queue) ? NULL : space->queue.next;
     mutex_unlock(&space->mutex);
     int error = 0;
     if (released != NULL) {

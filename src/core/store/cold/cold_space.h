@@ -89,7 +89,7 @@ static inline uint64_t cold_figure(const atomic_uint_least64_t *figure) {
 
 struct cold_space {
     struct cold_space_plan plan;
-    /* The files stay below the lower of these two limits. Any thread may set them. */
+    /* Active files stay below the lower of these two limits. Any thread may set them. */
     atomic_uint_least64_t size_max;  /* cold-size-max; 0 at first */
     atomic_uint_least64_t disk_room; /* what the disk leaves for the files; UINT64_MAX at first */
     atomic_int write_error;          /* errno of the last write, or 0 */
@@ -97,6 +97,7 @@ struct cold_space {
     struct cold_figures figures;
 
     struct mutex writing; /* held through a whole step of cold_space_write() */
+    bool has_left;        /* guarded by `writing`: cold_space_leave() has run */
     struct mutex mutex;   /* guards the fields below, and cold_file.buffers */
     struct list queue;
     struct list spare_buffers;
@@ -128,6 +129,9 @@ void cold_space_free(struct cold_space *space);
 /* Removes the cold files that an earlier process has left, and no other files. Returns 0 or a
  * negative errno. */
 int cold_space_clean(const struct disk *disk);
+/* Frees the folder for the next server: unlinks all files, and ends all writes. Values stay
+ * readable. */
+void cold_space_leave(struct cold_space *space);
 
 enum cold_room {
     COLD_ROOM,

@@ -16,7 +16,7 @@
 struct cold_space *cold_threads_start(const struct cold_space_plan *plan);
 /* Runs the jobs that were submitted, and ends the threads. */
 void cold_threads_end(struct cold_space *space);
-/* Removes the files, closes the disk, and frees the space. */
+/* Closes the files and the disk, and frees the space. */
 void cold_threads_free(struct cold_space *space);
 
 #endif
