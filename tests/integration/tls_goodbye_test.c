@@ -109,8 +109,41 @@ START_TEST(requests_behind_a_held_one_run_in_order_if_the_client_stays) {
 }
 END_TEST
 
+/* Many workers take a while to end, so some handshakes end after their worker. */
+START_TEST(handshakes_may_end_while_a_server_with_a_quorum_ends) {
+    all = certificates_make();
+    server = tls_server_start(&all, "--workers 16 --tls-auth-clients no --write-quorum 2 --save");
+    signal(SIGPIPE, SIG_IGN);
+    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    SSL *clients[64];
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        const int fd = redisFreeKeepFd(server_connect(&(struct server){.port = server.port}));
+        clients[i] = SSL_new(context);
+        SSL_set_bio(clients[i], BIO_new(BIO_s_mem()), BIO_new_socket(fd, BIO_NOCLOSE));
+        ck_assert_int_eq(SSL_connect(clients[i]), -1); /* Sends the hello, and reads nothing. */
+        SSL_set_rfd(clients[i], fd);
+    }
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        (void)SSL_connect(clients[i]);
+        if (i == UNIT_COUNT(clients) / 2) {
+            kill(server.plain.pid, SIGTERM);
+        }
+    }
+    int status = -1;
+    ck_assert_int_eq(waitpid(server.plain.pid, &status, 0), server.plain.pid);
+    ck_assert_int_eq(status, 0);
+    for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
+        client_free(clients[i]);
+    }
+    SSL_CTX_free(context);
+    server_remove_folder(server.plain.folder);
+    certificates_remove(&all);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
+        handshakes_may_end_while_a_server_with_a_quorum_ends,
         a_held_client_that_says_goodbye_is_gone,
         a_goodbye_is_seen_behind_pipelined_requests,
         requests_behind_a_held_one_run_in_order_if_the_client_stays,

@@ -475,8 +475,10 @@ static int open_replicator_and_cluster(struct server *server) {
     return EX_OSERR;
 }
 
-/* Workers offer links until they end, and the log tells of its growth until it is closed. */
+/* Frees the replicator, after the workers' threads and the log have ended. Freeing a worker still
+ * adopts late clients, whose write-quorum must not wake the replicator. */
 static void free_replicator(struct server *server) {
+    server->node.log_grew = NULL;
     if (server->replicator != NULL) {
         replicator_free(server->replicator);
         server->replicator = NULL;
