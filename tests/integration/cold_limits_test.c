@@ -519,7 +519,8 @@ START_TEST(the_next_server_takes_the_folder_before_the_last_one_has_exited) {
     redisFree(rig.client);
     const pid_t first = rig.server.pid;
     ck_assert_int_eq(kill(first, SIGTERM), 0);
-    while (server_log_count(&rig.server, "ready to exit") == 0) {
+    const time_t until = time(NULL) + SERVER_PATIENCE_SECONDS;
+    while (server_log_count(&rig.server, "ready to exit") == 0 && time(NULL) < until) {
     }
     if (!server_is_sanitized()) { /* The search for leaks uses this signal itself. */
         ck_assert_int_eq(kill(first, SIGSTOP), 0);
@@ -528,7 +529,9 @@ START_TEST(the_next_server_takes_the_folder_before_the_last_one_has_exited) {
     rig.client = server_connect(&rig.server);
     expect_at_least(&rig, "tarn_cold_written_bytes", MIB);
     ck_assert_int_eq(kill(first, SIGCONT), 0);
-    ck_assert_int_eq(waitpid(first, NULL, 0), first);
+    int status = -1;
+    ck_assert_int_eq(waitpid(first, &status, 0), first);
+    ck_assert_int_eq(status, 0);
     ck_assert_int_ge(cold_files_bytes(&rig.server), MIB);
     cold_expect(rig.client, keys);
     rig_stop(&rig);

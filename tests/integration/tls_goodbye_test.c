@@ -129,14 +129,11 @@ START_TEST(handshakes_may_end_while_a_server_with_a_quorum_ends) {
             kill(server.plain.pid, SIGTERM);
         }
     }
-    int status = -1;
-    ck_assert_int_eq(waitpid(server.plain.pid, &status, 0), server.plain.pid);
-    ck_assert_int_eq(status, 0);
+    server_expect_end(&server.plain);
     for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
         client_free(clients[i]);
     }
     SSL_CTX_free(context);
-    server_remove_folder(server.plain.folder);
     certificates_remove(&all);
 }
 END_TEST

@@ -867,9 +867,13 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                          pin_waits_bar(worker->node, NULL, database, command));
 }
 
-/* Whether the command is neither a script nor EXEC. */
-static bool is_single(const struct command_entry *entry) {
-    return (entry->command->rules & (RULE_RUNS_SCRIPT | RULE_RUNS_QUEUE)) == 0;
+/* Whether the request has a script that may write, and so may have to spill. Such a script would
+ * wait for the disk with its stores locked. */
+static bool script_may_spill(const struct node *node, const struct connection *connection,
+                             const struct request *request, unsigned flags) {
+    return node->store_options->cold_size_max != 0 && (flags & WRITES) != 0 &&
+           !(node_is_led(node) && node->options->replica_read_only) &&
+           transaction_runs_script(connection, request->command->command);
 }
 
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
@@ -881,10 +885,8 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
     }
     const unsigned flags = flags_of(worker, connection, request);
     if ((flags & COMMAND_DENY_OOM) == 0) {
-        /* A script that writes would have to wait for the disk with its stores locked. */
-        const bool waits = room == REMOVAL_ROOM_COMES && (flags & WRITES) != 0 &&
-                           worker->node->store_options->cold_size_max != 0 &&
-                           !holds_for(connection, request->command, is_single);
+        const bool waits = room == REMOVAL_ROOM_COMES &&
+                           script_may_spill(worker->node, connection, request, flags);
         return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {

@@ -101,7 +101,7 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                          const struct queued_command *command);
 
 /* Evicts or spills before any command, on the worker that will run the command. Only a command that
- * can take more memory is held or refused. */
+ * can take more memory is refused. With cold-size-max, any script that may write can be held. */
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request);
 

@@ -462,13 +462,6 @@ static struct queued_command command_of(const struct connection *connection,
     };
 }
 
-/* EXEC with a script among its commands, or a script. */
-static bool runs_script(const struct connection *connection, const struct command *row) {
-    return (row->rules & RULE_RUNS_SCRIPT) != 0 ||
-           ((row->rules & RULE_RUNS_QUEUE) != 0 &&
-            transaction_has_rule(connection, RULE_RUNS_SCRIPT));
-}
-
 /* A script runs beside other workers for as long as it can: node/scripts/isolation.h. */
 static enum dispatch_outcome run_script(struct worker *worker, struct connection *connection,
                                         const struct queued_command *command) {
@@ -609,7 +602,7 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
         return run_waiting(worker, connection, &command);
     }
-    if (runs_script(connection, request->command->command)) {
+    if (transaction_runs_script(connection, request->command->command)) {
         return run_script(worker, connection, &command);
     }
     if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
