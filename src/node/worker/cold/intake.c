@@ -3,11 +3,12 @@
 #include "core/store/cold/cold_compaction.h"
 #include "core/store/cold/cold_sweep.h"
 #include "core/store/cold/cold_visits.h"
-#include "core/store/image/image.h"
 #include "node/worker/cold/spilling.h"
 
 #include <time.h>
 
+/* While an image streams in, the measured memory swings by a few MiB. */
+#define IMAGE_HEADROOM_BYTES ((int64_t)8 * 1024 * 1024)
 /* An import exceeds maxmemory by so many bytes before it spills. */
 #define IMPORT_SLACK_BYTES COLD_BUFFER_BYTES
 /* The same for a script or EXEC, whose spilling holds up other clients. */
@@ -15,10 +16,10 @@
 /* A thread that waits for a compaction's read looks again after this time. */
 #define PAUSE_NS 200000
 
-/* The threshold lies below that of the sweep, with room for the last chunk that stayed warm. */
+/* The threshold lies well below that of the sweep, which would spill the node's own values. */
 bool intake_goes_to_disk(const struct node *node) {
     return node_cold(node) != NULL &&
-           node_is_over_memory_by(node, -2 * (spilling_margin(node) + (int64_t)IMAGE_CHUNK_BYTES));
+           node_is_over_memory_by(node, -2 * spilling_margin(node) - IMAGE_HEADROOM_BYTES);
 }
 
 bool intake_disk_is_behind(const struct node *node) {
