@@ -522,6 +522,7 @@ START_TEST(the_next_server_takes_the_folder_before_the_last_one_has_exited) {
     const time_t until = time(NULL) + SERVER_PATIENCE_SECONDS;
     while (server_log_count(&rig.server, "ready to exit") == 0 && time(NULL) < until) {
     }
+    server_expect_log(&rig.server, "ready to exit");
     if (!server_is_sanitized()) { /* The search for leaks uses this signal itself. */
         ck_assert_int_eq(kill(first, SIGSTOP), 0);
     }
