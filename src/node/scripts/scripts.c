@@ -86,7 +86,7 @@ const char *scripts_refusal(const struct script_run *run, bool by_ro) {
     if ((run->flags & (SCRIPT_HAS_FLAGS | SCRIPT_NO_WRITES)) != SCRIPT_HAS_FLAGS) {
         return NULL;
     }
-    if (node_is_led(node) && node->options->replica_read_only) {
+    if (node_is_read_only(node)) {
         return "READONLY You can't write against a read only replica.";
     }
     if (by_ro) {

@@ -14,8 +14,9 @@
 const char *cold_folder_find(const char *home, const struct server_options *options,
                              char path[PATH_MAX]);
 
-/* Makes or opens the folder, claims it, and removes old cold files. Returns NULL, or the reason for
- * a failure. Both disks are the folder. `claim` holds the lock, and may be closed first. */
+/* Makes or opens the folder, locks it, and removes old cold files. Returns NULL, or the reason for
+ * a failure. The folder is opened twice, so that closing `claim` unlocks it while `files` is in
+ * use. */
 const char *cold_folder_open(struct disk *claim, const char *path, struct disk *files);
 
 /* Removes the cold files that a killed server has left, unless another server uses the folder. A

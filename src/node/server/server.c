@@ -475,8 +475,8 @@ static int open_replicator_and_cluster(struct server *server) {
     return EX_OSERR;
 }
 
-/* Frees the replicator, after the workers' threads and the log have ended. Freeing a worker still
- * adopts late clients, whose write-quorum must not wake the replicator. */
+/* Frees the replicator, after the workers' threads and the log have ended. Clears log_grew, because
+ * worker_free() still sets up connections for late TLS clients, which can call that hook. */
 static void free_replicator(struct server *server) {
     server->node.log_grew = NULL;
     if (server->replicator != NULL) {

@@ -867,12 +867,12 @@ bool admission_may_serve(const struct worker *worker, uint32_t database,
                          pin_waits_bar(worker->node, NULL, database, command));
 }
 
-/* Whether the request has a script that may write, and so may have to spill. Such a script would
- * wait for the disk with its stores locked. */
-static bool script_may_spill(const struct node *node, const struct connection *connection,
-                             const struct request *request, unsigned flags) {
+/* Whether the request has a script that must not begin until spilling has made room. A script that
+ * writes would otherwise wait for the disk with its stores locked, and hold up other clients. */
+static bool script_needs_room(const struct node *node, const struct connection *connection,
+                              const struct request *request, unsigned flags) {
     return node->store_options->cold_size_max != 0 && (flags & WRITES) != 0 &&
-           !(node_is_led(node) && node->options->replica_read_only) &&
+           !node_is_read_only(node) &&
            transaction_runs_script(connection, request->command->command);
 }
 
@@ -886,7 +886,7 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
     const unsigned flags = flags_of(worker, connection, request);
     if ((flags & COMMAND_DENY_OOM) == 0) {
         const bool waits = room == REMOVAL_ROOM_COMES &&
-                           script_may_spill(worker->node, connection, request, flags);
+                           script_needs_room(worker->node, connection, request, flags);
         return waits ? held_for(worker, WAIT_FOR_MEMORY) : ADMISSION_GRANTED;
     }
     if (room == REMOVAL_ROOM_COMES) {

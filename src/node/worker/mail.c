@@ -20,7 +20,7 @@ void worker_post_to_store(struct worker *worker, struct post *post) {
     }
 }
 
-/* The timer of worker_ask_chores_in() has ended. */
+/* Timer callback: makes the next tick do the housekeeping of the worker's store. */
 static void chores_are_due(void *context) {
     struct worker *worker = context;
     atomic_store(&worker->has_chores, true);

@@ -320,6 +320,11 @@ static inline bool node_is_led(const struct node *node) {
     return node_state(node)->is_replica || node_state(node)->follows_redis;
 }
 
+/* Whether the node is a replica that refuses the writes of clients. */
+static inline bool node_is_read_only(const struct node *node) {
+    return node_is_led(node) && node->options->replica_read_only;
+}
+
 /* Whether the node tells clients that it is a replica. A primary in CLUSTER FOLLOW does not. */
 static inline bool node_shows_as_replica(const struct node *node) {
     return node->cluster == NULL ? node_is_led(node) : node_state(node)->is_replica;

@@ -276,7 +276,8 @@ static inline void worker_ask_chores(struct worker *worker) {
     }
 }
 
-/* The same after a wait, on the worker's thread. A timer that is running keeps its deadline. */
+/* Schedules the housekeeping of the worker's store after wait_ms. A running timer keeps its
+ * deadline. On the worker's thread. */
 void worker_ask_chores_in(struct worker *worker, struct loop_timer *timer, uint64_t wait_ms);
 
 /* The worker's own store. The calling thread, which may be another worker's, has locked it. */

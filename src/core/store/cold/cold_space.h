@@ -89,7 +89,8 @@ static inline uint64_t cold_figure(const atomic_uint_least64_t *figure) {
 
 struct cold_space {
     struct cold_space_plan plan;
-    /* Active files stay below the lower of these two limits. Any thread may set them. */
+    /* The lower of these two limits bounds the size of all files, apart from files that only
+     * readers still hold. Any thread may set the limits. */
     atomic_uint_least64_t size_max;  /* cold-size-max; 0 at first */
     atomic_uint_least64_t disk_room; /* what the disk leaves for the files; UINT64_MAX at first */
     atomic_int write_error;          /* errno of the last write, or 0 */

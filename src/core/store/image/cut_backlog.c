@@ -103,7 +103,8 @@ static void item_prepare(struct item *item, struct buffer *reads) {
     }
 }
 
-/* Fills all holes of the batch, and releases their files: the cut's target may stall for long. */
+/* Reads the batch's cold values into their chunks. Releases the cold files at once, so that a
+ * stalled replica does not keep compacted files on the disk. */
 static void batch_read(struct cold_errand *errand) {
     struct batch *batch = (struct batch *)errand;
     struct buffer reads = BUFFER_EMPTY;

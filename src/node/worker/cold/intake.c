@@ -7,7 +7,8 @@
 
 #include <time.h>
 
-/* While an image streams in, the measured memory swings by a few MiB. */
+/* Memory that the values of a snapshot, a full sync or a move leave free. The size covers the error
+ * of the memory measurement during such a load. */
 #define IMAGE_HEADROOM_BYTES ((int64_t)8 * 1024 * 1024)
 /* An import exceeds maxmemory by so many bytes before it spills. */
 #define IMPORT_SLACK_BYTES COLD_BUFFER_BYTES
@@ -16,7 +17,8 @@
 /* A thread that waits for a compaction's read looks again after this time. */
 #define PAUSE_NS 200000
 
-/* The threshold lies well below that of the sweep, which would spill the node's own values. */
+/* Incoming values go to disk well before memory is full. Otherwise they would drive the node's own
+ * warm values out. */
 bool intake_goes_to_disk(const struct node *node) {
     return node_cold(node) != NULL &&
            node_is_over_memory_by(node, -2 * spilling_margin(node) - IMAGE_HEADROOM_BYTES);
@@ -77,7 +79,8 @@ static bool free_some(struct store *store, struct cold_space *space) {
     if (compaction == COLD_COMPACTION_WAITS) {
         nanosleep(&(struct timespec){.tv_nsec = PAUSE_NS}, NULL);
     }
-    /* A store with nothing to compact gives up: the dead bytes may be another store's. */
+    /* Goes on only if this store can compact, or if there is room now. Another store's compaction
+     * may not run while the caller waits. */
     return compaction != COLD_COMPACTION_RESTS || cold_space_room(space) == COLD_ROOM;
 }
 

@@ -18,7 +18,7 @@ void spilling_look_again_soon(struct worker *worker) {
     worker_ask_chores_in(worker, &worker->cold_timer, LOOK_MS);
 }
 
-/* Whether memory has reached the margin, so that one more warm value drives another one out. */
+/* Whether memory is so near maxmemory that idle values should go to disk. */
 static bool is_due(struct worker *worker) {
     return removal_is_short_by(worker, -spilling_margin(worker->node));
 }
