@@ -207,22 +207,26 @@ END_TEST
 START_TEST(replica_at_its_maximum_waits_and_goes_on_when_there_is_room) {
     struct server primary = server_start("--save", NULL);
     struct server replica =
-        server_start(server_worker_options[_i], "--log-size-max 1mb --enable-debug-command yes",
+        server_start(server_worker_options[_i], "--log-size-max 2mb --enable-debug-command yes",
                      "--repl-timeout 3", NULL);
     redisContext *to_primary = server_connect(&primary);
     redisContext *to_replica = server_connect(&replica);
     follow(to_replica, primary.port);
     wait_for_link(to_replica, true);
+    /* The limit does not hold during the full copy. The cron that takes this value restores it. */
+    EXPECT(to_replica, "+OK", "CONFIG SET log-size-max 1mb");
+    wait_for(to_replica, "tarn_disk_max_bytes", 1 << 20, 1 << 20);
     hinder_snapshots(&replica);
     for (int i = 0; i < 30; i++) {
         ck_assert_str_eq(client_ask_with(to_primary, "SET key", 100000).bytes, "+OK");
     }
     EXPECT(to_primary, "+OK", "SET last 1");
     wait_for(to_replica, "tarn_log_is_at_max", 1, 1);
-    ck_assert_int_le(info(to_replica, "tarn_disk_log_bytes"), 3 << 20);
     /* What it does not listen to is not silent, however long it takes. */
     server_sleep_ms(4000);
     ck_assert(link_is_up(to_replica));
+    ck_assert_int_le(info(to_replica, "tarn_disk_log_bytes"), 3 << 19);
+    EXPECT(to_replica, ":0", "EXISTS last");
     let_snapshots(&replica);
     EXPECT(to_replica, "+OK", "SAVE");
     expect_soon(to_replica, "1", "GET last");

@@ -598,20 +598,33 @@ static uint64_t tail_bytes(const struct oplog *oplog) {
     return tail == NULL ? 0 : tail->ring_offset + tail->ring_bytes;
 }
 
+/* Bytes of the segment headers, and of the frames before the position. With the mutex. */
+static uint64_t used_bytes(const struct oplog *oplog, uint64_t position) {
+    ASSERT_HELD(&oplog->mutex);
+    return position - first_position(oplog) + oplog->segments_count * OPLOG_SEGMENT_HEADER_BYTES;
+}
+
+/* The size of all segment files, with their room set aside. With the mutex. */
+static uint64_t segment_files_bytes(const struct oplog *oplog) {
+    return used_bytes(oplog, atomic_load(&oplog->written)) + unwritten_bytes(oplog);
+}
+
 uint64_t oplog_disk_bytes(struct oplog *oplog) {
     mutex_lock(&oplog->mutex);
-    uint64_t bytes = atomic_load(&oplog->written) - first_position(oplog) +
-                     oplog->segments_count * OPLOG_SEGMENT_HEADER_BYTES + unwritten_bytes(oplog) +
-                     tail_bytes(oplog);
+    uint64_t bytes = segment_files_bytes(oplog) + tail_bytes(oplog);
     mutex_unlock(&oplog->mutex);
     return bytes;
 }
 
-uint64_t oplog_unwritten_bytes(struct oplog *oplog) {
+struct oplog_space oplog_space_read(struct oplog *oplog) {
     mutex_lock(&oplog->mutex);
-    uint64_t bytes = unwritten_bytes(oplog) + tail_bytes(oplog);
+    uint64_t end = atomic_load(&oplog->end);
+    uint64_t used = used_bytes(oplog, end);
+    uint64_t files = segment_files_bytes(oplog);
+    /* Pending frames fill the room that is set aside before they lengthen a file. */
+    uint64_t total = (used > files ? used : files) + tail_bytes(oplog);
     mutex_unlock(&oplog->mutex);
-    return bytes;
+    return (struct oplog_space){.end = end, .used_bytes = used, .total_bytes = total};
 }
 
 void oplog_figures_read(struct oplog *oplog, struct oplog_figures *figures) {

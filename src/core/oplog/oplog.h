@@ -200,9 +200,16 @@ void oplog_sync_soon(struct oplog *oplog);
 
 /* Bytes that the files take on disk, the tail and room set aside included. Any thread, cheap. */
 uint64_t oplog_disk_bytes(struct oplog *oplog);
-/* Of these, room set aside that nothing is written to yet, and the tail. A tail shrinks only with
- * the next segment, so it must not be the reason why writes are refused. Any thread, cheap. */
-uint64_t oplog_unwritten_bytes(struct oplog *oplog);
+
+/* The log's disk space once all appended frames are written. */
+struct oplog_space {
+    uint64_t end;         /* the position behind these frames */
+    uint64_t used_bytes;  /* frames and segment headers */
+    uint64_t total_bytes; /* these, the tail, and room set aside that no frame has taken */
+};
+/* Reads the three figures at one instant. Any thread, cheap. */
+struct oplog_space oplog_space_read(struct oplog *oplog);
+
 /* The size from which on the log goes on in a new segment; room set aside beyond it is let go soon.
  * False: it is as it was. Any thread, waits for nothing. */
 bool oplog_set_segment_bytes(struct oplog *oplog, uint64_t bytes);

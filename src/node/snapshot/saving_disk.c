@@ -89,23 +89,22 @@ static uint64_t sum_without_window(const struct saving *saving, uint64_t log_byt
 
 /* ---- by worker 0 ---- */
 
-/* Where writes begin to be refused, 0: nowhere. With the mutex. */
-static uint64_t log_end_max(const struct saving *saving, const struct oplog *log) {
+/* The log position from which on writes are refused, or 0 for no limit. With the mutex. */
+static uint64_t log_end_max(const struct saving *saving, const struct oplog_space *space) {
     ASSERT_HELD(&saving->mutex);
     const struct saving_disk *disk = &saving->disk;
     uint64_t most = part(disk->max, PARTS_REFUSED);
-    /* Room that was set aside is there to be written to. */
-    uint64_t used = sum_without_window(saving, disk->log_bytes - disk->log_unwritten);
-    /* Until it is whole a replica must go on: nothing else would let its log go. */
+    /* Room that is set aside still takes frames, and the tail shrinks only with the next segment.
+     * So neither is a reason to refuse writes. */
+    uint64_t used = sum_without_window(saving, space->used_bytes);
+    /* A replica must finish its full copy, since no snapshot can shorten its log before that. */
     if (node_has_flag(&saving->server->node, NODE_IS_INCOMPLETE)) {
         return 0;
     }
     if (disk->is_full) {
         return 1;
     }
-    return disk->max == SAVING_DISK_NO_MAX
-               ? 0
-               : oplog_end_position(log) + (most > used ? most - used : 0);
+    return disk->max == SAVING_DISK_NO_MAX ? 0 : space->end + (most > used ? most - used : 0);
 }
 
 bool saving_log_lacks_room(const struct node *node) {
@@ -113,18 +112,20 @@ bool saving_log_lacks_room(const struct node *node) {
     return state->log != NULL && state->log_gates && file_lacks_room(oplog_error(state->log));
 }
 
-/* With the mutex. */
-static void bounds_set(struct saving *saving, const struct oplog *log) {
+/* Measures the log, which may be NULL. Publishes the positions from which on the workers refuse
+ * writes and deletions. With the mutex. */
+static void bounds_set(struct saving *saving, struct oplog *log) {
     ASSERT_HELD(&saving->mutex);
     struct node *node = &saving->server->node;
     struct saving_disk *disk = &saving->disk;
-    uint64_t end = log == NULL ? 0 : oplog_end_position(log);
-    uint64_t end_max = log == NULL ? 0 : log_end_max(saving, log);
+    struct oplog_space space = log == NULL ? (struct oplog_space){0} : oplog_space_read(log);
+    disk->log_bytes = space.total_bytes;
+    uint64_t end_max = log == NULL ? 0 : log_end_max(saving, &space);
     atomic_store(&node->log_end_max, end_max);
     bool was_short = disk->is_short;
     disk->is_short = node_log_is_at_max(node);
     if (!was_short) {
-        disk->short_end = (end_max > end ? end_max : end) + part(disk->max, 1);
+        disk->short_end = (end_max > space.end ? end_max : space.end) + part(disk->max, 1);
     }
     uint64_t full_end = disk->is_used_up ? 0 : UINT64_MAX;
     atomic_store(&node->deletions_end, disk->is_full ? full_end : disk->short_end);
@@ -146,25 +147,15 @@ static bool is_stuck(struct saving *saving, const struct oplog *log) {
     return is_stuck;
 }
 
-static void log_bytes_read(struct saving_disk *disk, struct oplog *log) {
-    disk->log_bytes = 0;
-    disk->log_unwritten = 0;
-    if (log != NULL) {
-        uint64_t unwritten = oplog_unwritten_bytes(log);
-        uint64_t bytes = oplog_disk_bytes(log);
-        uint64_t written = oplog_written_position(log);
-        uint64_t end = oplog_end_position(log);
-        disk->log_bytes = bytes + (end > written ? end - written : 0);
-        disk->log_unwritten = unwritten < bytes ? unwritten : bytes;
-    }
+/* The node's log, or NULL if the node has none or keeps the log in memory. */
+static struct oplog *log_on_disk(const struct node *node) {
+    return node_state(node)->log_memory == NULL ? node_state(node)->log : NULL;
 }
 
 uint64_t saving_disk_used(const struct saving *saving) {
     ASSERT_HELD(&saving->mutex);
-    struct node *node = &saving->server->node;
-    struct saving_disk now = saving->disk;
-    log_bytes_read(&now, node_state(node)->log_memory == NULL ? node_state(node)->log : NULL);
-    return sum_of(&now, now.log_bytes);
+    struct oplog *log = log_on_disk(&saving->server->node);
+    return sum_of(&saving->disk, log == NULL ? 0 : oplog_space_read(log).total_bytes);
 }
 
 /* Whether the saving thread is to look for what takes room. */
@@ -189,11 +180,10 @@ void saving_disk_cron(struct saving *saving, int64_t now_ms) {
     struct node *node = &saving->server->node;
     struct saving_disk *disk = &saving->disk;
     const struct server_options *options = saving_options(saving);
-    struct oplog *log = node_state(node)->log_memory == NULL ? node_state(node)->log : NULL;
+    struct oplog *log = log_on_disk(node);
     bool was_at_max = node_log_is_at_max(node);
     disk->max = max_of(options, disk->file_system_bytes);
     disk->divergence_max = (uint64_t)options->divergence_size_max;
-    log_bytes_read(disk, log);
     bounds_set(saving, log);
     saving_undo_cron(saving, log, now_ms);
     if (was_at_max && !node_log_is_at_max(node)) {

@@ -21,7 +21,6 @@ struct saving_disk {
     uint64_t max;            /* log-size-max in bytes, or SAVING_DISK_NO_MAX */
     uint64_t divergence_max; /* 0: none */
     uint64_t log_bytes;      /* of the log that is on, with the last cron */
-    uint64_t log_unwritten;  /* of these, room set aside */
     uint64_t old_bytes;      /* the saving thread's, as the next ones */
     uint64_t divergence_bytes;
     uint64_t kept_bytes;        /* of the snapshots in BASES_FOLDER */

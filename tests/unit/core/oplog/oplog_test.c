@@ -517,6 +517,30 @@ START_TEST(bytes_on_disk_are_those_of_the_files_with_room_set_aside) {
 }
 END_TEST
 
+START_TEST(pending_frames_take_room_set_aside_before_they_add_to_the_space) {
+    struct log_place place;
+    place_open(&place);
+    struct oplog *oplog = place_log_open(&place, (struct place_log){.sync = OPLOG_SYNC_EVERYSEC});
+    while (oplog_end_position(oplog) < PLACE_SEGMENT_BYTES) {
+        place_append(&place, oplog, "some content of a frame");
+        rest(oplog);
+    }
+    /* The first frame of a segment waits for the writer, and so do the frames behind it. */
+    uint64_t end = place_append(&place, oplog, "some content of a frame");
+    ck_assert_uint_lt(oplog_written_position(oplog), end);
+    struct oplog_space space = oplog_space_read(oplog);
+    ck_assert_uint_eq(space.end, end);
+    ck_assert_uint_eq(space.used_bytes, OPLOG_SEGMENT_HEADER_BYTES + end);
+    ck_assert_uint_eq(space.total_bytes, bytes_on_disk(&place.disk));
+    while (end < 3 * PLACE_SEGMENT_BYTES) {
+        end = place_append(&place, oplog, "some content of a frame");
+    }
+    ck_assert_uint_eq(oplog_space_read(oplog).total_bytes, OPLOG_SEGMENT_HEADER_BYTES + end);
+    ck_assert_int_eq(oplog_close(oplog), 0);
+    place_close(&place);
+}
+END_TEST
+
 START_TEST(room_set_aside_goes_where_segments_become_smaller) {
     struct log_place place;
     place_open(&place);
@@ -652,6 +676,7 @@ int main(void) {
         log_is_full_from_its_maximum_of_pending_bytes_on,
         no_more_is_written_than_may_be_unsynced,
         bytes_on_disk_are_those_of_the_files_with_room_set_aside,
+        pending_frames_take_room_set_aside_before_they_add_to_the_space,
         room_set_aside_goes_where_segments_become_smaller,
         full_segment_goes_without_waiting_for_the_next_frame,
         trim_keeps_what_tells_of_the_snapshots_history_where_several_begin_at_its_end,
