@@ -239,7 +239,8 @@ START_TEST(replica_at_its_maximum_waits_and_goes_on_when_there_is_room) {
 END_TEST
 
 static void write_until_taken(redisContext *client, size_t bytes) {
-    while (strcmp(client_ask_with(client, "SET key", bytes).bytes, "+OK") != 0) {
+    for (int i = 0; strcmp(client_ask_with(client, "SET key", bytes).bytes, "+OK") != 0; i++) {
+        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 10, "writes stay refused");
         server_sleep_ms(100);
     }
 }
@@ -260,6 +261,31 @@ START_TEST(replica_at_its_maximum_does_not_bring_its_primary_there) {
     write_until_taken(to_primary, 1);
     let_snapshots(&replica);
     expect_soon(to_replica, ":1", "STRLEN key");
+    redisFree(to_primary);
+    redisFree(to_replica);
+    server_stop(&replica);
+    server_stop(&primary);
+}
+END_TEST
+
+/* Such a replica applies the log, but reports no position as written. */
+START_TEST(replica_that_cannot_store_its_copy_does_not_fill_its_primarys_log) {
+    struct server primary = server_start("--log-size-max 8mb", "--save", NULL);
+    struct server replica = server_start(server_worker_options[_i], "--save", NULL);
+    redisContext *to_primary = server_connect(&primary);
+    redisContext *to_replica = server_connect(&replica);
+    hinder_snapshots(&replica);
+    follow(to_replica, primary.port);
+    server_expect_log(&replica, "Background saving error");
+    for (int i = 0; i < 40; i++) {
+        write_until_taken(to_primary, 1 << 18);
+    }
+    write_until_taken(to_primary, 1);
+    expect_soon(to_replica, ":1", "STRLEN key");
+    EXPECT_PART(to_primary, ",written=0,", "INFO replication");
+    let_snapshots(&replica);
+    server_expect_log(&replica, "Background saving terminated with success");
+    ck_assert_int_eq(info(to_primary, "sync_full"), 1);
     redisFree(to_primary);
     redisFree(to_replica);
     server_stop(&replica);
@@ -331,6 +357,7 @@ int main(void) {
         old_log_goes_first_and_then_the_oldest_divergence_files,
         replica_at_its_maximum_waits_and_goes_on_when_there_is_room,
         replica_at_its_maximum_does_not_bring_its_primary_there,
+        replica_that_cannot_store_its_copy_does_not_fill_its_primarys_log,
         replica_that_cannot_begin_its_log_anew_goes_on,
         without_appendonly_nothing_is_refused_once_there_is_no_log,
     };

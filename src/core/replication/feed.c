@@ -607,8 +607,12 @@ const char *feed_reason(const struct feed *feed) {
     return feed->reason.length == 0 ? "" : feed->reason.bytes;
 }
 
+/* After a full copy a replica reports nothing as written until its first snapshot is stored, and
+ * that snapshot may fail for long. The applied position counts meanwhile: a new link goes on from
+ * there or later, and a restart needs a full copy anyway. */
 uint64_t feed_needs(const struct feed *feed) {
-    return feed->figures.written > feed->base ? feed->figures.written : feed->base;
+    uint64_t held = feed->figures.written != 0 ? feed->figures.written : feed->figures.applied;
+    return held > feed->base ? held : feed->base;
 }
 
 void feed_figures_read(const struct feed *feed, struct feed_figures *figures) {

@@ -97,6 +97,24 @@ START_TEST(a_beat_is_sent_from_time_to_time_whatever_else_is) {
 }
 END_TEST
 
+START_TEST(the_log_is_kept_from_the_applied_position_only_while_none_is_written) {
+    struct fixture fixture;
+    fixture_begin(&fixture, 1000, false);
+    append(&fixture);
+    uint64_t first_end = redis_log_end(&fixture.log);
+    append(&fixture);
+    link_up(&fixture, 1500);
+    fixture.progress = (struct follower_progress){.applied = first_end};
+    replica_speaks(&fixture, 5000);
+    ck_assert_uint_eq(feed_needs(fixture.feed), first_end);
+    fixture.progress = (struct follower_progress){.written = first_end, .applied = fixture.end};
+    replica_speaks(&fixture, 9000);
+    ck_assert_uint_eq(figures_of(&fixture).applied, fixture.end);
+    ck_assert_uint_eq(feed_needs(fixture.feed), first_end);
+    fixture_end(&fixture);
+}
+END_TEST
+
 START_TEST(each_knows_whom_it_speaks_with_and_how_they_go_on) {
     struct fixture fixture;
     struct follower_figures replica;
@@ -300,6 +318,7 @@ int main(void) {
         a_replica_reports_when_it_is_further_and_from_time_to_time,
         a_replica_knows_how_far_it_is_behind_and_since_when,
         a_beat_is_sent_from_time_to_time_whatever_else_is,
+        the_log_is_kept_from_the_applied_position_only_while_none_is_written,
         each_knows_whom_it_speaks_with_and_how_they_go_on,
         both_speak_the_version_that_was_agreed_on_and_no_other,
         plan_of_another_version_than_was_agreed_on_ends_the_link,
