@@ -100,6 +100,27 @@ START_TEST(wait_tells_how_many_replicas_hold_the_write) {
 }
 END_TEST
 
+/* A script keeps the replica from applying the write, which the replica's log has all the same. */
+START_TEST(wait_counts_a_replica_only_once_its_clients_see_the_write) {
+    struct shard shard = shard_start(server_worker_options[_i]);
+    redisContext *script = server_connect(&shard.seconds[0]);
+    redisContext *reader = server_connect(&shard.seconds[0]);
+    EXPECT(script, "+OK", "CONFIG SET busy-reply-threshold 10");
+    client_send(script, "EVAL_RO repeat\tuntil(false) 1 key");
+    server_expect_log(&shard.seconds[0], "A script runs for");
+    EXPECT(shard.client, "+OK", "CLIENT QUORUM WRITE 3 TIMEOUT 0");
+    EXPECT(shard.client, "+OK", "SET key 1");
+    EXPECT(shard.client, ":1", "WAIT 1 0");
+    EXPECT(shard.client, ":1", "WAIT 2 50");
+    EXPECT(reader, "+OK", "SCRIPT KILL");
+    EXPECT(shard.client, ":2", "WAIT 2 0");
+    expect_soon(reader, "1", "GET key"); /* Until the script has ended, the reply is BUSY. */
+    redisFree(script);
+    redisFree(reader);
+    shard_stop(&shard);
+}
+END_TEST
+
 START_TEST(waitaof_counts_those_that_have_a_disk) {
     struct shard shard = shard_start(server_worker_options[_i]);
     EXPECT(shard.client, "+OK", "SET key 1");
@@ -297,6 +318,7 @@ END_TEST
 int main(void) {
     const TTest *const tests[] = {
         wait_tells_how_many_replicas_hold_the_write,
+        wait_counts_a_replica_only_once_its_clients_see_the_write,
         waitaof_counts_those_that_have_a_disk,
         replies_of_a_quorum_keep_their_order_and_hold_nobody_else,
         reads_of_a_quorum_show_what_so_many_hold,

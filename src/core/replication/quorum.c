@@ -58,13 +58,20 @@ static bool is_peer(const struct quorum *quorum, const struct quorum_member *mem
     return !quorum->has_peers;
 }
 
+static uint64_t at_most(uint64_t position, uint64_t max) {
+    return position < max ? position : max;
+}
+
+/* Sorts the positions of the connected peers, for write quorums. Without of_peers it sorts those of
+ * all connected members, for WAIT, and a position counts only as far as it is applied. */
 static void columns_sort(const struct quorum *quorum, bool of_peers, struct columns *columns) {
     memset(columns, 0, sizeof(*columns));
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
         const struct quorum_member *member = &quorum->members[i];
         if (member->is_connected && (!of_peers || is_peer(quorum, member))) {
-            insert_position(columns->written, columns->count, member->written);
-            insert_position(columns->synced, columns->count, member->synced);
+            uint64_t max = of_peers ? UINT64_MAX : member->applied;
+            insert_position(columns->written, columns->count, at_most(member->written, max));
+            insert_position(columns->synced, columns->count, at_most(member->synced, max));
             insert_position(columns->answered, columns->count, member->answered);
             insert_time(columns->heard_ms, columns->count, member->heard_ms);
             columns->count++;
@@ -94,16 +101,15 @@ static bool publish_columns(struct quorum_columns *places, const struct columns 
     return has_changed;
 }
 
-/* With the mutex. True: something has changed. */
+/* Publishes the members' positions to readers that take no mutex. Returns whether a position or the
+ * number of members has changed. With the mutex. */
 static bool publish(struct quorum *quorum) {
     ASSERT_HELD(&quorum->mutex);
     struct columns columns;
     columns_sort(quorum, true, &columns);
     bool has_changed = publish_columns(&quorum->of_peers, &columns);
     has_changed |= atomic_exchange(&quorum->reachable, columns.count) != columns.count;
-    if (quorum->has_peers) {
-        columns_sort(quorum, false, &columns);
-    }
+    columns_sort(quorum, false, &columns);
     has_changed |= publish_columns(&quorum->all, &columns);
     has_changed |= atomic_load(&quorum->connected) != columns.count;
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {

@@ -16,6 +16,8 @@
  *  4. Where the log begins anew, the links end, and with each of them its member.
  *  5. In a cluster, replies wait for the in-sync set alone: of the members only the peers count for
  *     quorum_position(). WAIT counts them all.
+ *  6. For WAIT and WAITAOF a member must also have applied the write. Clients of Redis rely on that
+ *     when they read from a replica afterwards. A write quorum needs only the member's log.
  *
  * Whether members still follow this node is asked by questions, numbered upwards: links put the
  * last one to their replicas, and tell which each has answered. So what was asked after a read and
@@ -45,6 +47,7 @@ struct quorum_member {
     bool is_connected; /* and follows the log; else the rest means nothing */
     uint64_t written;  /* position up to which it holds the log */
     uint64_t synced;   /* and up to which it is on its disk; 0 where it has none */
+    uint64_t applied;  /* position up to which its clients see the log's changes */
     uint64_t answered; /* the last question that it has answered; 0: none */
     int64_t heard_ms;  /* when it was last heard, by clock_monotonic_us() / 1000 */
     unsigned char node_id[QUORUM_NODE_ID_BYTES];
@@ -121,7 +124,7 @@ uint64_t quorum_ask(struct quorum *quorum);
 uint64_t quorum_asked(const struct quorum *quorum);
 /* The last question that so many peers have answered, it or a later one; with 0 peers, all. */
 uint64_t quorum_answered(const struct quorum *quorum, uint32_t peers);
-/* How many replicas hold that position. */
+/* How many replicas hold that position, and have applied the log up to there. */
 uint32_t quorum_count(const struct quorum *quorum, uint64_t position, bool is_synced);
 /* How many follow the log. */
 uint32_t quorum_connected(const struct quorum *quorum);

@@ -298,6 +298,8 @@ static void note_answers(struct link *link, uint64_t acknowledged) {
     }
 }
 
+/* Tells the quorum of the replica's last REPLCONF ACK. A redis-server acknowledges only commands
+ * that it has run. */
 static void heard(struct link *link) {
     struct redis_feed_figures figures;
     redis_feed_figures_read(link->feed, &figures);
@@ -306,6 +308,7 @@ static void heard(struct link *link) {
                      .is_connected = link->was_in_stream && !link->is_old,
                      .written = figures.heard.position,
                      .synced = figures.synced.position,
+                     .applied = figures.heard.position,
                      .answered = link->answered,
                      .heard_ms = figures.heard_ms,
                  });

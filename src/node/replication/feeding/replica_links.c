@@ -331,7 +331,7 @@ struct detachment *replica_links_offer(struct replicator *replicator,
 
 /* ---- a link's step ---- */
 
-/* What the replica said may concern others. */
+/* Passes the replica's last report on to the quorum, and logs the steps of its sync. */
 static void heard(struct link *link) {
     struct replica_links *links = link->links;
     struct feed_figures figures;
@@ -353,6 +353,7 @@ static void heard(struct link *link) {
         .is_connected = figures.follows,
         .written = figures.written,
         .synced = figures.synced,
+        .applied = figures.applied,
         .answered = figures.answered,
         .heard_ms = figures.heard_ms,
     };

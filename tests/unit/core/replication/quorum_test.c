@@ -8,7 +8,8 @@ static void count_progress(void *context) {
 }
 
 static void report(struct quorum *quorum, uint32_t member, uint64_t written, uint64_t synced) {
-    struct quorum_member state = {.is_connected = true, .written = written, .synced = synced};
+    struct quorum_member state = {
+        .is_connected = true, .written = written, .synced = synced, .applied = written};
     quorum_report(quorum, member, &state);
 }
 
@@ -51,6 +52,24 @@ START_TEST(n_replicas_hold_the_nth_position_from_above) {
 }
 END_TEST
 
+START_TEST(wait_counts_a_position_once_it_is_both_held_and_applied) {
+    struct quorum quorum;
+    quorum_init(&quorum, NULL, NULL);
+    struct quorum_member member = {
+        .is_connected = true, .written = 300, .synced = 200, .applied = 100};
+    quorum_report(&quorum, 0, &member);
+    ck_assert_uint_eq(quorum_position(&quorum, 1, false), 300);
+    ck_assert_uint_eq(quorum_count(&quorum, 100, false), 1);
+    ck_assert_uint_eq(quorum_count(&quorum, 101, false), 0);
+    ck_assert_uint_eq(quorum_count(&quorum, 101, true), 0);
+    member.applied = 400;
+    quorum_report(&quorum, 0, &member);
+    ck_assert_uint_eq(quorum_count(&quorum, 300, false), 1);
+    ck_assert_uint_eq(quorum_count(&quorum, 301, false), 0);
+    ck_assert_uint_eq(quorum_count(&quorum, 201, true), 0);
+}
+END_TEST
+
 START_TEST(n_replicas_have_answered_the_nth_question_from_above) {
     struct quorum quorum;
     int progress = 0;
@@ -81,7 +100,8 @@ START_TEST(only_peers_count_for_replies_that_wait) {
     quorum_init(&quorum, NULL, NULL);
     const unsigned char peers[1][QUORUM_NODE_ID_BYTES] = {{7}};
     report(&quorum, 0, 300, 300);
-    struct quorum_member peer = {.is_connected = true, .written = 200, .node_id = {7}};
+    struct quorum_member peer = {
+        .is_connected = true, .written = 200, .applied = 200, .node_id = {7}};
     quorum_report(&quorum, 1, &peer);
     ck_assert_uint_eq(quorum_position(&quorum, 1, false), 300);
     quorum_set_peers(&quorum, peers, 1);
@@ -218,6 +238,7 @@ int main(void) {
     const TTest *tests[] = {
         nobody_holds_anything_at_first_and_no_replica_is_asked_for_nothing,
         n_replicas_hold_the_nth_position_from_above,
+        wait_counts_a_position_once_it_is_both_held_and_applied,
         n_replicas_have_answered_the_nth_question_from_above,
         only_peers_count_for_replies_that_wait,
         a_replica_that_leaves_takes_its_position_with_it,

@@ -57,7 +57,8 @@ static void write_after(struct logged *logged, int64_t duration_us) {
 /* A replica confirms the whole log. */
 static void confirm_after(const struct logged *logged, int64_t duration_us) {
     uint64_t end = oplog_end_position(logged->oplog);
-    struct quorum_member state = {.is_connected = true, .written = end, .synced = end};
+    struct quorum_member state = {
+        .is_connected = true, .written = end, .synced = end, .applied = end};
     now_us += duration_us;
     quorum_report(&logged->workers->node.quorum, 0, &state);
     workers_settle(logged->workers);
