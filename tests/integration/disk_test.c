@@ -112,10 +112,10 @@ START_TEST(deletions_at_the_maximum_end_with_the_name_of_the_option) {
     struct server server =
         server_start(server_worker_options[_i], "--log-size-max 1mb --save", NULL);
     redisContext *client = server_connect(&server);
+    hinder_snapshots(&server);
     for (size_t i = 0; i < 800; i++) {
         ck_assert_str_eq(client_ask_with(client, "INCR", 100 + i).bytes, ":1");
     }
-    hinder_snapshots(&server);
     write_until_refused(client);
     struct reply_text text;
     int deleted = 0;
@@ -139,8 +139,8 @@ START_TEST(value_that_is_larger_than_the_maximum_is_let_go_by_itself) {
         server_start(server_worker_options[_i], "--log-size-max 1mb --save", NULL);
     redisContext *client = server_connect(&server);
     ck_assert_str_eq(client_ask_with(client, "SET key", 3000000).bytes, "+OK");
-    wait_for(client, "tarn_disk_log_bytes", 1, 1 << 20);
     wait_for(client, "tarn_log_is_at_max", 0, 0);
+    wait_for(client, "tarn_disk_log_bytes", 1, 1 << 20);
     EXPECT(client, "+OK", "SET another value");
     EXPECT(client, ":3000000", "STRLEN key");
     redisFree(client);
@@ -213,7 +213,8 @@ START_TEST(replica_at_its_maximum_waits_and_goes_on_when_there_is_room) {
     redisContext *to_replica = server_connect(&replica);
     follow(to_replica, primary.port);
     wait_for_link(to_replica, true);
-    /* The limit does not hold during the full copy. The cron that takes this value restores it. */
+    /* A replica has no limit until the first cron after its full copy. INFO shows the new value
+     * after that cron. */
     EXPECT(to_replica, "+OK", "CONFIG SET log-size-max 1mb");
     wait_for(to_replica, "tarn_disk_max_bytes", 1 << 20, 1 << 20);
     hinder_snapshots(&replica);

@@ -13,6 +13,19 @@ static void expect_part(struct reply_text got, const char *part) {
     ck_assert_msg(strstr(got.bytes, part) != NULL, "got '%s', without '%s'", got.bytes, part);
 }
 
+/* Expects the part in an INFO reply. INFO leaves out a shard that answers late, and says so. Only
+ * such a reply is asked for again. */
+static void expect_keyspace(redisContext *client, const char *part, const char *command) {
+    struct reply_text got = client_ask(client, command);
+    for (int i = 0; i < SERVER_PATIENCE_SECONDS && strstr(got.bytes, part) == NULL &&
+                    strstr(got.bytes, "shards are missing") != NULL;
+         i++) {
+        server_sleep_ms(100);
+        got = client_ask(client, command);
+    }
+    expect_part(got, part);
+}
+
 /* Asks a node at its own port, with the id of another node behind the words. */
 static struct reply_text ask_about(const struct server *node, const char *words,
                                    const struct server *other) {
@@ -93,7 +106,7 @@ static void finish_scan(redisContext *client, struct scan *scan, int most) {
 /* DBSIZE, INFO, KEYS and SCAN each show every key "k:N" exactly once. */
 static void expect_all_keys(redisContext *client) {
     EXPECT(client, ":300", "DBSIZE");
-    EXPECT_PART(client, "# Keyspace\r\ndb0:keys=300,expires=1,", "INFO keyspace");
+    expect_keyspace(client, "# Keyspace\r\ndb0:keys=300,expires=1,", "INFO keyspace");
     struct scan listed = {.prefix = "k"};
     redisReply *reply = redisCommand(client, "KEYS k:*");
     note_keys(&listed, reply);
@@ -132,7 +145,7 @@ static void check_keys(const struct server *nodes) {
     EXPECT(client, "[0 [b]]", "SCAN 0");
     EXPECT(client, ":1", "DBSIZE");
     EXPECT_PART(client, "proto", "HELLO 3");
-    EXPECT_PART(client, "db3:keys=1,expires=0,", "INFO server keyspace");
+    expect_keyspace(client, "db3:keys=1,expires=0,", "INFO server keyspace");
     EXPECT_PART(client, "redis_mode:standalone", "INFO server keyspace");
     EXPECT(client, ":1", "DEL b");
     redisFree(client);
@@ -391,7 +404,7 @@ static void check_outage(struct server *nodes) {
     EXPECT(client, "+OK", "CONFIG SET cluster-forward-timeout 1000");
     server_pause(&nodes[2]);
     EXPECT(client, ":0", "PUBLISH news 1");
-    EXPECT_PART(client, "1 of 3 shards are missing", "INFO keyspace");
+    expect_keyspace(client, "1 of 3 shards are missing", "INFO keyspace");
     server_kill(&nodes[2]);
     expect_type(client, REDIS_REPLY_STRING, "SCRIPT LOAD %s", "return 1");
     const struct reply_text size = client_ask(client, "DBSIZE");
