@@ -201,11 +201,11 @@ void oplog_sync_soon(struct oplog *oplog);
 /* Bytes that the files take on disk, the tail and room set aside included. Any thread, cheap. */
 uint64_t oplog_disk_bytes(struct oplog *oplog);
 
-/* The log's disk space once all appended frames are written. */
+/* The log's disk space, with pending frames counted as written. */
 struct oplog_space {
     uint64_t end;         /* the position behind these frames */
     uint64_t used_bytes;  /* frames and segment headers */
-    uint64_t total_bytes; /* these, the tail, and room set aside that no frame has taken */
+    uint64_t total_bytes; /* used_bytes, the tail, and room set aside that no frame has taken */
 };
 /* Reads the three figures at one instant. Any thread, cheap. */
 struct oplog_space oplog_space_read(struct oplog *oplog);
