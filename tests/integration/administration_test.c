@@ -136,13 +136,13 @@ START_TEST(a_replica_that_lags_loads_its_log) {
     redisContext *sleeper = server_connect(&pair.second);
     EXPECT(pair.replica, "+OK", "SAVE");
     EXPECT_PART(pair.replica, "-ERR DEBUG RELOAD NOSAVE on a replica", "DEBUG RELOAD NOSAVE");
+    EXPECT(pair.client, "+OK", "CLIENT QUORUM WRITE 2 TIMEOUT 0");
     for (int i = 0; i < 10; i++) {
         client_send(sleeper, "DEBUG SLEEP 0.1");
         server_sleep_ms(20);
         EXPECT(pair.client, "+OK", "SET key value");
         EXPECT(pair.client, "+OK", "SWAPDB 0 1");
         EXPECT(pair.client, "+OK", "SET other value");
-        EXPECT(pair.client, ":1", "WAIT 1 0");
         EXPECT(pair.replica, "+OK", "DEBUG LOADAOF");
         EXPECT_NEXT(sleeper, "+OK");
         expect_same(pair.client, pair.replica);

@@ -250,7 +250,9 @@ START_TEST(replica_that_lags_knows_all_slots_that_have_changed) {
     client_send(middle, "DEBUG SLEEP 1");
     server_sleep_ms(100);
     EXPECT(client, "+OK", "DEBUG POPULATE 3000 late 1000");
-    EXPECT(client, ":1", "WAIT 1 0");
+    /* Unlike WAIT, a quorum waits for the replica's log alone. */
+    EXPECT(client, "+OK", "CLIENT QUORUM WRITE 2 TIMEOUT 0");
+    EXPECT(client, "+OK", "SET late 1");
     replica_catch_up(replica, client);
     EXPECT_NEXT(middle, "+OK");
     ck_assert_int_eq(replica_figures(replica).mode, PLAN_CHANGED);

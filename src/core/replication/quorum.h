@@ -69,7 +69,7 @@ struct quorum {
     unsigned char heirs[QUORUM_MEMBERS_MAX][QUORUM_NODE_ID_BYTES];
     uint32_t heirs_count;
     atomic_bool is_known;
-    struct quorum_columns all;
+    struct quorum_columns all; /* for WAIT: no position is beyond its member's applied one */
     struct quorum_columns of_peers;
     /* [n - 1]: from when on n replicas were heard. */
     atomic_int_least64_t heard_ms[QUORUM_MEMBERS_MAX];

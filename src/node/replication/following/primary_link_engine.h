@@ -78,7 +78,8 @@ void replica_handshake_step(struct primary_link *link);
 /* replica_streams.c */
 
 void replica_stream_begin(struct primary_link *link, const struct handshake_answer *answer);
-/* Everything before that position has been applied. */
+/* Reads from the primary, and reports the replica's progress. The workers have applied the log up
+ * to `applied`. */
 void replica_stream_step(struct primary_link *link, uint64_t applied);
 void replica_redis_begin(struct primary_link *link);
 void replica_redis_step(struct primary_link *link);

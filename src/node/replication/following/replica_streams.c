@@ -179,6 +179,8 @@ void replica_stream_step(struct primary_link *link, uint64_t applied) {
         return;
     }
     read_figures(link);
+    /* WAIT counts the report, so a complete copy must serve clients before the report leaves. */
+    replica_settle(replica, applied, link->replicator->now_ms);
     note_stage(link);
     replica_progress(replica, applied, &progress);
     renew_read_lease(link, progress.applied);

@@ -1,6 +1,6 @@
-/* WAIT and WAITAOF: a client waits until its own last change is held by so many replicas, or by so
- * many logs on disk. Unlike the quorum gate they wait for counts that they then tell, and promise
- * nothing.
+/* WAIT and WAITAOF: a client waits until so many replicas have logged and applied the client's last
+ * change. For WAITAOF their logs must be on disk. Unlike the quorum gate, both commands only report
+ * a count and promise nothing.
  */
 #ifndef TARN_WORKER_WAIT_COMMANDS_H
 #define TARN_WORKER_WAIT_COMMANDS_H
