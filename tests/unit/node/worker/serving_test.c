@@ -427,9 +427,8 @@ START_TEST(what_was_taken_is_in_the_log_before_the_answer_leaves) {
     peer_expect(&taker, "$1\r\n1\r\n");
     peer_expect(&writer, ":2\r\n:2\r\n");
     /* Its own change is what WAIT waits for. */
-    struct quorum_member replica = {.is_connected = true,
-                                    .applied = UINT64_MAX,
-                                    .written = oplog_end_position(logged.oplog)};
+    struct quorum_member replica = {
+        .is_connected = true, .applied = UINT64_MAX, .written = oplog_end_position(logged.oplog)};
     ck_assert_uint_eq(taker.connection->last_change, replica.written);
     quorum_report(&logged.workers->node.quorum, 0, &replica);
     workers_settle(logged.workers);
