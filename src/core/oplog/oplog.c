@@ -621,7 +621,7 @@ struct oplog_space oplog_space_read(struct oplog *oplog) {
     uint64_t end = atomic_load(&oplog->end);
     uint64_t used = used_bytes(oplog, end);
     uint64_t files = segment_files_bytes(oplog);
-    /* Pending frames fill the room that is set aside before they lengthen a file. */
+    /* Takes the larger figure, because pending frames go into preallocated space first. */
     uint64_t total = (used > files ? used : files) + tail_bytes(oplog);
     mutex_unlock(&oplog->mutex);
     return (struct oplog_space){.end = end, .used_bytes = used, .total_bytes = total};

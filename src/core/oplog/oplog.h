@@ -201,7 +201,7 @@ void oplog_sync_soon(struct oplog *oplog);
 /* Bytes that the files take on disk, the tail and room set aside included. Any thread, cheap. */
 uint64_t oplog_disk_bytes(struct oplog *oplog);
 
-/* The log's disk space, with pending frames counted as written. */
+/* The log's disk space. Frames that still wait for the writer count as if they were written. */
 struct oplog_space {
     uint64_t end;         /* the position behind these frames */
     uint64_t used_bytes;  /* frames and segment headers */

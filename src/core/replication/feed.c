@@ -607,9 +607,9 @@ const char *feed_reason(const struct feed *feed) {
     return feed->reason.length == 0 ? "" : feed->reason.bytes;
 }
 
-/* After a full copy a replica reports nothing as written until its first snapshot is stored, and
- * that snapshot may fail for long. The applied position counts meanwhile: a new link goes on from
- * there or later, and a restart needs a full copy anyway. */
+/* Uses the applied position while the replica reports none as written, which lasts from a full copy
+ * until the replica's first snapshot. Otherwise a failing snapshot would pin the primary's log. A
+ * new link needs no earlier log, and a restarted replica needs a full copy anyway. */
 uint64_t feed_needs(const struct feed *feed) {
     uint64_t held = feed->figures.written != 0 ? feed->figures.written : feed->figures.applied;
     return held > feed->base ? held : feed->base;

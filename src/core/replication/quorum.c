@@ -62,8 +62,9 @@ static uint64_t at_most(uint64_t position, uint64_t max) {
     return position < max ? position : max;
 }
 
-/* Sorts the positions of the connected peers, for write quorums. Without of_peers it sorts those of
- * all connected members, for WAIT, and a position counts only as far as it is applied. */
+/* Sorts the log positions of connected replicas, highest first. With of_peers, only the replicas
+ * that count for write quorums are taken. Otherwise all replicas are taken, for WAIT, and each
+ * position is capped at the replica's applied position. */
 static void columns_sort(const struct quorum *quorum, bool of_peers, struct columns *columns) {
     memset(columns, 0, sizeof(*columns));
     for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {

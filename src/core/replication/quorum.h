@@ -124,7 +124,8 @@ uint64_t quorum_ask(struct quorum *quorum);
 uint64_t quorum_asked(const struct quorum *quorum);
 /* The last question that so many peers have answered, it or a later one; with 0 peers, all. */
 uint64_t quorum_answered(const struct quorum *quorum, uint32_t peers);
-/* How many replicas hold that position, and have applied the log up to there. */
+/* The count that WAIT reports: replicas that have logged and applied all changes before the
+ * position. With is_synced, for WAITAOF, a replica must also have synced these changes. */
 uint32_t quorum_count(const struct quorum *quorum, uint64_t position, bool is_synced);
 /* How many follow the log. */
 uint32_t quorum_connected(const struct quorum *quorum);
