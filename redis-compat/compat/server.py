@@ -63,9 +63,11 @@ def take(port):
 
 
 def port_pick():
+    """Reserves a free port. The reservation comes first: a probe binds the port for a moment, which would
+    make the server of another test fail to start."""
     while True:
         port = RANDOM.randrange(*PORTS)
-        if is_free(port) and is_free(port + BUS_OFFSET) and take(port):
+        if take(port) and is_free(port) and is_free(port + BUS_OFFSET):
             return port
 
 
