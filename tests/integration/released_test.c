@@ -27,6 +27,15 @@ static const struct released {
     {"0709e27/replica", "--appendonly yes"},
     {"0709e27/divergence", "--appendonly yes"},
     {"0709e27/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"2dece86/log", "--appendonly yes"},
+    {"2dece86/log_old", "--appendonly no"},
+    {"2dece86/flushed", "--appendonly yes"},
+    {"2dece86/replica", "--appendonly yes"},
+    {"2dece86/divergence", "--appendonly yes"},
+    {"2dece86/cluster", "--appendonly yes --cluster-enabled yes"},
+    {"2dece86/tail", "--appendonly yes"},
+    {"2dece86/tiered", "--appendonly yes --cold-size-max 64mb --maxmemory 16mb"},
+    {"2dece86/records", "--appendonly yes --cluster-enabled yes"},
 };
 
 /* The program runs in the build's folder, which may be anywhere. */
