@@ -59,7 +59,9 @@ src/base/hash/hash.o: TARN_CFLAGS += $(XXHASH_CFLAGS)
 
 # Tests. A program is one line in its folder's tests.am; its source is the same name with .c, and it
 # is linked with every layer, Check and hiredis.
-LDADD = $(LAYERS) $(CHECK_LIBS) $(HIREDIS_LIBS) $(SYSTEM_LIBS)
+# Integration tests also get their harness: see tests/integration/tests.am.
+HARNESS =
+LDADD = $(HARNESS) $(LAYERS) $(CHECK_LIBS) $(HIREDIS_LIBS) $(SYSTEM_LIBS)
 
 unit_tests =
 integration_tests =

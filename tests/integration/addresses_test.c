@@ -104,6 +104,7 @@ static void form_shard(const struct server *nodes) {
     ck_assert_str_eq(node_ask(&nodes[1], command).bytes, "+OK");
     snprintf(command, sizeof(command), "%.40s", node_id(&nodes[1]).bytes);
     node_expect_soon(&nodes[1], command, "CLUSTER SLOTS");
+    barrier_topology(nodes, NODES);
 }
 
 /* Makes the names and their folder. False: the test cannot run here. */
@@ -154,9 +155,9 @@ static int write_and_copy(const struct server *nodes, const char *value) {
     char command[TEXT_BYTES];
     snprintf(command, sizeof(command), "SET key %s", value);
     int primary = 0;
-    for (int i = 0; strcmp(node_ask(&nodes[primary], command).bytes, "+OK") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 50);
-        server_sleep_ms(20);
+    for (struct patience patience = PATIENCE;
+         strcmp(node_ask(&nodes[primary], command).bytes, "+OK") != 0;) {
+        patience_wait(&patience, "no node accepts %s", command);
         primary = 1 - primary;
     }
     redisContext *replica = server_connect(&nodes[1 - primary]);
@@ -184,9 +185,7 @@ static void kill_all(struct server *nodes) {
 START_TEST(nodes_that_announce_localhost_go_on_after_each_has_restarted) {
     const char *option = "--cluster-announce-ip localhost";
     struct server nodes[NODES];
-    for (int i = 0; i < NODES; i++) {
-        nodes[i] = node_start(option);
-    }
+    nodes_start_with(nodes, NODES, option);
     nodes_meet(nodes, NODES);
     form_shard(nodes);
     for (int i = 0; i < NODES; i++) {
@@ -232,10 +231,7 @@ START_TEST(a_name_server_that_hangs_holds_up_neither_clients_nor_the_map_nor_the
     }
     hosts_write(&named, "hangs", "");
     server_kill(&named.nodes[2]);
-    for (int i = 0; access(hosts_path(&named, "asked", path), F_OK) != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(access(hosts_path(&named, "asked", path), F_OK) == 0);
     node_expect_soon(&named.nodes[0], "master,fail ", "CLUSTER NODES");
     write_and_copy(named.nodes, "value");
     nodes_stop(named.nodes, 2);
@@ -334,9 +330,9 @@ static void machines_expect_copy(const struct named *named, const struct network
         EXPECT(clients[i], "+OK", "READONLY");
     }
     size_t primary = 0;
-    for (int i = 0; strcmp(client_ask(clients[primary], command).bytes, "+OK") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 50);
-        server_sleep_ms(20);
+    for (struct patience patience = PATIENCE;
+         strcmp(client_ask(clients[primary], command).bytes, "+OK") != 0;) {
+        patience_wait(&patience, "no node accepts %s", command);
         primary = 1 - primary;
     }
     expect_soon(clients[1 - primary], value, "GET key");

@@ -43,10 +43,7 @@ static bool is_saving(redisContext *client) {
 
 /* What has begun is over: only one snapshot is taken at a time. */
 static void wait_for_saving(redisContext *client) {
-    for (int i = 0; is_saving(client); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(!is_saving(client));
 }
 
 /* A replica takes snapshots for itself, too, and no other one meanwhile. */
@@ -64,10 +61,10 @@ static void administer(struct pair *pair, redisContext *client, const char *cons
     for (; *commands != NULL; commands++) {
         struct load load;
         load_begin(&load, &pair->primary);
-        server_sleep_ms(20);
+        server_sleep_ms(20); /* pacing */
         struct reply_text reply = ask_when_idle(client, *commands);
         ck_assert_msg(reply.bytes[0] == '+', "%s: %s", *commands, reply.bytes);
-        server_sleep_ms(20);
+        server_sleep_ms(20); /* pacing */
         load_end(&load);
         wait_for_saving(client);
         expect_same(pair->client, pair->replica);
@@ -139,7 +136,7 @@ START_TEST(a_replica_that_lags_loads_its_log) {
     EXPECT(pair.client, "+OK", "CLIENT QUORUM WRITE 2 TIMEOUT 0");
     for (int i = 0; i < 10; i++) {
         client_send(sleeper, "DEBUG SLEEP 0.1");
-        server_sleep_ms(20);
+        server_sleep_ms(20); /* pacing */
         EXPECT(pair.client, "+OK", "SET key value");
         EXPECT(pair.client, "+OK", "SWAPDB 0 1");
         EXPECT(pair.client, "+OK", "SET other value");

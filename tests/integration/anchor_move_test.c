@@ -72,7 +72,7 @@ static void repeat(struct repeater *repeater, redisContext *client) {
         }
         freeReplyObject(reply);
         atomic_fetch_add(&repeater->answers, 1);
-        usleep(300);
+        usleep(300); /* pacing */
     }
 }
 
@@ -91,10 +91,7 @@ static void *repeater_main(void *context) {
 static void load_await(struct repeater *load) {
     for (size_t i = 0; i < REPEATERS; i++) {
         const long long wanted = atomic_load(&load[i].answers) + 20;
-        for (int turn = 0; atomic_load(&load[i].answers) < wanted; turn++) {
-            ck_assert_int_lt(turn, SERVER_PATIENCE_SECONDS * 100);
-            server_sleep_ms(10);
-        }
+        eventually_int(atomic_load(&load[i].answers), >=, wanted);
     }
 }
 
@@ -201,9 +198,7 @@ static void expect_hidden(const struct server *node) {
 static void check_cancelled_move(const struct server *nodes) {
     const struct reply_text before = node_ask(&nodes[FIRST], "DEBUG DIGEST");
     const struct reply_text id = move_and_pause(&nodes[SECOND], &nodes[FIRST]);
-    while (strcmp(node_ask(&nodes[FIRST], "DEBUG DIGEST").bytes, before.bytes) == 0) {
-        server_sleep_ms(10);
-    }
+    eventually_text(node_ask(&nodes[FIRST], "DEBUG DIGEST").bytes, TEXT_DIFFERS, before.bytes);
     expect_hidden(&nodes[FIRST]);
     ck_assert_str_eq(node_ask(&nodes[FIRST], "CLUSTER MIGRATION CANCEL ALL").bytes, ":1");
     move_expect_end(&nodes[FIRST], &id, "canceled");

@@ -63,10 +63,7 @@ static void expect_field(redisContext *client, const char *field) {
 static void wait_for_field(redisContext *client, const char *field) {
     char line[128];
     snprintf(line, sizeof(line), "\r\n%s\r\n", field);
-    for (int i = 0; strstr(client_ask(client, "INFO persistence").bytes, line) == NULL; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "INFO never says %s", field);
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(client, "INFO persistence").bytes, line);
 }
 
 /* ---- what is in the file ---- */
@@ -137,12 +134,10 @@ START_TEST(backup_as_people_take_it_is_a_file_that_redis_server_loads) {
         fill(client);
         struct reply_text digest = client_ask(client, "DEBUG DIGEST");
         struct reply_text before = client_ask(client, "LASTSAVE");
-        server_sleep_ms(1100); /* It counts seconds. */
+        /* LASTSAVE counts seconds. */
+        eventually_int(time(NULL), >, strtoll(before.bytes + 1, NULL, 10));
         EXPECT(client, "+Background saving started", "BGSAVE");
-        for (int j = 0; strcmp(client_ask(client, "LASTSAVE").bytes, before.bytes) == 0; j++) {
-            ck_assert_int_lt(j, SERVER_PATIENCE_SECONDS * 100);
-            server_sleep_ms(10);
-        }
+        eventually_text(client_ask(client, "LASTSAVE").bytes, TEXT_DIFFERS, before.bytes);
         expect_redis_has_it(path_of(&server, names[i]), &digest);
         redisFree(client);
         end(&server);
@@ -173,10 +168,7 @@ START_TEST(save_has_ended_when_both_files_are_in_place) {
     EXPECT(client, "+OK", "DEBUG POPULATE 100000");
     struct reply_text before = client_ask(client, "LASTSAVE");
     EXPECT(client, "+Background saving started", "BGSAVE");
-    for (int i = 0; !server_has(&server, "dump.snapshot"); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(server_has(&server, "dump.snapshot"));
     /* The log is looked after meanwhile; that makes no RDB file. */
     EXPECT_PART(client, "+Background append only file rewriting", "BGREWRITEAOF");
     wait_for_field(client, "aof_rewrites:1");
@@ -371,7 +363,7 @@ START_TEST(server_that_is_killed_while_it_saves_starts_again_with_all_data) {
         EXPECT(client, "+OK", command);
         EXPECT(client, "+OK", "SAVE");
         EXPECT(client, "+Background saving started", "BGSAVE");
-        usleep((useconds_t)random_below(&random, 20000));
+        usleep((useconds_t)random_below(&random, 20000)); /* pacing */
         server_kill(&server);
         redisFree(client);
         server_restart(&server, server_worker_options[_i], NULL);

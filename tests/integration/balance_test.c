@@ -48,22 +48,22 @@ static int count_keys(const struct server *node) {
  * machine. */
 static void await_keys(const struct server *node, int least, int most) {
     int count = 0;
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 10; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);;) {
         node_expect_soon(node, "All shards are near their shares", "CLUSTER REBALANCE");
         count = count_keys(node);
         if (count >= least && count <= most) {
             return;
         }
-        server_sleep_ms(100);
+        patience_wait(&patience, "port %d serves %d keys, not %d to %d", node->port, count, least,
+                      most);
     }
-    ck_abort_msg("port %d serves %d keys, not %d to %d", node->port, count, least, most);
 }
 
 static void begin(struct server *nodes) {
     nodes_start(nodes, NODES);
     nodes_meet(nodes, NODES);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
-    node_expect_soon(&nodes[0], "cluster_state:ok", "CLUSTER INFO");
+    barrier_cluster(nodes, NODES);
     write_keys(&nodes[0]);
     set_all(nodes, "CONFIG SET cluster-rebalance-period 100");
 }

@@ -56,13 +56,12 @@ static void shard_end(struct shard *shard) {
 /* Asks the nodes from `first` on in turn, until one of them gives this reply. Returns that node. */
 static size_t expect_of_any(const struct shard *shard, size_t first, const char *reply,
                             const char *command) {
-    for (size_t i = 0;; i++) {
-        size_t node = first + i % (NODES - first);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
+        size_t node = first + patience.attempts % (NODES - first);
         if (strcmp(node_ask(node_at(shard, node), command).bytes, reply) == 0) {
             return node;
         }
-        ck_assert_uint_lt(i, (size_t)SERVER_PATIENCE_SECONDS * 20);
-        server_sleep_ms(50);
+        patience_wait(&patience, "no node answers %s with '%s'", command, reply);
     }
 }
 

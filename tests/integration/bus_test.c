@@ -34,20 +34,17 @@ static struct reply_text view_of(const struct server *node) {
 }
 
 static void expect_agreement(const struct server *nodes, size_t count) {
-    struct reply_text first = {.length = 0};
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        bool is_one = true;
-        first = view_of(&nodes[0]);
-        for (size_t j = 1; j < count && is_one; j++) {
-            struct reply_text other = view_of(&nodes[j]);
-            is_one = strcmp(first.bytes, other.bytes) == 0;
+    for (struct patience patience = PATIENCE;;) {
+        const struct reply_text first = view_of(&nodes[0]);
+        size_t same = 1;
+        while (same < count && strcmp(first.bytes, view_of(&nodes[same]).bytes) == 0) {
+            same++;
         }
-        if (is_one) {
+        if (same == count) {
             return;
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "the nodes do not agree: the first says\n%s", first.bytes);
     }
-    ck_abort_msg("the nodes do not agree: the first says\n%s", first.bytes);
 }
 
 /* ---- meeting ---- */

@@ -255,9 +255,7 @@ static long long undo(const struct server *node, int64_t time_ms, const char *wo
 /* For an undo, too, the whole databases belong to the anchor and to no other slot. */
 static void check_undo(const struct server nodes[2]) {
     const int64_t then_ms = clock_wall_ms();
-    while (clock_wall_ms() <= then_ms + 1) {
-        server_sleep_ms(1);
-    }
+    eventually_int(clock_wall_ms(), >, then_ms + 1);
     expect_in(&nodes[1], 0, "+OK", "FLUSHALL");
     ck_assert_int_eq(undo(&nodes[1], then_ms, "SLOTS 8192-16382"), 1);
     expect_in(&nodes[1], 2, ":0", "DBSIZE");

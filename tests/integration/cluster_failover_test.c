@@ -30,15 +30,12 @@ static bool is_primary(const struct server *node) {
 }
 
 static void expect_primary(const struct server *node) {
-    for (int i = 0; !is_primary(node); i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "port %d is no primary", node->port);
-        server_sleep_ms(10);
-    }
+    eventually_msg(is_primary(node), "port %d is no primary", node->port);
 }
 
 /* To the one that serves the shard, whichever that is by now. */
 static redisContext *connect_to_primary(const struct server *nodes, size_t count) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         for (size_t j = 0; j < count; j++) {
             redisContext *client = server_try_connect(&nodes[j]);
             redisReply *reply = client->err == 0 ? redisCommand(client, "GET key") : NULL;
@@ -49,16 +46,17 @@ static redisContext *connect_to_primary(const struct server *nodes, size_t count
             }
             redisFree(client);
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "there is no primary");
     }
-    ck_abort_msg("there is no primary");
 }
 
 /* The answer is a text. */
 static void expect_of_shard(const struct server *nodes, size_t count, const char *wanted,
                             const char *command) {
     redisReply *reply = NULL;
-    while (reply == NULL || reply->type == REDIS_REPLY_ERROR) {
+    for (struct patience patience = PATIENCE_BUSY;
+         reply == NULL || reply->type == REDIS_REPLY_ERROR;) {
+        patience_wait(&patience, "%s: %s", command, reply == NULL ? "no reply" : reply->str);
         freeReplyObject(reply);
         redisContext *client = connect_to_primary(nodes, count);
         reply = redisCommand(client, command);
@@ -84,19 +82,14 @@ static void replicate(const struct server *replica, const struct server *primary
 
 /* The first owns all slots, `replicas` of the others follow it. */
 static void shard_start(struct server nodes[SHARD_NODES], size_t replicas, const char *option) {
-    for (size_t i = 0; i < SHARD_NODES; i++) {
-        nodes[i] = node_start(option);
-    }
+    nodes_start_with(nodes, SHARD_NODES, option);
     nodes_meet(nodes, SHARD_NODES);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
     for (size_t i = 1; i <= replicas; i++) {
         replicate(&nodes[i], &nodes[0]);
     }
     expect_in_sync(&nodes[0], replicas);
-    for (size_t i = 0; i < SHARD_NODES; i++) {
-        node_expect_soon(&nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
-    nodes_expect_voters(nodes, SHARD_NODES);
+    barrier_cluster(nodes, SHARD_NODES);
 }
 
 /* ---- a client that notes what it was told ---- */
@@ -145,7 +138,7 @@ static void *recorder_main(void *context) {
                 clients[at] = NULL;
             }
             at = (at + 1) % recorder->count;
-            server_sleep_ms(1);
+            server_sleep_ms(1); /* pacing */
         }
         freeReplyObject(reply);
     }
@@ -167,10 +160,7 @@ static void recorder_begin(struct recorder *recorder, const struct server *nodes
 
 static void recorder_expect_more(struct recorder *recorder, unsigned more) {
     unsigned wanted = atomic_load(&recorder->acknowledged) + more;
-    for (int i = 0; atomic_load(&recorder->acknowledged) < wanted; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "writes are not acknowledged any more");
-        server_sleep_ms(10);
-    }
+    eventually_int(atomic_load(&recorder->acknowledged), >=, wanted);
 }
 
 /* All that was acknowledged is there. */
@@ -181,7 +171,9 @@ static void recorder_end(struct recorder *recorder) {
     unsigned lost = 0;
     for (unsigned i = 0; i < KEYS_MAX; i++) {
         redisReply *reply = recorder->keys[i] ? redisCommand(client, "GET key:%u", i) : NULL;
-        while (recorder->keys[i] && (reply == NULL || reply->type == REDIS_REPLY_ERROR)) {
+        for (struct patience patience = PATIENCE_BUSY;
+             recorder->keys[i] && (reply == NULL || reply->type == REDIS_REPLY_ERROR);) {
+            patience_wait(&patience, "GET: %s", reply == NULL ? "no reply" : reply->str);
             freeReplyObject(reply);
             redisFree(client);
             client = connect_to_primary(recorder->nodes, recorder->count);
@@ -514,7 +506,7 @@ START_TEST(a_node_that_cannot_read_its_log_is_not_chosen) {
     server_expect_log(&node, "The log is put away as log.old");
     for (int i = 0; i < 50; i++) {
         ck_assert(!is_primary(&node));
-        server_sleep_ms(10);
+        server_sleep_ms(10); /* pacing */
     }
     server_kill(&node);
     server_remove_folder(node.folder);

@@ -38,9 +38,7 @@ START_TEST(what_was_acknowledged_of_the_map_outlives_a_crash) {
     char last[128];
     snprintf(last, sizeof(last), "%.40s", before.bytes);
     client = server_connect(&server);
-    while (strstr(client_ask(client, "CLUSTER NODES").bytes, " 2 connected") == NULL) {
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(client, "CLUSTER NODES").bytes, " 2 connected");
     EXPECT_PART(client, last, "CLUSTER NODES");
     EXPECT_PART(client, " 2 connected 0-99 101-5000 6000-16383", "CLUSTER NODES");
     redisFree(client);
@@ -159,10 +157,7 @@ START_TEST(what_the_node_announces_is_in_the_map) {
     struct server server = start_node(_i);
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "CONFIG SET cluster-announce-ip 10.1.2.3 cluster-announce-port 7");
-    for (int i = 0; strstr(nodes(&server).bytes, " 10.1.2.3:7@") == NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_part(nodes(&server).bytes, " 10.1.2.3:7@");
     EXPECT(client, "+OK", ALL_SLOTS);
     EXPECT_PART(client, "10.1.2.3 :7", "CLUSTER SLOTS");
     redisFree(client);
@@ -283,10 +278,7 @@ START_TEST(a_replica_without_failover_is_shown_as_such) {
     redisContext *client = server_connect(&server);
     EXPECT_PART(client, " myself,master - ", "CLUSTER NODES");
     EXPECT(client, "+OK", "CONFIG SET cluster-replica-no-failover yes");
-    for (int i = 0; strstr(nodes(&server).bytes, " myself,master,nofailover - ") == NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_part(nodes(&server).bytes, " myself,master,nofailover - ");
     EXPECT_PART(client, "tarn_cluster_messages_unknown:0", "INFO cluster");
     redisFree(client);
     server_stop(&server);

@@ -56,10 +56,7 @@ static void fill(struct source *source) {
     cold_fill(client, strings);
     source->digest = client_ask(client, DIGESTS);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
-    for (int i = 0; info(client, "tarn_cold_keys") < strings.count * 9 / 10; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(client, "tarn_cold_keys"), >=, strings.count * 9 / 10);
     limit_memory(&source->server);
 }
 
@@ -154,10 +151,7 @@ START_TEST(replica_gets_the_cold_values_and_has_equal_slot_digests) {
     wait_for_link(replica, true);
     expect_data(&server, &source);
     EXPECT(source.client, "+OK", "CONFIG SET digest-check-period 1");
-    for (int i = 0; info(source.client, "tarn_digests_compared") < 500; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(source.client, "tarn_digests_compared"), >=, 500);
     ck_assert_int_eq(info(source.client, "tarn_digest_differences"), 0);
     expect_gentle_reads(&source);
     expect_same(source.client, replica);
@@ -173,10 +167,7 @@ START_TEST(move_carries_the_cold_values) {
     limit_memory(&nodes[1]);
     nodes_meet(nodes, 2);
     source.disk->reads.stall = true;
-    for (int i = 0; node_ask(&nodes[1], "CLUSTER MIGRATION IMPORT 1 16383").bytes[0] == '-'; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(node_ask(&nodes[1], "CLUSTER MIGRATION IMPORT 1 16383").bytes[0] != '-');
     expect_service(&source);
     node_expect_soon(&nodes[1], "completed", "CLUSTER MIGRATION STATUS ALL");
     expect_data(&nodes[1], &source); /* Slot 0 has no key. */

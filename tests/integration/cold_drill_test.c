@@ -60,10 +60,7 @@ START_TEST(values_that_compaction_brings_back_count_against_maxmemory) {
     EXPECT(client, "+OK", "CONFIG SET maxmemory 10gb"); /* The drill rests. */
     expect_info(client, "tarn_cold_files", 0);
     /* Compaction releases its files before its memory. */
-    for (int i = 0; info(client, "mem_not_counted_for_evict") >= 200000; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(client, "mem_not_counted_for_evict"), <, 200000);
     redisFree(client);
     server_stop(&server);
 }

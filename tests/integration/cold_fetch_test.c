@@ -52,23 +52,25 @@ static void freeze(redisContext *client, int others) {
     }
     spill(client, keys.count + others + (int)UNIT_COUNT(large_keys));
     const long long bytes = info(client, "tarn_cold_bytes");
-    while (info(client, "tarn_cold_written_bytes") < bytes - BUFFERED_BYTES_MAX) {
-        server_sleep_ms(2);
-    }
+    eventually_int(info(client, "tarn_cold_written_bytes"), >=, bytes - BUFFERED_BYTES_MAX);
 }
 
 /* Returns once so many clients wait for this cause. */
 static void expect_waiters(redisContext *client, const char *cause, int wanted) {
     char field[LINE_BYTES];
     snprintf(field, sizeof(field), "waiting-for=%s", cause);
-    for (int count = -1; count != wanted; server_sleep_ms(2)) {
+    for (struct patience patience = PATIENCE;;) {
         redisReply *list = redisCommand(client, "CLIENT LIST");
         ck_assert_ptr_nonnull(list);
-        count = 0;
+        int count = 0;
         for (const char *at = list->str; (at = strstr(at, field)) != NULL; at++) {
             count++;
         }
         freeReplyObject(list);
+        if (count == wanted) {
+            return;
+        }
+        patience_wait(&patience, "%d clients have %s, not %d", count, field, wanted);
     }
 }
 

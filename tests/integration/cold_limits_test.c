@@ -81,10 +81,9 @@ static struct cold_keys fill_until_refused(const struct rig *rig, struct cold_ke
 
 /* Returns once the server has taken all keys. */
 static void fill_soon(const struct rig *rig, struct cold_keys keys) {
-    for (int i = 0; keys.count > 0; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 20, "writes stay refused: %s",
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50); keys.count > 0;) {
+        patience_wait(&patience, "writes stay refused: %s",
                       client_ask(rig->client, "INFO cold").bytes);
-        server_sleep_ms(50);
         const int taken = cold_try_fill(rig->client, keys);
         keys.first += taken;
         keys.count -= taken;
@@ -93,22 +92,16 @@ static void fill_soon(const struct rig *rig, struct cold_keys keys) {
 
 /* Returns once the cold files have at most so many bytes, by INFO and on the disk. */
 static void expect_files_within(const struct rig *rig, long long bytes) {
-    for (int i = 0; info(rig->client, "tarn_cold_file_bytes") > bytes ||
-                    cold_files_bytes(&rig->server) > bytes;
-         i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 50, "the files stay above %lld bytes: %s",
-                      bytes, client_ask(rig->client, "INFO cold").bytes);
-        server_sleep_ms(20);
-    }
+    eventually_msg(info(rig->client, "tarn_cold_file_bytes") <= bytes &&
+                       cold_files_bytes(&rig->server) <= bytes,
+                   "the files stay above %lld bytes: %s", bytes,
+                   client_ask(rig->client, "INFO cold").bytes);
 }
 
 /* Returns once the field of INFO has reached the number. */
 static void expect_at_least(const struct rig *rig, const char *name, long long number) {
-    for (int i = 0; info(rig->client, name) < number; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 50, "%s stays below %lld: %s", name, number,
-                      client_ask(rig->client, "INFO cold").bytes);
-        server_sleep_ms(20);
-    }
+    eventually_msg(info(rig->client, name) >= number, "%s stays below %lld: %s", name, number,
+                   client_ask(rig->client, "INFO cold").bytes);
 }
 
 /* ---- a bulk load ---- */
@@ -127,13 +120,14 @@ static void *writer_run(void *context) {
 
 /* Returns the number of keys, once that number stands still. */
 static long long keys_at_rest(redisContext *client) {
-    for (long long before = -1;;) {
+    long long before = -1;
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 200);;) {
         const long long now = run(client, "DBSIZE");
         if (now == before) {
             return now;
         }
         before = now;
-        server_sleep_ms(200);
+        patience_wait(&patience, "the number of keys still changes: %lld", now);
     }
 }
 
@@ -519,10 +513,7 @@ START_TEST(the_next_server_takes_the_folder_before_the_last_one_has_exited) {
     redisFree(rig.client);
     const pid_t first = rig.server.pid;
     ck_assert_int_eq(kill(first, SIGTERM), 0);
-    const time_t until = time(NULL) + SERVER_PATIENCE_SECONDS;
-    while (server_log_count(&rig.server, "ready to exit") == 0 && time(NULL) < until) {
-    }
-    server_expect_log(&rig.server, "ready to exit");
+    server_expect_log_with(PATIENCE_BUSY, &rig.server, "ready to exit");
     if (!server_is_sanitized()) { /* The search for leaks uses this signal itself. */
         ck_assert_int_eq(kill(first, SIGSTOP), 0);
     }

@@ -55,7 +55,7 @@ END_TEST
 
 /* Who left may just be going: the server counts it until it has looked. */
 static redisContext *connect_when_there_is_room(const struct server *server) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         redisContext *client = server_connect(server);
         struct reply_text text = client_ask(client, "PING");
         if (strcmp(text.bytes, "+PONG") == 0) {
@@ -63,9 +63,8 @@ static redisContext *connect_when_there_is_room(const struct server *server) {
         }
         ck_assert_str_eq(text.bytes, "-ERR max number of clients reached");
         redisFree(client);
-        server_sleep_ms(10);
+        patience_wait(&patience, "there is no room for a client");
     }
-    ck_abort_msg("there is no room for a client");
 }
 
 START_TEST(one_connection_more_than_maxclients_is_refused) {

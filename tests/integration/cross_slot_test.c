@@ -28,17 +28,13 @@ static struct shards shards_begin(const char *workers, size_t count) {
     struct shards shards = {.count = count};
     char options[COMMAND_BYTES];
     snprintf(options, sizeof(options), "%s --cluster-allow-cross-slot yes", workers);
-    for (size_t i = 0; i < count; i++) {
-        shards.nodes[i] = node_start(options);
-    }
+    nodes_start_with(shards.nodes, count, options);
     nodes_meet(shards.nodes, count);
     shards.first = server_connect(&shards.nodes[0]);
     shards.second = server_connect(&shards.nodes[1]);
     EXPECT(shards.first, "+OK", "CLUSTER ADDSLOTSRANGE 0 15362 15364 15758 15760 16383");
     EXPECT(shards.second, "+OK", "CLUSTER ADDSLOTS " SLOT_I " " SLOT_E);
-    for (size_t i = 0; i < count; i++) {
-        node_expect_soon(&shards.nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(shards.nodes, count);
     return shards;
 }
 

@@ -47,11 +47,9 @@ static uint64_t figure(redisContext *client, const char *field) {
 
 static void listen_until(struct replica *replica, redisContext *client, const char *field,
                          uint64_t least) {
-    int64_t until_ms = replica_now_ms() + SERVER_PATIENCE_SECONDS * 1000;
-    while (figure(client, field) < least) {
+    for (struct patience patience = PATIENCE_BUSY; figure(client, field) < least;) {
         replica_listen_on(replica, 10);
-        ck_assert_msg(replica_now_ms() < until_ms, "%s is below %llu", field,
-                      (unsigned long long)least);
+        patience_wait(&patience, "%s is below %llu", field, (unsigned long long)least);
     }
 }
 

@@ -6,11 +6,8 @@
 #include <sys/stat.h>
 
 static void wait_for(redisContext *client, const char *name, long long least, long long most) {
-    for (int i = 0; info(client, name) < least || info(client, name) > most; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "%s does not come to %lld to %lld", name,
-                      least, most);
-        server_sleep_ms(10);
-    }
+    eventually_msg(info(client, name) >= least && info(client, name) <= most,
+                   "%s does not come to %lld to %lld", name, least, most);
 }
 
 /* Begins as a segment does. */
@@ -240,9 +237,9 @@ START_TEST(replica_at_its_maximum_waits_and_goes_on_when_there_is_room) {
 END_TEST
 
 static void write_until_taken(redisContext *client, size_t bytes) {
-    for (int i = 0; strcmp(client_ask_with(client, "SET key", bytes).bytes, "+OK") != 0; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 10, "writes stay refused");
-        server_sleep_ms(100);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
+         strcmp(client_ask_with(client, "SET key", bytes).bytes, "+OK") != 0;) {
+        patience_wait(&patience, "writes stay refused");
     }
 }
 

@@ -275,13 +275,12 @@ static void expect_served(const struct server *primary) {
 
 /* Three nodes: the second follows the first, takes over, and lacks what the first wrote last. */
 static void part_cluster(struct server nodes[3]) {
-    for (int i = 0; i < 3; i++) {
-        nodes[i] = node_start(NODE);
-    }
+    nodes_start_with(nodes, 3, NODE);
     nodes_meet(nodes, 3);
     ask_node(&nodes[0], "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
     ask_node(&nodes[1], "+OK", "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
     server_expect_log(&nodes[0], "In sync with this primary: 1 replicas.");
+    barrier_cluster(nodes, 3);
     redisContext *first = server_connect(&nodes[0]);
     EXPECT(first, "+OK", "MSET {t}text old {t}both old");
     EXPECT(first, "+OK", "MSET {u}text old {u}here old");
@@ -409,6 +408,7 @@ static void start_two_shards(struct server nodes[3]) {
     ask_node(&nodes[0], "+OK", "CLUSTER ADDSLOTSRANGE 8000 16383");
     ask_node(&nodes[1], "+OK", "CLUSTER ADDSLOTSRANGE 0 7999");
     ask_node(&nodes[2], "+OK", "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
+    barrier_cluster(nodes, 3);
     expect_served(&nodes[0]);
     redisContext *first = server_connect(&nodes[0]);
     EXPECT(first, "+OK", "MSET {t}text old {t}both old");

@@ -40,10 +40,7 @@ static void server_expect_refusal(struct server *server, int code, const char *o
     server_spawn(server, option, more);
     va_end(more);
     int status = 0;
-    for (int i = 0; waitpid(server->pid, &status, WNOHANG) == 0; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "it starts in %s", server->folder);
-        server_sleep_ms(10);
-    }
+    eventually_msg(waitpid(server->pid, &status, WNOHANG) != 0, "it starts in %s", server->folder);
     char *text = server_log(server);
     ck_assert_msg(WIFEXITED(status) && WEXITSTATUS(status) == code,
                   "ended with status %x, not with code %d:\n%s", (unsigned)status, code, text);
@@ -383,9 +380,7 @@ START_TEST(a_log_that_is_not_wanted_any_more_is_loaded_and_put_away) {
     server_kill(&server);
     server_restart(&server, server_worker_options[_i], "--appendonly no --save", NO_WINDOW, NULL);
     expect_keys_of(&server, 0, 2 * KEYS);
-    while (server_has(&server, "log")) {
-        server_sleep_ms(10);
-    }
+    eventually(!server_has(&server, "log"));
     ck_assert(server_has(&server, "log.old"));
     server_kill(&server);
     server_restart(&server, server_worker_options[_i], "--appendonly no --save", NULL);
@@ -691,10 +686,7 @@ START_TEST(log_that_snapshots_hold_does_not_grow_with_each_start) {
         }
         server_restart(&server, server_worker_options[_i], NO_WINDOW, NULL);
     }
-    for (int i = 0; segments_count(&server) > 1; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(segments_count(&server), <=, 1);
     expect_keys_of(&server, 0, KEYS);
     server_stop(&server);
 }
@@ -716,10 +708,7 @@ START_TEST(log_of_a_node_that_is_alone_in_its_cluster_does_not_grow_either) {
         server_restart(&server, server_worker_options[_i], clustered, NULL);
     }
     /* One that was begun for this start, and one for the promotion. */
-    for (int i = 0; segments_count(&server) > 2; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(segments_count(&server), <=, 2);
     server_stop(&server);
 }
 END_TEST
@@ -897,11 +886,7 @@ START_TEST(writes_are_refused_while_the_log_cannot_grow_and_go_on_by_themselves)
     limit_files(&server, 4096);
     /* It is applied and cannot be written. */
     client_send(writer, "SET waits 1");
-    struct reply_text text = {.length = 0};
-    for (text = client_ask(other, "PING"); strstr(text.bytes, "-MISCONF Errors writing") == NULL;
-         text = client_ask(other, "PING")) {
-        server_sleep_ms(5);
-    }
+    eventually_part(client_ask(other, "PING").bytes, "-MISCONF Errors writing");
     EXPECT_PART(other, "-MISCONF Errors writing to the AOF file", "SET refused 1");
     EXPECT(other, "value:1", "GET key:1");
     EXPECT_NEXT(writer, "-MISCONF Errors writing to the AOF file: File too large: the outcome is "
@@ -926,11 +911,8 @@ START_TEST(a_snapshot_that_cannot_be_written_refuses_writes_until_one_can) {
     fill(client, 0, 20 * KEYS);
     limit_files(&server, 16384);
     EXPECT(client, "-ERR", "SAVE");
-    struct reply_text text = client_ask(client, "SET refused 1");
-    while (strstr(text.bytes, "-MISCONF Redis is configured to save RDB snapshots") == NULL) {
-        server_sleep_ms(5);
-        text = client_ask(client, "SET refused 1");
-    }
+    eventually_part(client_ask(client, "SET refused 1").bytes,
+                    "-MISCONF Redis is configured to save RDB snapshots");
     EXPECT(client, "value:1", "GET key:1");
     limit_files(&server, RLIM_INFINITY);
     /* No rule asks for the next one: changes are refused. It is tried again nevertheless. */

@@ -29,20 +29,16 @@ static bool info_has(redisContext *client, const char *line) {
 }
 
 static void wait_for(redisContext *client, const char *line) {
-    for (int i = 0; !info_has(client, line); i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "INFO never has %s", line);
-        server_sleep_ms(10);
-    }
+    eventually_msg(info_has(client, line), "INFO never has %s", line);
 }
 
 static void expect_same(redisContext *one, redisContext *other) {
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE;;) {
         struct reply_text wanted = client_ask(one, "DEBUG DIGEST");
         if (strcmp(client_ask(other, "DEBUG DIGEST").bytes, wanted.bytes) == 0) {
             return;
         }
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "they differ");
-        server_sleep_ms(10);
+        patience_wait(&patience, "they differ");
     }
 }
 
@@ -135,10 +131,7 @@ static void writers_begin(struct writers *writers, const struct server *server) 
         ck_assert_int_eq(pthread_create(&writers->threads[i], NULL, write_main, writers), 0);
     }
     for (int i = 0; i < WRITERS; i++) {
-        for (int j = 0; atomic_load(&writers->acknowledged[i]) < WRITES_BEFORE; j++) {
-            ck_assert_int_lt(j, SERVER_PATIENCE_SECONDS * 100);
-            server_sleep_ms(10);
-        }
+        eventually_int(atomic_load(&writers->acknowledged[i]), >=, WRITES_BEFORE);
     }
 }
 

@@ -17,10 +17,9 @@ static void expect_part(struct reply_text got, const char *part) {
  * such a reply is asked for again. */
 static void expect_keyspace(redisContext *client, const char *part, const char *command) {
     struct reply_text got = client_ask(client, command);
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS && strstr(got.bytes, part) == NULL &&
-                    strstr(got.bytes, "shards are missing") != NULL;
-         i++) {
-        server_sleep_ms(100);
+    for (struct patience patience = PATIENCE_WITH(.timeout_ms = 18000);
+         strstr(got.bytes, part) == NULL && strstr(got.bytes, "shards are missing") != NULL;) {
+        patience_wait(&patience, "got '%s', without '%s'", got.bytes, part);
         got = client_ask(client, command);
     }
     expect_part(got, part);
@@ -164,7 +163,9 @@ static void check_move(const struct server *nodes) {
     server_expect_log(&nodes[0], "has stopped migration");
     expect_all_keys(client);
     expect_part(node_ask(&nodes[0], "DEBUG PAUSE-MOVES off"), "+OK");
-    while (strstr(node_ask(&nodes[0], "GET b").bytes, "-MOVED") == NULL) {
+    for (struct patience patience = PATIENCE_BUSY;
+         strstr(node_ask(&nodes[0], "GET b").bytes, "-MOVED") == NULL;) {
+        patience_wait(&patience, "the slot does not migrate");
         EXPECT(client, ":300", "DBSIZE");
     }
     finish_scan(client, &scan, 2);

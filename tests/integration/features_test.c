@@ -70,9 +70,7 @@ END_TEST
 
 START_TEST(a_cluster_agrees_on_what_is_new_when_it_is_needed_first) {
     struct server nodes[3];
-    for (size_t i = 0; i < 3; i++) {
-        nodes[i] = node_start(debug);
-    }
+    nodes_start_with(nodes, 3, debug);
     nodes_meet(nodes, 3);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
     node_expect_soon(&nodes[0], "cluster_state:ok", "CLUSTER INFO");

@@ -36,10 +36,7 @@ static void expect_filled(redisContext *client) {
 }
 
 static void wait_until_gone(redisContext *client, const char *command) {
-    for (int i = 0; strcmp(client_ask(client, command).bytes, ":0") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_text(client_ask(client, command).bytes, TEXT_EQUALS, ":0");
 }
 
 START_TEST(replica_has_the_expiries_and_loses_fields_when_the_primary_does) {
@@ -57,9 +54,7 @@ START_TEST(replica_has_the_expiries_and_loses_fields_when_the_primary_does) {
     wait_until_gone(primary, "EXISTS soon");
     wait_until_gone(replica, "EXISTS soon");
     wait_until_gone(replica, "HEXISTS partly a");
-    while (info(primary, "expired_subkeys") < 3) {
-        server_sleep_ms(10);
-    }
+    eventually_int(info(primary, "expired_subkeys"), >=, 3);
     expect_same(primary, replica);
     EXPECT(replica, "[b 1]", "HGETALL partly");
     expect_filled(replica);

@@ -64,13 +64,12 @@ static void wait_for_log(const struct server *server, bool is_on) {
     redisContext *client = server_connect(server);
     const char *enabled = is_on ? "aof_enabled:1" : "aof_enabled:0";
     const char *done = is_on ? "aof_rewrite_in_progress:0" : "aof_rewrites:1\r\n";
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE;;) {
         struct reply_text text = client_ask(client, "INFO persistence");
         if (strstr(text.bytes, enabled) != NULL && strstr(text.bytes, done) != NULL) {
             break;
         }
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
+        patience_wait(&patience, "expected %s and %s in %s", enabled, done, text.bytes);
     }
     redisFree(client);
 }

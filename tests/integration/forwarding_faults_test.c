@@ -20,10 +20,10 @@ static void expect_owner(const struct server *node, const struct server *owner) 
 /* Makes the replica the primary of its shard, by a planned failover. */
 static void hand_over(const struct server *replica) {
     node_expect_soon(replica, "master_link_status:up", "INFO replication");
-    for (int i = 0; strstr(node_ask(replica, "ROLE").bytes, "[master") == NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 10);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
+         strstr(node_ask(replica, "ROLE").bytes, "[master") == NULL;) {
         node_ask(replica, "CLUSTER FAILOVER");
-        server_sleep_ms(100);
+        patience_wait(&patience, "port %d does not become a primary", replica->port);
     }
 }
 
@@ -134,7 +134,7 @@ static void *loader_main(void *context) {
             continue;
         }
         atomic_fetch_add(&loader->rounds, 1);
-        server_sleep_ms(1);
+        server_sleep_ms(1); /* pacing */
     }
     redisFree(client);
     return NULL;
@@ -162,10 +162,7 @@ static void load_await(struct load *load, int closings_max) {
     for (size_t i = 0; i < load->count; i++) {
         struct loader *loader = &load->loaders[i];
         const int wanted = atomic_load(&loader->rounds) + ROUNDS_AWAITED;
-        for (int tries = 0; atomic_load(&loader->rounds) < wanted; tries++) {
-            ck_assert_msg(tries < SERVER_PATIENCE_SECONDS * 500, "client %zu stands still", i);
-            server_sleep_ms(2);
-        }
+        eventually_msg(atomic_load(&loader->rounds) >= wanted, "client %zu stands still", i);
         ck_assert_int_le(atomic_exchange(&loader->closings, 0), closings_max);
     }
 }

@@ -36,10 +36,7 @@ START_TEST(a_link_needs_a_user_with_all_rights) {
     expect_soon(client, "+OK", "SET a 1");
 
     EXPECT(admin, "+OK", "ACL SETUSER node -flushall");
-    for (int i = 0; strstr(client_ask(client, "GET a").bytes, "all rights may") == NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(client, "GET a").bytes, "all rights may");
     redisFree(admin);
     redisFree(client);
     nodes_stop(nodes, NODES);
@@ -251,10 +248,11 @@ START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
     /* The front rests before it dials that node again. */
     struct pollfd ready[] = {{.fd = owner.listener, .events = POLLIN},
                              {.fd = client->fd, .events = POLLIN}};
-    for (client_send(client, "INCR a"); poll(ready, 2, -1) > 0 && ready[0].revents == 0;
-         client_send(client, "INCR a")) {
+    client_send(client, "INCR a");
+    for (struct patience patience = PATIENCE; poll(ready, 2, -1) > 0 && ready[0].revents == 0;) {
         expect_next_part(client, "earlier version");
-        server_sleep_ms(10);
+        patience_wait(&patience, "the node does not connect again");
+        client_send(client, "INCR a");
     }
     redisFree(false_owner_accept(&owner, "-LOADING\r\n"));
     redisContext *link = false_owner_accept(&owner, "+OK\r\n");

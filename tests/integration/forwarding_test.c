@@ -295,10 +295,7 @@ static void check_idle_tunnels(struct scene *scene) {
     pipeline_expect(scene->other, "CLIENT SETNAME idler\nSELECT 1\nSET a 1\n", "+OK +OK +OK");
     redisContext *admin = server_connect(owner);
     EXPECT_PART(admin, "name=watcher", "CLIENT LIST");
-    for (int i = 0; strstr(client_ask(admin, "CLIENT LIST").bytes, "name=idler") != NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_text(client_ask(admin, "CLIENT LIST").bytes, TEXT_LACKS, "name=idler");
     redisFree(admin);
     EXPECT(scene->other, "1", "GET a");
     pipeline_expect(scene->client, "MULTI\nINCR a\nEXEC\n", "+OK +QUEUED [:1]");

@@ -29,7 +29,7 @@ static void replicas_start(struct shard *shard, const char *option) {
         ck_assert_str_eq(node_ask(&shard->nodes[i], command).bytes, "+OK");
     }
     server_expect_log(&shard->nodes[0], "In sync with this primary: 2 replicas.");
-    nodes_expect_voters(shard->nodes, NODES);
+    barrier_cluster(shard->nodes, NODES);
 }
 
 /* False: this machine does not let the test have a disk. */
@@ -54,15 +54,14 @@ static void shard_stop(struct shard *shard) {
 
 /* Of those behind the first one. */
 static void expect_written_by_replica(const struct shard *shard) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         for (size_t j = 1; j < NODES; j++) {
             if (strcmp(node_ask(&shard->nodes[j], "SET written again").bytes, "+OK") == 0) {
                 return;
             }
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "no replica takes over");
     }
-    ck_abort_msg("no replica takes over");
 }
 
 /* A node that keeps no log has set no room aside. */
@@ -135,8 +134,10 @@ END_TEST
 
 /* A node whose disk is slow just then may be replaced before it has served: then it asks again. */
 static void take_over(const struct server *node) {
-    while (strcmp(node_ask(node, "SET key value").bytes, "+OK") != 0) {
-        node_ask(node, "CLUSTER FAILOVER");
+    for (struct patience patience = PATIENCE;
+         strcmp(node_ask(node, "SET key value").bytes, "+OK") != 0;) {
+        const struct reply_text reply = node_ask(node, "CLUSTER FAILOVER");
+        patience_wait(&patience, "CLUSTER FAILOVER has no effect: %s", reply.bytes);
     }
 }
 
@@ -154,10 +155,10 @@ static void replica_fill(struct shard *shard) {
     fill_disk(&shard->place, "others");
     redisContext *client = server_connect(&shard->nodes[1]);
     /* A snapshot may make room there once more. */
-    for (int i = 0; !has_said(&shard->nodes[1], "leaves the in-sync set: its disk is full."); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 10);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
+         !has_said(&shard->nodes[1], "leaves the in-sync set: its disk is full.");) {
         client_ask_with(client, "SET key", VALUE_BYTES);
-        server_sleep_ms(100);
+        patience_wait(&patience, "the replica stays in the in-sync set");
     }
     redisFree(client);
 }

@@ -87,10 +87,7 @@ START_TEST(half_of_the_disk_is_that_of_the_disk_as_it_is_now) {
     redisContext *client = server_connect(&server);
     ck_assert_uint_le(maximum(client), DISK_BYTES / 2);
     place_size(&place, MS_REMOUNT, 4 * DISK_BYTES);
-    for (int i = 0; maximum(client) < DISK_BYTES; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(maximum(client), >=, DISK_BYTES);
     redisFree(client);
     place_remove(&place, &server);
 }

@@ -45,20 +45,16 @@ static bool is_same(redisContext *one, redisContext *other) {
 
 /* Nobody writes. */
 static void wait_until_same(redisContext *one, redisContext *other) {
-    for (int i = 0; !is_same(one, other); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(is_same(one, other));
 }
 
 /* Until it is at least so much; the client's server serves all the while, if it is to. */
 static void wait_for(redisContext *client, const char *name, long long least, bool serves) {
-    for (int i = 0; info(client, name) < least; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 200, "%s is below %lld", name, least);
+    for (struct patience patience = PATIENCE; info(client, name) < least;) {
         if (serves) {
             EXPECT(client, "here", "GET there");
         }
-        server_sleep_ms(5);
+        patience_wait(&patience, "%s is below %lld", name, least);
     }
 }
 

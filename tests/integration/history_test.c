@@ -135,11 +135,11 @@ static void *recorder_main(void *context) {
         }
         if (outcome != DONE) {
             recorder->node = (recorder->node + 1) % NODES;
-            server_sleep_ms(5);
+            server_sleep_ms(5); /* pacing */
         }
         /* On a fast machine it would have no room left for the faults to come. */
         if (recorder->count > OPERATIONS_MAX / 8) {
-            server_sleep_ms((long)(recorder->count * 8 / OPERATIONS_MAX));
+            server_sleep_ms((long)(recorder->count * 8 / OPERATIONS_MAX)); /* pacing */
         }
     }
     for (size_t i = 0; i < NODES; i++) {
@@ -151,10 +151,7 @@ static void *recorder_main(void *context) {
 /* Writes are acknowledged again. */
 static void expect_progress(void) {
     unsigned long before = atomic_load(&acknowledged);
-    for (int i = 0; atomic_load(&acknowledged) < before + PROGRESS; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "no writes are acknowledged");
-        server_sleep_ms(10);
-    }
+    eventually_int(atomic_load(&acknowledged), >=, before + PROGRESS);
 }
 
 static void expect_linearizable(struct recorder *recorders) {
@@ -182,16 +179,15 @@ static void expect_linearizable(struct recorder *recorders) {
 
 /* The node that says that it is the primary, and is not the one that is out. */
 static size_t primary_of(const struct shard *shard, size_t out) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         for (size_t j = 0; j < NODES; j++) {
             if (j != out &&
                 strstr(node_ask(at(shard, j), "CLUSTER NODES").bytes, "myself,master")) {
                 return j;
             }
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "no node is a primary");
     }
-    ck_abort_msg("no node is a primary");
 }
 
 static void expect_synced(const struct shard *shard, size_t node) {

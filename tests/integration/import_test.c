@@ -90,7 +90,7 @@ static void fill(const struct redis *redis) {
     run_lines(redis, before, UNIT_COUNT(before));
     collections_fill(redis->client);
     redis_expect(redis, "Background append only file rewriting started", "BGREWRITEAOF");
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         redisReply *reply = redisCommand(redis->client, "INFO persistence");
         bool is_done = strstr(reply->str, "aof_rewrite_in_progress:0") != NULL &&
                        strstr(reply->str, "aof_rewrite_scheduled:0") != NULL;
@@ -98,7 +98,7 @@ static void fill(const struct redis *redis) {
         if (is_done) {
             break;
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "the rewrite does not end");
     }
     run_lines(redis, after, UNIT_COUNT(after));
 }
@@ -189,14 +189,7 @@ static struct server spawn_in(const struct redis *redis, const char *option, ...
 }
 
 static redisContext *connect_early(const struct server *server) {
-    redisContext *client = server_try_connect(server);
-    for (int i = 0; client->err != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        redisFree(client);
-        server_sleep_ms(1);
-        client = server_try_connect(server);
-    }
-    return client;
+    return server_connect_soon(server);
 }
 
 /* Of INFO's reply; -1: without that field. */

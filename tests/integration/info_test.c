@@ -127,15 +127,16 @@ END_TEST
 START_TEST(rates_follow_the_load) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
-    double rate = 0;
-    for (int i = 0; rate == 0 && i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         for (int j = 0; j < 20; j++) {
             EXPECT(client, "+PONG", "PING");
         }
-        rate = field(client, "stats", "instantaneous_ops_per_sec");
-        server_sleep_ms(10);
+        const double rate = field(client, "stats", "instantaneous_ops_per_sec");
+        if (rate > 0) {
+            break;
+        }
+        patience_wait(&patience, "the rate is %g", rate);
     }
-    ck_assert_double_gt(rate, 0);
     redisFree(client);
     server_stop(&server);
 }
@@ -153,10 +154,7 @@ START_TEST(memory_grows_with_data_and_the_peak_stays) {
     EXPECT(client, ":10000", "DBSIZE");
     EXPECT_PART(client, "keys.count :10000 ", "MEMORY STATS");
     EXPECT(client, "+OK", "FLUSHALL");
-    for (int i = 0; field(client, "memory", "used_memory") > before + 5e6; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(field(client, "memory", "used_memory"), <=, before + 5e6);
     ck_assert_double_ge(field(client, "memory", "used_memory_peak"), full);
     redisFree(client);
     server_stop(&server);
@@ -189,15 +187,9 @@ START_TEST(the_time_over_maxmemory_is_told_while_it_lasts_and_summed) {
     /* With a sanitizer's allocator, the stores alone are counted. */
     EXPECT(client, "+OK", "SET key value");
     EXPECT(client, "+OK", "CONFIG SET maxmemory 1");
-    for (int i = 0; field(client, "stats", "current_eviction_exceeded_time") == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(field(client, "stats", "current_eviction_exceeded_time"), !=, 0);
     EXPECT(client, "+OK", "CONFIG SET maxmemory 0");
-    for (int i = 0; field(client, "stats", "current_eviction_exceeded_time") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(field(client, "stats", "current_eviction_exceeded_time"), ==, 0);
     ck_assert_double_gt(field(client, "stats", "total_eviction_exceeded_time"), 0);
     EXPECT(client, "+OK", "CONFIG RESETSTAT");
     ck_assert_double_eq(field(client, "stats", "total_eviction_exceeded_time"), 0);
@@ -209,8 +201,8 @@ END_TEST
 START_TEST(the_time_that_active_expiry_takes_is_told) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
-    for (int i = 0; field(client, "stats", "expire_cycle_cpu_milliseconds") == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 10);
+         field(client, "stats", "expire_cycle_cpu_milliseconds") == 0;) {
         for (int k = 0; k < 1000; k++) {
             redisAppendCommand(client, "SET key%d value PX 1", k);
         }
@@ -219,7 +211,7 @@ START_TEST(the_time_that_active_expiry_takes_is_told) {
             ck_assert_int_eq(redisGetReply(client, &reply), REDIS_OK);
             freeReplyObject(reply);
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "expiry uses no CPU time");
     }
     redisFree(client);
     server_stop(&server);

@@ -107,12 +107,14 @@ static void copy_files(const struct later *later, const char *files, const char 
 
 /* The append only file was switched on: its base is written by a process of its own. */
 static void wait_for_base(redisContext *client) {
-    struct reply_text info;
-    do {
-        server_sleep_ms(10);
-        info = client_ask(client, "INFO persistence");
-    } while (strstr(info.bytes, "aof_rewrite_in_progress:0") == NULL ||
-             strstr(info.bytes, "aof_rewrite_scheduled:0") == NULL);
+    for (struct patience patience = PATIENCE;;) {
+        const struct reply_text info = client_ask(client, "INFO persistence");
+        if (strstr(info.bytes, "aof_rewrite_in_progress:0") != NULL &&
+            strstr(info.bytes, "aof_rewrite_scheduled:0") != NULL) {
+            return;
+        }
+        patience_wait(&patience, "the rewrite does not end: %s", info.bytes);
+    }
 }
 
 /* ---- the ways: each for one program ---- */

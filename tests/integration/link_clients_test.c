@@ -40,10 +40,7 @@ static void line_value(const char *line, const char *name, char *value, size_t s
 
 /* It was killed, and came back where it was. */
 static void expect_return(struct pair *pair, long long links) {
-    for (int i = 0; info(pair->client, "sync_partial_ok") < links; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(pair->client, "sync_partial_ok"), >=, links);
     wait_for_link(pair->replica, true);
     ck_assert_int_eq(info(pair->client, "sync_full"), 1);
     EXPECT(pair->client, "+OK", "SET behind 1");
@@ -91,22 +88,18 @@ START_TEST(links_are_counted_as_redis_counts_them) {
     EXPECT(pair.client, "+OK", "DEBUG POPULATE 1000 key 1000");
     expect_same(pair.client, pair.replica);
     /* The primary counts bytes after it has sent them. */
-    for (int i = 0; info(pair.client, "total_net_repl_output_bytes") <= 1000 * 1000; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(pair.client, "total_net_repl_output_bytes"), >, 1000 * 1000);
     ck_assert_int_gt(info(pair.client, "total_net_output_bytes"), 1000 * 1000);
     ck_assert_int_eq(info(pair.client, "total_net_repl_input_bytes"), 0);
     ck_assert_int_gt(info(pair.replica, "total_net_repl_input_bytes"), 1000 * 1000);
     ck_assert_int_gt(info(pair.replica, "total_net_input_bytes"), 1000 * 1000);
     ck_assert_int_eq(info(pair.replica, "total_net_repl_output_bytes"), 0);
-    for (int i = 0; info(pair.client, "instantaneous_output_repl_kbps") == 0 ||
-                    info(pair.replica, "instantaneous_input_repl_kbps") == 0;
-         i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 10);
+         info(pair.client, "instantaneous_output_repl_kbps") == 0 ||
+         info(pair.replica, "instantaneous_input_repl_kbps") == 0;) {
         EXPECT(pair.client, "+OK", "DEBUG POPULATE 100 more 1000");
         EXPECT(pair.client, "+OK", "FLUSHALL");
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
+        patience_wait(&patience, "a replication rate stays 0");
     }
     pair_stop(&pair);
 }

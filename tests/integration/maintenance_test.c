@@ -46,8 +46,7 @@ static void cluster_begin(struct server nodes[2], const char *workers) {
     nodes[1] = server_start("--cluster-enabled yes", CALM, workers, NULL);
     nodes_meet(nodes, 2);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
-    node_expect_soon(&nodes[0], "cluster_state:ok", "CLUSTER INFO");
-    node_expect_soon(&nodes[1], "cluster_state:ok", "CLUSTER INFO");
+    barrier_cluster(nodes, 2);
 }
 
 /* Sends the words with the node's id behind them. */

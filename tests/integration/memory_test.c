@@ -104,9 +104,7 @@ static redisContext *begin_large(const struct server *server, redisContext *clie
     long long before = info(client, "total_net_input_bytes");
     ck_assert_int_eq(send(large->fd, begin, (size_t)length, 0), length);
     ck_assert_int_eq(send(large->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
-    while (info(client, "total_net_input_bytes") < before + (long long)sizeof(bytes)) {
-        server_sleep_ms(1);
-    }
+    eventually_int(info(client, "total_net_input_bytes"), >=, before + (long long)sizeof(bytes));
     return large;
 }
 

@@ -83,14 +83,13 @@ static double value_of(const char *sample) {
 
 /* On a busy machine a worker may miss a survey, so figures are asked for until they are there. */
 static void scrape_until(int port, const char *request, const char *part) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 10; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
         ck_assert_int_eq(ask(port, request), 200);
         if (strstr(response, part) != NULL) {
             return;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "the metrics never have %s", part);
     }
-    ck_abort_msg("the metrics never have %s", part);
 }
 
 static void expect_sample(int port, const char *line) {

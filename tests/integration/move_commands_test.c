@@ -24,10 +24,7 @@ static struct pair pair_begin(const char *workers) {
     pair.target = server_connect(&pair.nodes[1]);
     EXPECT(pair.source, "+OK", "CLUSTER ADDSLOTSRANGE 0 8000");
     EXPECT(pair.target, "+OK", "CLUSTER ADDSLOTSRANGE 8001 16000");
-    for (size_t i = 0; i < 2; i++) {
-        node_expect_soon(&pair.nodes[i], "cluster_slots_assigned:16001\r\n", "CLUSTER INFO");
-        node_expect_soon(&pair.nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(pair.nodes, 2);
     return pair;
 }
 

@@ -31,9 +31,7 @@ static void start_cluster(struct server *nodes, const char *const *options, size
     }
     nodes_meet(nodes, count);
     ask(&nodes[0], "+OK", "CLUSTER ADDSLOTSRANGE " ALL_SLOTS);
-    for (size_t i = 0; i < count; i++) {
-        node_expect_soon(&nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(nodes, count);
     node_expect_soon(&nodes[0], "+OK", "SET {t}there 1");
 }
 
@@ -151,10 +149,10 @@ START_TEST(writers_are_slowed_and_no_slot_is_handed_over_while_a_replica_lacks_t
     ask(&nodes[1], "+OK", "SET b late");
     ask(&nodes[0], "+OK", "DEBUG PAUSE-MOVES off");
     redisContext *client = server_connect(&nodes[0]);
-    for (int i = 0; strstr(client_ask(client, "INFO cluster").bytes, "slowdowns:0") != NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 50);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 20);
+         strstr(client_ask(client, "INFO cluster").bytes, "slowdowns:0") != NULL;) {
         ck_assert_str_eq(client_ask_with(client, "SET {t}large", 32768).bytes, "+OK");
-        server_sleep_ms(20);
+        patience_wait(&patience, "writes are not slowed down");
     }
     EXPECT(client, "+OK", "SET {t}slowed 1");
     EXPECT_PART(client, "tarn_move_holds:1\r", "INFO cluster"); /* that of the first move */

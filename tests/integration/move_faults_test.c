@@ -41,14 +41,9 @@ static bool is_whole(void) {
     return true;
 }
 
-static void pause_briefly(int round) {
-    ck_assert_int_lt(round, SERVER_PATIENCE_SECONDS * 20);
-    server_sleep_ms(50);
-}
-
 static void await_whole(void) {
-    for (int i = 0; !is_whole(); i++) {
-        pause_briefly(i);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50); !is_whole();) {
+        patience_wait(&patience, "the cluster does not recover");
     }
 }
 
@@ -60,13 +55,13 @@ static void pause_moves(const struct server *node, const char *stage) {
 
 /* Returns the node of the shard that has accepted the move: its primary. */
 static size_t begin_move_to(size_t shard, struct reply_text *id) {
-    for (int i = 0;; i++) {
-        const size_t node = 2 * shard + (size_t)i % 2;
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
+        const size_t node = 2 * shard + patience.attempts % 2;
         *id = node_ask(&nodes[node], "CLUSTER MIGRATION IMPORT " MOVE_SLOT " " MOVE_SLOT);
         if (id->bytes[0] != '-') {
             return node;
         }
-        pause_briefly(i);
+        patience_wait(&patience, "the migration is refused: %s", id->bytes);
     }
 }
 
@@ -74,15 +69,15 @@ static size_t begin_move_to(size_t shard, struct reply_text *id) {
 static size_t await_pause(size_t shard, const struct reply_text *id) {
     char line[96];
     snprintf(line, sizeof(line), "has stopped migration %.40s", id->bytes);
-    for (int i = 0;; i++) {
-        const size_t node = 2 * shard + (size_t)i % 2;
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
+        const size_t node = 2 * shard + patience.attempts % 2;
         char *log = server_log(&nodes[node]);
         const bool is_there = strstr(log, line) != NULL;
         free(log);
         if (is_there) {
             return node;
         }
-        pause_briefly(i);
+        patience_wait(&patience, "no server log has '%s'", line);
     }
 }
 
@@ -116,9 +111,7 @@ static void move_with_fault(size_t shard, const struct fault *fault, struct move
 
 static void start_shards(void) {
     char command[64];
-    for (size_t i = 0; i < NODES; i++) {
-        nodes[i] = node_start(OPTIONS);
-    }
+    nodes_start_with(nodes, NODES, OPTIONS);
     nodes_meet(nodes, NODES);
     node_expect_soon(&nodes[0], "+OK", "CLUSTER ADDSLOTSRANGE 1 16383");
     node_expect_soon(&nodes[2], "+OK", "CLUSTER ADDSLOTS 0");
@@ -127,6 +120,7 @@ static void start_shards(void) {
         node_expect_soon(&nodes[i + 1], "+OK", command);
         server_expect_log(&nodes[i], "In sync with this primary: 1 replicas.");
     }
+    barrier_cluster(nodes, NODES);
     await_whole();
 }
 

@@ -40,16 +40,12 @@ static struct move move_begin(int i, size_t count) {
     struct move move;
     char options[COMMAND_BYTES];
     snprintf(options, sizeof(options), "%s --enable-debug-command yes", server_worker_options[i]);
-    for (size_t j = 0; j < count; j++) {
-        move.nodes[j] = node_start(options);
-    }
+    nodes_start_with(move.nodes, count, options);
     nodes_meet(move.nodes, count);
     move.source = server_connect(&move.nodes[0]);
     move.target = server_connect(&move.nodes[1]);
     EXPECT(move.source, "+OK", "CLUSTER ADDSLOTSRANGE 0 16383");
-    for (size_t j = 0; j < count; j++) {
-        node_expect_soon(&move.nodes[j], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(move.nodes, count);
     move.source_id = node_id(&move.nodes[0]);
     move.target_id = node_id(&move.nodes[1]);
     EXPECT(move.source, ":" SLOT, "CLUSTER KEYSLOT {t}");
@@ -377,9 +373,14 @@ START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
     server_kill(&move.nodes[0]);
     node_expect_soon(&move.nodes[1], part, "CLUSTER NODES");
     /* What CLUSTER NODES tells may be ahead of the map. */
-    do {
+    for (struct patience patience = PATIENCE;;) {
         client_ask(move.target, "CLUSTER DELSLOTS " SLOT);
-    } while (strcmp(client_ask(move.target, "CLUSTER ADDSLOTS " SLOT).bytes, "+OK") != 0);
+        const struct reply_text reply = client_ask(move.target, "CLUSTER ADDSLOTS " SLOT);
+        if (strcmp(reply.bytes, "+OK") == 0) {
+            break;
+        }
+        patience_wait(&patience, "CLUSTER ADDSLOTS: %s", reply.bytes);
+    }
     node_restart(&move.nodes[0], server_worker_options[_i]);
     redisFree(move.source);
     move.source = server_connect(&move.nodes[0]);

@@ -101,13 +101,13 @@ static void read_log(const struct server *server, struct seen *seen) {
 /* Waits until the log reads so. */
 static struct seen expect_notes(const struct server *server, const char *wanted) {
     struct seen seen;
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
         read_log(server, &seen);
         if (strncmp(seen.notes, wanted, strlen(seen.notes)) != 0 ||
             strcmp(seen.notes, wanted) == 0) {
             break;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "got '%s', not '%s'", seen.notes, wanted);
     }
     ck_assert_str_eq(seen.notes, wanted);
     return seen;
@@ -284,6 +284,7 @@ static void start_cluster(struct server *nodes, size_t count) {
     }
     nodes_meet(nodes, count);
     order(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383", NULL);
+    barrier_cluster(nodes, count);
     order(&nodes[0], "SET {t}a 1", NULL);
 }
 

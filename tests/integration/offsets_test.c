@@ -66,14 +66,7 @@ static void write_all_kinds(redisContext *client) {
 }
 
 static void expect_offset_of_primary(redisContext *primary, redisContext *replica) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 50; i++) {
-        if (info(replica, "slave_repl_offset") == info(primary, "master_repl_offset")) {
-            return;
-        }
-        server_sleep_ms(20);
-    }
-    ck_abort_msg("the replica is at %lld, the primary at %lld", info(replica, "slave_repl_offset"),
-                 info(primary, "master_repl_offset"));
+    eventually_int(info(replica, "slave_repl_offset"), ==, info(primary, "master_repl_offset"));
 }
 
 START_TEST(redis_servers_that_join_late_or_come_back_have_the_offset_of_the_primary) {
@@ -135,11 +128,8 @@ START_TEST(a_redis_server_below_a_tarn_replica_has_the_offset_of_a_padded_log) {
     struct redis direct = redis_join(group.replicaof);
     struct redis below = redis_join(replicaof);
     write_all_kinds(group.client);
-    for (int i = 0;
-         info(below.client, "slave_repl_offset") < info(group.client, "master_repl_offset"); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 50);
-        server_sleep_ms(20);
-    }
+    eventually_int(info(below.client, "slave_repl_offset"), >=,
+                   info(group.client, "master_repl_offset"));
     /* A PING of the Tarn replica is made up for by the next write. */
     EXPECT(group.client, "+OK", "SET last 1");
     expect_offset_of_primary(group.client, below.client);
@@ -162,9 +152,9 @@ START_TEST(the_log_is_padded_only_while_a_redis_server_is_there_or_may_come_back
     struct redis redis = redis_join(group.replicaof);
     ck_assert_int_gt(measure_write(group.client), plain);
     redis_leave(&redis);
-    for (int i = 0; measure_write(group.client) != plain; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 20);
-        server_sleep_ms(50);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);
+         measure_write(group.client) != plain;) {
+        patience_wait(&patience, "the size of a write does not return to normal");
     }
     group_stop(&group);
 }

@@ -121,9 +121,9 @@ static void change(const struct stage *stage, int number) {
 }
 
 static void wait_for_burials(const struct stage *stage) {
-    for (int i = 0; info(stage->client, "lazyfree_pending_objects") > 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        server_sleep_ms(1);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1);
+         info(stage->client, "lazyfree_pending_objects") > 0;) {
+        patience_wait(&patience, "objects are still waiting to be freed");
     }
 }
 

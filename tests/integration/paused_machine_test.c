@@ -27,10 +27,7 @@ static long messages_sent(const struct server *node) {
 
 static void wait_until_gauged(const struct server *node) {
     long first = messages_sent(node);
-    for (int i = 0; messages_sent(node) < first + GAUGED_MESSAGES; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(messages_sent(node), >=, first + GAUGED_MESSAGES);
 }
 
 /* What its clocks lack. */
@@ -63,20 +60,19 @@ static void shard_start(struct server nodes[NODES]) {
         ck_assert_str_eq(node_ask(&nodes[i], command).bytes, "+OK");
     }
     server_expect_log(&nodes[0], "In sync with this primary: 2 replicas.");
-    nodes_expect_voters(nodes, NODES);
+    barrier_cluster(nodes, NODES);
     ck_assert_str_eq(node_ask(&nodes[0], "SET key old").bytes, "+OK");
 }
 
 static void expect_successor(const struct server nodes[NODES]) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         for (size_t j = 1; j < NODES; j++) {
             if (strcmp(node_ask(&nodes[j], "SET key new").bytes, "+OK") == 0) {
                 return;
             }
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "nobody takes over");
     }
-    ck_abort_msg("nobody takes over");
 }
 
 /* It was sent while the machine stood still. */

@@ -12,14 +12,7 @@ static void expect_field(redisContext *client, const char *field) {
 static void wait_for_field(redisContext *client, const char *field) {
     char line[128];
     snprintf(line, sizeof(line), "\r\n%s\r\n", field);
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        struct reply_text text = client_ask(client, "INFO persistence");
-        if (strstr(text.bytes, line) != NULL) {
-            return;
-        }
-        server_sleep_ms(10);
-    }
-    ck_abort_msg("INFO never says %s", field);
+    eventually_part(client_ask(client, "INFO persistence").bytes, line);
 }
 
 START_TEST(a_log_that_is_switched_on_keeps_what_was_there_and_what_comes) {
@@ -47,10 +40,7 @@ START_TEST(a_log_that_is_switched_off_is_put_away) {
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "SET key 1");
     EXPECT(client, "+OK", "CONFIG SET appendonly no");
-    for (int i = 0; server_has(&server, "log"); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(!server_has(&server, "log"));
     wait_for_field(client, "aof_rewrites:1"); /* The snapshot that has what the log held. */
     expect_field(client, "rdb_changes_since_last_save:1"); /* It made no RDB file. */
     expect_field(client, "aof_enabled:0");
@@ -74,10 +64,7 @@ START_TEST(a_log_that_cannot_be_switched_off_stays_and_goes_later) {
     server_sleep_ms(300);
     ck_assert(server_has(&server, "log"));
     ck_assert_int_eq(rmdir(path), 0);
-    for (int i = 0; server_has(&server, "log"); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(!server_has(&server, "log"));
     redisFree(client);
     server_kill(&server);
     server_restart(&server, server_worker_options[_i], "--appendonly no --save", NULL);
@@ -170,19 +157,12 @@ START_TEST(a_save_that_fails_is_told_and_refuses_writes_until_one_succeeds) {
     EXPECT(client, "+OK", "SET key 1");
     EXPECT(client, "-ERR", "SAVE");
     expect_field(client, "rdb_last_bgsave_status:err");
-    for (int i = 0; strncmp(client_ask(client, "SET key 2").bytes, "-MISCONF Redis", 14) != 0;
-         i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(strncmp(client_ask(client, "SET key 2").bytes, "-MISCONF Redis", 14) == 0);
     EXPECT(client, ":1", "EXISTS key");
     ck_assert_int_eq(rmdir(path), 0);
     expect_soon(client, "+OK", "SAVE"); /* The server tries again by itself, too. */
     expect_field(client, "rdb_last_bgsave_status:ok");
-    for (int i = 0; strcmp(client_ask(client, "SET key 2").bytes, "+OK") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_text(client_ask(client, "SET key 2").bytes, TEXT_EQUALS, "+OK");
     redisFree(client);
     server_stop(&server);
 }

@@ -107,10 +107,7 @@ START_TEST(a_log_that_was_switched_off_stays_away) {
     struct machine machine = machine_new(_i, "--appendfsync always", NULL);
     ask(&machine, "+OK", "SET key old");
     ask(&machine, "+OK", "CONFIG SET appendonly no");
-    for (int i = 0; !server_has(&machine.server, "log.old"); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually(server_has(&machine.server, "log.old"));
     ask(&machine, "+OK", "SET key new");
     ask(&machine, "+OK", "SAVE");
     machine_lose_power(&machine);
@@ -121,16 +118,15 @@ START_TEST(a_log_that_was_switched_off_stays_away) {
 END_TEST
 
 static void await_log(const struct machine *machine, const char *state) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         struct reply_text text = node_ask(&machine->server, "INFO persistence");
         if (strstr(text.bytes, state) != NULL &&
             strstr(text.bytes, "aof_rewrite_in_progress:0") != NULL &&
             strstr(text.bytes, "aof_rewrite_scheduled:0") != NULL) {
             return;
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "INFO persistence does not come to say %s", state);
     }
-    ck_abort_msg("INFO persistence does not come to say %s", state);
 }
 
 START_TEST(a_log_that_was_switched_on_again_is_there) {

@@ -64,19 +64,13 @@ static uint64_t memory_used(redisContext *client) {
 
 /* What the log's thread has not written yet goes soon. */
 static void expect_memory_below(redisContext *client, uint64_t bytes_max) {
-    for (int i = 0; memory_used(client) > bytes_max; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(memory_used(client), <=, bytes_max);
 }
 
 /* Leaves, and returns once the primary has noticed: until then it keeps the log for the link. */
 static void leave(struct replica *replica, redisContext *client) {
     replica_disconnect(replica);
-    for (int i = 0; info_number(client, "replication", "connected_slaves") > 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info_number(client, "replication", "connected_slaves"), <=, 0);
 }
 
 static void listen_for(struct replica *replica, int64_t ms) {
@@ -283,7 +277,9 @@ START_TEST(log_is_kept_for_a_replica_that_is_away) {
     replica_catch_up(replica, client);
     ck_assert_int_eq(replica_figures(replica).mode, PLAN_GO_ON);
     /* It has all: the log goes without a snapshot's help. */
-    while (info_number(client, "persistence", "tarn_log_segments") > 3) {
+    for (struct patience patience = PATIENCE_BUSY;
+         info_number(client, "persistence", "tarn_log_segments") > 3;) {
+        patience_wait(&patience, "old WAL segments are not deleted");
         ck_assert(replica_listen(replica, 50, SIZE_MAX));
     }
     replica_free(replica);
@@ -315,7 +311,9 @@ START_TEST(log_is_kept_for_a_replica_that_is_away_while_the_primary_begins_anew)
     replica_connect(replica, &server);
     replica_catch_up(replica, client);
     ck_assert_int_eq(replica_figures(replica).mode, PLAN_GO_ON);
-    while (info_number(client, "persistence", "tarn_log_segments") > 3) {
+    for (struct patience patience = PATIENCE_BUSY;
+         info_number(client, "persistence", "tarn_log_segments") > 3;) {
+        patience_wait(&patience, "old WAL segments are not deleted");
         ck_assert(replica_listen(replica, 50, SIZE_MAX));
     }
     replica_free(replica);
@@ -335,10 +333,7 @@ START_TEST(log_is_not_kept_for_a_tool_that_read_it) {
         write_some(client, i, 1000, 1000);
     }
     EXPECT(client, "+OK", "SAVE");
-    for (int i = 0; info_number(client, "persistence", "tarn_log_segments") > 3; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 20);
-        server_sleep_ms(50);
-    }
+    eventually_int(info_number(client, "persistence", "tarn_log_segments"), <=, 3);
     replica_free(tool);
     redisFree(client);
     server_stop(&server);
@@ -384,7 +379,7 @@ START_TEST(log_in_memory_has_a_bound) {
         ck_assert_int_lt(i, 1000);
         write_some(client, i, 1000, 1000);
     }
-    /* What is too old goes once a tenth of a second. */
+    /* pacing: old records are dropped every 100 ms */
     expect_memory_below(client, before + (uint64_t)24 * 1024 * 1024);
     replica_expect_end(replica);
     server_expect_log(&server, "further behind than the log in memory may reach back");
@@ -410,7 +405,7 @@ START_TEST(log_in_memory_reaches_back_from_what_is_written) {
     pid_t writer = thread_hold(&server, "log-writer");
     for (int i = 0; writer >= 0 && i < 5; i++) {
         write_some(client, i, 1000, 1000);
-        server_sleep_ms(100); /* What is too old goes once a tenth of a second. */
+        server_sleep_ms(100); /* pacing: old records are dropped every 100 ms */
     }
     replica_connect(replica, &server);
     listen_for(replica, 200);
@@ -440,9 +435,7 @@ START_TEST(snapshot_and_sync_are_taken_at_the_same_time) {
     EXPECT(client, "+Background saving started", "BGSAVE");
     replica_catch_up(replica, client);
     ck_assert_uint_eq(replica_figures(replica).images, SLOTS);
-    while (info_number(client, "persistence", "rdb_bgsave_in_progress") != 0) {
-        server_sleep_ms(10);
-    }
+    eventually_int(info_number(client, "persistence", "rdb_bgsave_in_progress"), ==, 0);
     ck_assert_uint_eq(info_number(client, "persistence", "rdb_saves"), 2);
     replica_free(replica);
     redisFree(client);
@@ -595,10 +588,7 @@ START_TEST(replicas_that_are_too_many_are_told_so) {
         links[i] = server_connect(&server);
         EXPECT_PART(links[i], "+TARN", handshake);
         /* Room is counted when the link has been taken over. */
-        for (int j = 0; info_number(client, "replication", "connected_slaves") != i + 1; j++) {
-            ck_assert_int_lt(j, SERVER_PATIENCE_SECONDS * 1000);
-            server_sleep_ms(1);
-        }
+        eventually_int(info_number(client, "replication", "connected_slaves"), ==, i + 1);
     }
     EXPECT(client, "-ERR all 32 links to replicas are taken", handshake);
     EXPECT(client, "+PONG", "PING");

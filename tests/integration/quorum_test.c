@@ -47,10 +47,7 @@ static void shard_stop(struct shard *shard) {
 }
 
 static void wait_for_figure(const struct shard *shard, const char *name, long long figure) {
-    for (int tries = 0; info(shard->client, name) != figure; tries++) {
-        ck_assert_msg(tries < SERVER_PATIENCE_SECONDS * 100, "%s is not %lld", name, figure);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(shard->client, name), ==, figure);
 }
 
 /* It has gone, and the primary knows. */

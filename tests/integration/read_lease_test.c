@@ -38,10 +38,7 @@ static struct shard shard_start(int variant, const char *options, size_t replica
     char line[64];
     snprintf(line, sizeof(line), "In sync with this primary: %zu replicas.", replicas);
     server_expect_log(&shard.nodes[0], line);
-    for (size_t i = 0; i < NODES; i++) {
-        node_expect_soon(&shard.nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
-    nodes_expect_voters(shard.nodes, NODES);
+    barrier_cluster(shard.nodes, NODES);
     expect_soon(shard.clients[0], "+OK", "SET key 0");
     return shard;
 }
@@ -72,9 +69,8 @@ static long ask_number(redisContext *client, const char *command) {
 
 static long increment(redisContext *client) {
     long number = ask_number(client, "INCR key");
-    for (int i = 0; number == REFUSED; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 200);
-        server_sleep_ms(5);
+    for (struct patience patience = PATIENCE; number == REFUSED;) {
+        patience_wait(&patience, "INCR stays refused");
         number = ask_number(client, "INCR key");
     }
     return number;
@@ -82,15 +78,14 @@ static long increment(redisContext *client) {
 
 /* Reads until the node answers: the first answer must have the number. */
 static void expect_fresh(redisContext *client, long number) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 1000; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1);;) {
         const long got = ask_number(client, number % 2 == 0 ? "GET key" : "MGET key {key}2");
         if (got != REFUSED) {
             ck_assert_int_eq(got, number);
             return;
         }
-        server_sleep_ms(1);
+        patience_wait(&patience, "the node answers no read");
     }
-    ck_abort_msg("the node answers no read");
 }
 
 START_TEST(replicas_show_each_confirmed_write_once_the_option_is_set) {

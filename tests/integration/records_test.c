@@ -173,10 +173,7 @@ static void move_and_await_hold(const struct server *source, const char *words,
                                 const struct server *target) {
     const long before = holds_of(source);
     ck_assert_str_eq(ask_about(source, words, target).bytes, "+OK");
-    for (int i = 0; holds_of(source) == before; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(holds_of(source), !=, before);
 }
 
 START_TEST(a_move_waits_for_pins_and_the_last_one_for_decisions) {

@@ -177,9 +177,7 @@ START_TEST(a_busy_function_has_a_duration_from_the_first_answer_on) {
     client_send(caller, "FCALL spin 0");
     server_sleep_ms(100);
     struct reply_text stats;
-    do {
-        stats = client_ask(asker, "FUNCTION STATS");
-    } while (strstr(stats.bytes, "duration_ms") == NULL);
+    eventually_part((stats = client_ask(asker, "FUNCTION STATS")).bytes, "duration_ms");
     ck_assert_msg(strstr(stats.bytes, "duration_ms :-") == NULL, "%s", stats.bytes);
     EXPECT(asker, "+OK", "FUNCTION KILL");
     redisFree(caller);
@@ -334,9 +332,7 @@ START_TEST(a_replica_counts_its_attempts_to_reach_the_primary) {
     ck_assert_int_eq(info(replica, "total_disconnect_time_sec"), 0);
     ck_assert_int_ge(info(replica, "master_link_up_since_seconds"), 0);
     server_stop(&primary);
-    while (info(replica, "master_total_sync_attempts") == first) {
-        server_sleep_ms(10);
-    }
+    eventually_int(info(replica, "master_total_sync_attempts"), !=, first);
     redisReply *fields = info_read(replica);
     ck_assert_int_eq(info_field(fields, "master_current_sync_attempts"),
                      info_field(fields, "master_total_sync_attempts") - first);

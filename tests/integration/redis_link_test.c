@@ -96,13 +96,7 @@ static struct load load_start(int port) {
 
 static void load_wait(const struct load *load, long more) {
     long from = atomic_load(load->acknowledged);
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        if (atomic_load(load->acknowledged) >= from + more) {
-            return;
-        }
-        server_sleep_ms(10);
-    }
-    ck_abort_msg("nothing is written any more");
+    eventually_int(atomic_load(load->acknowledged), >=, from + more);
 }
 
 /* Answers the rounds that were acknowledged. */
@@ -119,7 +113,7 @@ static long load_end(struct load *load) {
 static void expect_info_soon(redisContext *client, const char *section, const char *part) {
     char command[64];
     snprintf(command, sizeof(command), "INFO %s", section);
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         redisReply *reply = redisCommand(client, command);
         ck_assert_ptr_nonnull(reply);
         bool is_there = reply->str != NULL && strstr(reply->str, part) != NULL;
@@ -127,25 +121,23 @@ static void expect_info_soon(redisContext *client, const char *section, const ch
         if (is_there) {
             return;
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "INFO %s does not come to say %s", section, part);
     }
-    ck_abort_msg("INFO %s does not come to say %s", section, part);
 }
 
 /* At rest: what the one holds the other comes to hold. */
 static void expect_same_data(redisContext *one, redisContext *other) {
     struct reply_text first;
     struct reply_text second;
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 50);;) {
         first = client_ask(one, "DEBUG DIGEST");
         second = client_ask(other, "DEBUG DIGEST");
         if (strcmp(first.bytes, second.bytes) == 0) {
             ck_assert_str_ne(first.bytes, "+0000000000000000000000000000000000000000");
             return;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "the data differs: %s and %s", first.bytes, second.bytes);
     }
-    ck_abort_msg("the data differs: %s and %s", first.bytes, second.bytes);
 }
 
 START_TEST(redis_server_is_followed_under_load_and_left_without_a_lost_write) {
@@ -1017,7 +1009,7 @@ static bool link_outlasts(const struct server *server, redisContext *client, int
     expect_info_soon(client, "replication", "connected_slaves:1");
     bool is_there = true;
     for (int i = 0; i < 7 && is_there; i++) {
-        server_sleep_ms(200 * timeout_s);
+        server_sleep_ms(200 * timeout_s); /* pacing */
         is_there = send(replica->fd, "\n", 1, MSG_NOSIGNAL) == 1;
     }
     redisReply *reply = redisCommand(client, "INFO replication");
@@ -1074,7 +1066,7 @@ static void leave_slow_tool(const char *workers, const char *limit) {
     while ((got = recv(tool->fd, bytes, sizeof(bytes), 0)) > 0) {
         ck_assert_int_lt(rounds, 400); /* The sockets hold some MB. */
         say(client, "DEBUG POPULATE 8 written:%d 100000", rounds++);
-        server_sleep_ms(20);
+        server_sleep_ms(20); /* pacing */
     }
     server_expect_log(&server, "further behind than client-output-buffer-limit lets a replica be");
     expect_info_soon(client, "replication", "connected_slaves:0");

@@ -39,7 +39,7 @@ static struct move move_start(const char *options) {
     nodes_meet(move.nodes, NODES);
     EXPECT(move.clients[SOURCE], "+OK", "CLUSTER ADDSLOTSRANGE 1 16383");
     EXPECT(move.clients[TARGET], "+OK", "CLUSTER ADDSLOTS 0");
-    node_expect_soon(&move.nodes[TARGET], "cluster_state:ok", "CLUSTER INFO");
+    barrier_cluster(move.nodes, NODES);
     expect_soon(move.clients[SOURCE], "+OK", "MSET {a}gone 1 {a}stays 1");
     EXPECT(move.clients[SOURCE], "+OK", "XGROUP CREATE {a}stream group $ MKSTREAM");
     expect_with_id(move.clients[TARGET], "CLUSTER SETSLOT " SLOT " IMPORTING", &move.nodes[SOURCE]);
@@ -175,14 +175,7 @@ static redisContext *restart_and_connect(struct server *server, const char *opti
     va_start(more, option);
     server_spawn(server, option, more);
     va_end(more);
-    redisContext *client = server_try_connect(server);
-    for (int i = 0; client->err != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        redisFree(client);
-        server_sleep_ms(1);
-        client = server_try_connect(server);
-    }
-    return client;
+    return server_connect_soon(server);
 }
 
 /* The key stands at the end of a long log. */
@@ -196,7 +189,7 @@ START_TEST(a_source_that_is_loading_calls_no_key_missing) {
     server_kill(&move.nodes[SOURCE]);
     move.clients[SOURCE] =
         restart_and_connect(&move.nodes[SOURCE], "--cluster-enabled yes", WORKERS, CALM, NULL);
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1);;) {
         const struct reply_text reply = client_ask(move.clients[SOURCE], "GET {a}late");
         if (strcmp(reply.bytes, "1") == 0) {
             break;
@@ -204,8 +197,7 @@ START_TEST(a_source_that_is_loading_calls_no_key_missing) {
         ck_assert_msg(strstr(reply.bytes, "-LOADING") != NULL ||
                           strstr(reply.bytes, "-CLUSTERDOWN") != NULL,
                       "%s", reply.bytes);
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        server_sleep_ms(1);
+        patience_wait(&patience, "the last reply was %s", reply.bytes);
     }
     move_end(&move);
 }
@@ -219,15 +211,14 @@ START_TEST(a_primary_that_is_loading_refuses_a_transaction_and_keeps_the_connect
     node_expect_soon(&node, "+OK", "SET late 1");
     server_kill(&node);
     redisContext *client = restart_and_connect(&node, "--cluster-enabled yes", NODE_TIMEOUT, NULL);
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE;;) {
         client_ask(client, "WATCH late");
         EXPECT(client, "+OK", "MULTI");
         client_ask(client, "GET late");
         if (strcmp(client_ask(client, "EXEC").bytes, "[1]") == 0) {
             break;
         }
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
+        patience_wait(&patience, "EXEC does not return the value");
     }
     redisFree(client);
     server_stop(&node);

@@ -136,9 +136,8 @@ START_TEST(a_link_that_is_up_serves_all_that_was_copied) {
     redisContext *other = server_connect(&replica);
     EXPECT(client, "+OK", "DEBUG POPULATE 100000 key 100");
     follow(other, primary.port);
-    for (int i = 0; !link_is_up(other); i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        server_sleep_ms(1);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1); !link_is_up(other);) {
+        patience_wait(&patience, "the replication link stays down");
     }
     EXPECT(other, ":100000", "DBSIZE");
     /* It had nothing to go on from. */
@@ -179,7 +178,7 @@ START_TEST(a_node_without_links_does_not_wake_the_replicator) {
     ck_assert_int_ge(before, 0);
     for (int i = 0; i < 100; i++) {
         EXPECT(client, "+OK", "SET key value");
-        server_sleep_ms(2);
+        server_sleep_ms(2); /* pacing */
     }
     /* Its start may have taken longer. */
     ck_assert_int_le(sleeps(&server, "replicator"), before + 10);
@@ -203,10 +202,7 @@ START_TEST(a_replica_that_is_killed_again_and_again_never_begins_anew) {
     snprintf(options, sizeof(options), "--workers %d --replicaof 127.0.0.1 %d", _i == 0 ? 3 : 1,
              primary.port);
     /* What it begins with again is whole on disk. */
-    for (int i = 0; info(replica, "rdb_saves") + info(replica, "aof_rewrites") == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(replica, "rdb_saves") + info(replica, "aof_rewrites"), !=, 0);
     struct load load;
     load_begin(&load, &primary);
     for (int round = 0; round < (_i == 0 ? 10 : 2); round++) {
@@ -402,10 +398,7 @@ START_TEST(a_replica_that_hears_of_a_new_link_before_the_end_of_its_own_feeds_no
         expect_info(first, "master_sync_in_progress", 1);
         thread_let_go(thread);
         /* The second one's next link. */
-        for (int i = 0; server_log_count(&servers[0], "begins its link") < 2; i++) {
-            ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-            server_sleep_ms(10);
-        }
+        eventually_int(server_log_count(&servers[0], "begins its link"), >=, 2);
         ck_assert(!link_is_up(first));
         ck_assert(!link_is_up(second));
     }
@@ -483,8 +476,8 @@ START_TEST(a_link_that_is_cut_again_and_again_goes_on_where_it_was) {
     atomic_store(&proxy.left, CUT_BYTES);
     follow(replica, proxy.port);
     for (int cuts = 0; cuts < 4; cuts++) {
-        for (int i = 0; atomic_load(&proxy.left) > 0 && i < 100; i++) {
-            server_sleep_ms(10);
+        struct patience patience = PATIENCE_WITH(.timeout_ms = 1000);
+        while (atomic_load(&proxy.left) > 0 && patience_pause(&patience)) {
         }
         atomic_store(&proxy.left, CUT_BYTES);
     }
@@ -539,10 +532,7 @@ START_TEST(a_replica_that_is_promoted_before_its_copy_is_on_disk_brings_it_there
     EXPECT(replica, "+OK", "REPLICAOF NO ONE");
     EXPECT(replica, "+OK", "SET promoted 1");
     struct reply_text held = client_ask(replica, "DEBUG DIGEST");
-    for (int i = 0; info(replica, "aof_rewrites") == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(replica, "aof_rewrites"), !=, 0);
     redisFree(replica);
     server_kill(&second);
     restart(&second, server_worker_options[1 - _i]);
@@ -568,10 +558,7 @@ START_TEST(a_replica_in_the_middle_of_a_sync_counts_for_nothing_and_loses_nothin
     ck_assert_int_eq(client_ask(replica, "SAVE").bytes[0], '-');
     EXPECT(replica, "+OK", "CONFIG SET appendonly no"); /* Takes a snapshot, too. */
     static const char failed[] = "aof_last_bgrewrite_status:err";
-    for (int i = 0; strstr(client_ask(replica, "INFO persistence").bytes, failed) == NULL; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(replica, "INFO persistence").bytes, failed);
     EXPECT(replica, "+OK", "CONFIG SET appendonly yes");
     ck_assert_int_eq(info(replica, "slave_repl_offset"), 0);
     ck_assert_ptr_nonnull(strstr(client_ask(replica, "ROLE").bytes, "-1"));
@@ -599,10 +586,7 @@ START_TEST(who_follows_a_replica_that_was_promoted_in_the_middle_of_a_sync_copie
     expect_same(client, whole);
     sync_in_part(replica, &primary);
     EXPECT(replica, "+OK", "REPLICAOF NO ONE");
-    for (int i = 0; info(replica, "aof_rewrites") == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_int(info(replica, "aof_rewrites"), !=, 0);
     redisFree(replica);
     server_kill(&second);
     restart(&second, server_worker_options[1 - _i]);
@@ -631,18 +615,16 @@ START_TEST(a_replica_tells_its_lag_in_bytes_and_in_ms) {
     struct load load;
     load_begin(&load, &primary);
     long long most = 0;
-    for (int i = 0; most == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1); most == 0;) {
         most = info(replica, "master_lag_bytes");
-        server_sleep_ms(1);
+        patience_wait(&patience, "the replica reports no lag");
     }
     load_end(&load);
     expect_same(client, replica);
     /* Keys expire still, which is written, too. */
     redisReply *told = info_read(replica);
-    for (int i = 0; info_field(told, "master_lag_bytes") != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
+    for (struct patience patience = PATIENCE; info_field(told, "master_lag_bytes") != 0;) {
+        patience_wait(&patience, "the lag is %lld bytes", info_field(told, "master_lag_bytes"));
         freeReplyObject(told);
         told = info_read(replica);
     }
@@ -668,12 +650,11 @@ START_TEST(a_primary_that_cannot_save_its_data_gets_replicas) {
     fclose(file);
     freeReplyObject(redisCommand(client, "SAVE"));
     bool is_refused = false;
-    for (int i = 0; !is_refused; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+    for (struct patience patience = PATIENCE; !is_refused;) {
         redisReply *reply = redisCommand(client, "PING");
         is_refused = reply->type == REDIS_REPLY_ERROR;
         freeReplyObject(reply);
-        server_sleep_ms(10);
+        patience_wait(&patience, "PING is not refused");
     }
     struct server second = start("--workers 1");
     redisContext *replica = server_connect(&second);
@@ -795,9 +776,8 @@ START_TEST(a_primary_is_found_by_its_name_and_looked_for_again_until_it_has_one)
     server_expect_log(&second, "Cannot sync with MASTER name.invalid:6379: ");
     char *text = server_log(&second);
     int attempts = 0;
-    for (int i = 0; attempts < 2; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
+    for (struct patience patience = PATIENCE; attempts < 2;) {
+        patience_wait(&patience, "the replica made %d attempts to connect", attempts);
         free(text);
         text = server_log(&second);
         attempts = 0;

@@ -5,7 +5,9 @@
 
 /* Returns when the snapshot of a BGSAVE is being written, or has ended. */
 static void await_snapshot(const struct server *server, redisContext *client) {
-    while (!server_has_temporary(server) && info(client, "rdb_bgsave_in_progress") == 1) {
+    for (struct patience patience = PATIENCE_BUSY;
+         !server_has_temporary(server) && info(client, "rdb_bgsave_in_progress") == 1;) {
+        patience_wait(&patience, "the save neither writes a file nor ends");
     }
 }
 

@@ -95,9 +95,7 @@ static bool has_ended(const struct scan *scan) {
 static void start(struct server *nodes, const char *options, struct client *client) {
     static const char *const slots[NODES] = {"0 5460", "5461 10922", "10923 16383"};
     *client = (struct client){.nodes = nodes};
-    for (int i = 0; i < NODES; i++) {
-        nodes[i] = node_start(options);
-    }
+    nodes_start_with(nodes, NODES, options);
     nodes_meet(nodes, NODES);
     for (int i = 0; i < NODES; i++) {
         char command[TEXT_BYTES];
@@ -105,9 +103,7 @@ static void start(struct server *nodes, const char *options, struct client *clie
         snprintf(command, sizeof(command), "CLUSTER ADDSLOTSRANGE %s", slots[i]);
         EXPECT(client->links[i], "+OK", command);
     }
-    for (int i = 0; i < NODES; i++) {
-        node_expect_soon(&nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(nodes, NODES);
 }
 
 static void stop(struct server *nodes, struct client *client) {

@@ -221,9 +221,8 @@ END_TEST
 
 static void kill_when_busy(redisContext *client) {
     struct reply_text answer;
-    do {
-        answer = client_ask(client, "PING");
-    } while (strncmp(answer.bytes, "-BUSY", 5) != 0);
+    eventually_msg(strncmp((answer = client_ask(client, "PING")).bytes, "-BUSY", 5) == 0,
+                   "PING: got '%s'", answer.bytes);
     EXPECT(client, "+OK", "SCRIPT KILL");
 }
 
@@ -461,9 +460,8 @@ START_TEST(the_server_ends_while_a_script_runs_long) {
                 "1 a");
     server_expect_log(&server, "It has written.");
     struct reply_text answer;
-    do { /* It does not run long yet. */
-        answer = client_ask(client, "SCRIPT KILL");
-    } while (strncmp(answer.bytes, "-NOTBUSY", 8) == 0);
+    /* The script cannot be killed before it counts as busy. */
+    eventually_text((answer = client_ask(client, "SCRIPT KILL")).bytes, TEXT_LACKS, "-NOTBUSY");
     ck_assert_int_eq(strncmp(answer.bytes, "-UNKILLABLE", 11), 0);
     client_send(client, "SHUTDOWN NOSAVE"); /* Before it is busy. */
     ck_assert_int_eq(waitpid(server.pid, NULL, 0), server.pid);

@@ -28,7 +28,7 @@ static void sentinel_start(struct redis *sentinel, int primary_port) {
 /* Asks until the role is that, on a connection of its own each time: who changes its role at
  * Sentinel's word closes its clients' connections. */
 static void expect_role_soon(const struct server *server, const char *role) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+    for (struct patience patience = PATIENCE;;) {
         redisContext *client = server_connect(server);
         redisReply *reply = redisCommand(client, "ROLE");
         bool is_there = reply != NULL && reply->type == REDIS_REPLY_ARRAY &&
@@ -40,14 +40,13 @@ static void expect_role_soon(const struct server *server, const char *role) {
         if (is_there) {
             return;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "the role does not become %s", role);
     }
-    ck_abort_msg("the role does not become %s", role);
 }
 
 /* On a connection of its own, again and again. */
 static void expect_value_soon(const struct server *server, const char *value) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+    for (struct patience patience = PATIENCE;;) {
         redisContext *client = server_connect(server);
         redisReply *reply = redisCommand(client, "GET key");
         bool is_there = reply != NULL && reply->str != NULL && strcmp(reply->str, value) == 0;
@@ -58,9 +57,8 @@ static void expect_value_soon(const struct server *server, const char *value) {
         if (is_there) {
             return;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "the key does not become %s", value);
     }
-    ck_abort_msg("the key does not become %s", value);
 }
 
 START_TEST(sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one) {
@@ -77,14 +75,14 @@ START_TEST(sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one) 
     /* It asks the primary for its replicas every ten seconds, and at once when it begins. */
     char wanted[64];
     snprintf(wanted, sizeof(wanted), "127.0.0.1:%d", second.port);
-    bool is_known = false;
-    for (int i = 0; !is_known && i < SERVER_PATIENCE_SECONDS * 20; i++) {
-        struct reply_text got = client_ask(sentinel.client, "SENTINEL REPLICAS pair");
-        is_known =
-            strstr(got.bytes, wanted) != NULL && strstr(got.bytes, "master-link-status ok") != NULL;
-        server_sleep_ms(50);
+    for (struct patience patience = PATIENCE;;) {
+        const struct reply_text got = client_ask(sentinel.client, "SENTINEL REPLICAS pair");
+        if (strstr(got.bytes, wanted) != NULL &&
+            strstr(got.bytes, "master-link-status ok") != NULL) {
+            break;
+        }
+        patience_wait(&patience, "Sentinel does not know the replica: %s", got.bytes);
     }
-    ck_assert(is_known);
     redisFree(client);
     server_kill(&first);
     expect_role_soon(&second, "master");
@@ -106,7 +104,7 @@ END_TEST
 
 /* Waits until Sentinel has read the INFO of so many replicas. */
 static void expect_replicas_known(const struct redis *sentinel, int count) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 20; i++) {
+    for (struct patience patience = PATIENCE;;) {
         struct reply_text got = client_ask(sentinel->client, "SENTINEL REPLICAS pair");
         int known = 0;
         for (const char *at = got.bytes; (at = strstr(at, "master-link-status ok")) != NULL; at++) {
@@ -115,9 +113,8 @@ static void expect_replicas_known(const struct redis *sentinel, int count) {
         if (known == count) {
             return;
         }
-        server_sleep_ms(50);
+        patience_wait(&patience, "Sentinel does not know %d replicas", count);
     }
-    ck_abort_msg("Sentinel does not know %d replicas", count);
 }
 
 static void expect_chosen(const struct redis *sentinel, int former_port, int port) {
@@ -126,10 +123,7 @@ static void expect_chosen(const struct redis *sentinel, int former_port, int por
     snprintf(former, sizeof(former), "[127.0.0.1 %d]", former_port);
     snprintf(wanted, sizeof(wanted), "[127.0.0.1 %d]", port);
     const char *question = "SENTINEL GET-MASTER-ADDR-BY-NAME pair";
-    for (int i = 0; strcmp(client_ask(sentinel->client, question).bytes, former) == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 20);
-        server_sleep_ms(50);
-    }
+    eventually_text(client_ask(sentinel->client, question).bytes, TEXT_DIFFERS, former);
     EXPECT(sentinel->client, wanted, question);
 }
 

@@ -296,15 +296,6 @@ START_TEST(sighup_opens_the_log_anew_and_reads_the_config_again) {
 
     file_write(folder, "conf", "maxmemory 3mb\nno-such-option 1\n");
     kill(server.pid, SIGHUP);
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        char *text = server_log(&server);
-        bool is_said = strstr(text, "stays as it was") != NULL;
-        free(text);
-        if (is_said) {
-            break;
-        }
-        server_sleep_ms(10);
-    }
     server_expect_log(&server, "stays as it was");
     char *text = server_log(&server);
     ck_assert_ptr_nonnull(strstr(text, ">>> 'no-such-option 1'"));
@@ -457,17 +448,7 @@ START_TEST(a_daemon_goes_on_without_its_parent) {
                                          option[2], "--dir", folder, "--daemonize", "yes", NULL);
     ck_assert_int_eq(end.code, EX_OK);
     struct server server = {.port = port};
-    redisContext *client = NULL;
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
-        client = server_try_connect(&server);
-        if (client->err == 0) {
-            break;
-        }
-        redisFree(client);
-        client = NULL;
-        server_sleep_ms(10);
-    }
-    ck_assert_ptr_nonnull(client);
+    redisContext *client = server_connect_soon(&server);
     expect_soon(client, "+PONG", "PING"); /* It may still be loading. */
     client_send(client, "SHUTDOWN NOSAVE");
     expect_closed(client);

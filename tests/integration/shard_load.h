@@ -324,7 +324,7 @@ static inline void *load_client_main(void *context) {
     struct load_client *client = context;
     while (!atomic_load(&client->load->ends)) {
         atomic_fetch_add(&client->rounds, load_run(client, jobs[client->number]));
-        server_sleep_ms(1);
+        server_sleep_ms(1); /* pacing */
     }
     return NULL;
 }
@@ -366,10 +366,8 @@ static inline void shard_load_await(struct shard_load *load) {
         wanted[i] = atomic_load(&load->clients[i].rounds) + LOAD_ROUNDS_AWAITED;
     }
     for (size_t i = 0; i < LOAD_CLIENTS; i++) {
-        for (int tries = 0; atomic_load(&load->clients[i].rounds) < wanted[i]; tries++) {
-            ck_assert_msg(tries < SERVER_PATIENCE_SECONDS * 500, "client %zu stands still", i);
-            server_sleep_ms(2);
-        }
+        eventually_msg(atomic_load(&load->clients[i].rounds) >= wanted[i],
+                       "client %zu stands still", i);
     }
 }
 
@@ -385,9 +383,9 @@ static inline void shard_load_end(struct shard_load *load) {
         redisFree(load->clients[i].context);
     }
     for (size_t i = 0; i < UNIT_COUNT(checks); i++) {
-        for (int tries = 0; !load_run(&checker, checks[i]); tries++) {
-            ck_assert_msg(tries < SERVER_PATIENCE_SECONDS, "the keys cannot be read");
-            server_sleep_ms(100);
+        for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
+             !load_run(&checker, checks[i]);) {
+            patience_wait(&patience, "the keys cannot be read");
         }
     }
     redisFree(checker.context);

@@ -14,7 +14,6 @@
 #define OPTIONS "--enable-debug-command yes --appendonly yes --cluster-allow-replica-migration no"
 #define WRITE_ALL_TAGS "MSET {a}x 1 {b}x 1 {c}x 1 {d}x 1 {f}x 1 {g}x 1"
 #define LOOK_MS 20
-#define LOOKS_MAX (SERVER_PATIENCE_SECONDS * 1000 / LOOK_MS)
 
 struct scene {
     struct server nodes[2 * SHARDS];
@@ -63,12 +62,6 @@ static void cut(const struct scene *scene, const struct server *node, bool is_cu
     networks_ip("rule %s pref 1 to 127.0.1.%zu blackhole", verb, host_of(scene, node));
 }
 
-/* Pauses before the next look at a condition. Fails if there have been too many looks. */
-static void look_again(int *looks, const char *condition) {
-    ck_assert_msg(++*looks < LOOKS_MAX, "waited in vain until %s", condition);
-    server_sleep_ms(LOOK_MS);
-}
-
 /* Whether the node's reply to the command has the part. */
 static bool says(const struct server *node, const char *part, const char *command) {
     return strstr(node_ask(node, command).bytes, part) != NULL;
@@ -78,7 +71,8 @@ static bool says(const struct server *node, const char *part, const char *comman
 static struct server *primary_of(struct scene *scene, size_t shard) {
     struct server *one = &scene->nodes[shard];
     struct server *other = &scene->nodes[shard + SHARDS];
-    for (int looks = 0; scene->count > SHARDS; look_again(&looks, "the shard is whole")) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = LOOK_MS); scene->count > SHARDS;
+         patience_wait(&patience, "shard %zu has no linked replica", shard)) {
         if (says(one, "master_link_status:up", "INFO replication")) {
             return other;
         }
@@ -97,12 +91,12 @@ static struct server *partner_of(struct scene *scene, const struct server *node)
 /* Waits until the replica has taken its primary's place. False: the replica was no heir when its
  * primary failed, so the shard waits for the primary. */
 static bool takes_over(const struct server *replica) {
-    for (int looks = 0; looks < 10 * 1000 / LOOK_MS; looks++) {
+    struct patience patience = PATIENCE_WITH(.timeout_ms = 10000, .interval_ms = LOOK_MS);
+    do {
         if (says(replica, "[master", "ROLE")) {
             return true;
         }
-        server_sleep_ms(LOOK_MS);
-    }
+    } while (patience_pause(&patience));
     printf("# port %d has not taken over\n", replica->port);
     return false;
 }
@@ -196,18 +190,21 @@ static void cut_replica(struct scene *scene, size_t shard) {
 /* Makes the replica the primary, by a planned failover. */
 static void hand_over(struct scene *scene, size_t shard) {
     const struct server *replica = partner_of(scene, primary_of(scene, shard));
-    for (int looks = 0; !says(replica, "[master", "ROLE"); look_again(&looks, "the failover")) {
-        if (looks % 10 == 0) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = LOOK_MS);
+         !says(replica, "[master", "ROLE");) {
+        if (patience.attempts % 10 == 0) {
             node_ask(replica, "CLUSTER FAILOVER");
         }
+        patience_wait(&patience, "port %d does not become a primary", replica->port);
     }
 }
 
 /* Moves the slots of all tags that may move to the shard. */
 static void move_slots(struct scene *scene, size_t shard) {
     for (size_t i = LOAD_FIXED_TAGS; i < LOAD_TAGS_COUNT; i++) {
-        for (int looks = 0; ask_for_slot(scene, shard, LOAD_TAGS[i]);) {
-            look_again(&looks, "the slot has moved");
+        for (struct patience patience = PATIENCE_WITH(.interval_ms = LOOK_MS);
+             ask_for_slot(scene, shard, LOAD_TAGS[i]);) {
+            patience_wait(&patience, "the slot does not migrate to shard %zu", shard);
         }
     }
 }

@@ -114,12 +114,7 @@ START_TEST(a_signal_that_cannot_save_does_not_end_the_server) {
     EXPECT(client, "+OK", "CLIENT PAUSE 400 WRITE");
     kill(server.pid, SIGTERM);
     client_send(writer, "SET key value");
-    for (int i = 0;
-         strstr(client_ask(client, "INFO persistence").bytes, "rdb_last_bgsave_status:err") == NULL;
-         i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(client, "INFO persistence").bytes, "rdb_last_bgsave_status:err");
     EXPECT_NEXT(writer, "+OK");
     EXPECT(client, "value", "GET key");
     server_expect_log(&server, "can't exit");

@@ -174,7 +174,7 @@ static inline void *soak_recorder_main(void *context) {
         }
         while (!link.is_broken && !actor->round->ends) {
             soak_recorder_step(actor, &link);
-            server_sleep_ms(soak_draw(&actor->random, SOAK_PAUSE_MS_MAX));
+            server_sleep_ms(soak_draw(&actor->random, SOAK_PAUSE_MS_MAX)); /* pacing */
         }
         soak_actor_disconnect(&link);
     }
@@ -233,7 +233,7 @@ static inline void *soak_cache_main(void *context) {
         soak_link_set(&link, is_broadcast ? "CLIENT TRACKING on BCAST" : "CLIENT TRACKING on");
         while (!link.is_broken && !actor->round->ends) {
             soak_cache_step(actor, &link);
-            server_sleep_ms(soak_draw(&actor->random, SOAK_PAUSE_MS_MAX / 2));
+            server_sleep_ms(soak_draw(&actor->random, SOAK_PAUSE_MS_MAX / 2)); /* pacing */
         }
         soak_cache_drop(actor, NULL);
         soak_actor_disconnect(&link);

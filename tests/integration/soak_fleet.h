@@ -104,9 +104,10 @@ static inline void soak_signal(struct soak_fleet *fleet, int node, int signal_nu
     }
 }
 
-/* Sleeps between two looks at a condition. Fails the test if a node has ended by itself, or if the
- * condition has been false since SINCE_NS for too long. */
-static inline void soak_poll(const struct soak_fleet *fleet, int64_t since_ns,
+#define SOAK_WAIT PATIENCE_WITH(.timeout_ms = SOAK_PATIENCE_MS / 2, .interval_ms = SOAK_POLL_MS)
+
+/* Like patience_wait(), but also fails the test if a node has exited unexpectedly. */
+static inline void soak_poll(const struct soak_fleet *fleet, struct patience *patience,
                              const char *trouble) {
     for (int node = 0; node < SOAK_NODES; node++) {
         int status = 0;
@@ -114,19 +115,18 @@ static inline void soak_poll(const struct soak_fleet *fleet, int64_t since_ns,
                           waitpid(fleet->nodes[node].pid, &status, WNOHANG) == 0,
                       "node %d has ended by itself, with status %x", node, (unsigned)status);
     }
-    ck_assert_msg(soak_now_ns() - since_ns < SOAK_PATIENCE_MS / 2 * SOAK_NS_PER_MS, "%s", trouble);
-    server_sleep_ms(SOAK_POLL_MS);
+    patience_wait(patience, "%s", trouble);
 }
 
 /* Asks the node until its reply has the part. */
 static inline void soak_expect_soon(const struct soak_fleet *fleet, int node, const char *part,
                                     struct soak_text request) {
-    for (const int64_t began_ns = soak_now_ns();;) {
+    for (struct patience patience = SOAK_WAIT;;) {
         const struct reply_text reply = soak_ask(soak_plain(node), request.text);
         if (strstr(reply.bytes, part) != NULL) {
             return;
         }
-        soak_poll(fleet, began_ns,
+        soak_poll(fleet, &patience,
                   soak_format("node %d answers %.100s without '%s': %.250s", node, request.text,
                               part, reply.bytes)
                       .text);
@@ -209,7 +209,7 @@ static inline int soak_find_leader(void) {
 
 /* Waits until the members of the shard have the same keys and values. */
 static inline void soak_expect_equal_copies(const struct soak_fleet *fleet, int shard) {
-    for (const int64_t began_ns = soak_now_ns();;) {
+    for (struct patience patience = SOAK_WAIT;;) {
         struct reply_text digests[SOAK_MEMBERS];
         bool are_equal = true;
         for (int i = 0; i < SOAK_MEMBERS; i++) {
@@ -220,7 +220,7 @@ static inline void soak_expect_equal_copies(const struct soak_fleet *fleet, int 
         if (are_equal) {
             return;
         }
-        soak_poll(fleet, began_ns,
+        soak_poll(fleet, &patience,
                   soak_format("the copies of shard %d stay different: %.60s, %.60s, %.60s", shard,
                               digests[0].bytes, digests[1].bytes, digests[2].bytes)
                       .text);
@@ -268,6 +268,7 @@ static inline void soak_fleet_join(struct soak_fleet *fleet) {
                 ? soak_format("CLUSTER ADDSLOTSRANGE %d %d", slot, slot + SOAK_SLOTS_PER_SHARD - 1)
                 : soak_format("CLUSTER REPLICATE %.40s", fleet->ids[primary].bytes));
     }
+    barrier_topology(fleet->nodes, SOAK_NODES);
 }
 
 /* Enters a new network. False: this machine does not allow that, and the test counts as skipped. */

@@ -95,9 +95,10 @@ static void clients_stop(struct soak_round *round, const struct cast *cast) {
 static void expect_progress(const struct soak_round *round, const char *when) {
     const struct soak_fleet *fleet = round->fleet;
     const int64_t began_ns = soak_now_ns();
+    struct patience patience = SOAK_WAIT;
     for (int key = 0; key < SOAK_REGISTERS; key++) {
         while (round->written_ns[key] < began_ns) {
-            soak_poll(fleet, began_ns,
+            soak_poll(fleet, &patience,
                       soak_format("%s, no node confirms a write to %s", when,
                                   soak_register_name(round, key).text)
                           .text);
@@ -110,7 +111,7 @@ static void expect_progress(const struct soak_round *round, const char *when) {
         for (int64_t cached_ns = round->cached_ns[node][key];
              soak_is_running(fleet, node) && cached_ns != 0 && cached_ns < began_ns;
              cached_ns = round->cached_ns[node][key]) {
-            soak_poll(fleet, began_ns,
+            soak_poll(fleet, &patience,
                       soak_format("%s, node %d does not invalidate %s, which was read at %.3f",
                                   when, node, soak_register_name(round, key).text,
                                   soak_seconds(&fleet->journal, cached_ns))
@@ -121,9 +122,9 @@ static void expect_progress(const struct soak_round *round, const char *when) {
 
 /* Without reads at replicas and without invalidations, the checks would prove too little. */
 static void expect_all_features(const struct soak_round *round) {
-    for (const int64_t began_ns = soak_now_ns();
+    for (struct patience patience = SOAK_WAIT;
          round->replica_reads == 0 || round->invalidations == 0;) {
-        soak_poll(round->fleet, began_ns, "no replica serves a read, or no key is invalidated");
+        soak_poll(round->fleet, &patience, "no replica serves a read, or no key is invalidated");
     }
 }
 
@@ -146,7 +147,8 @@ static void faults_begin(struct soak *soak, const struct soak_round *round) {
         const struct soak_fault *fault = &round->plan.faults[i];
         struct soak_pair pair = {.victim = nodes[fault->victim], .peer = nodes[fault->peer]};
         pair.peer = pair.peer != pair.victim ? pair.peer : soak_sibling(pair.victim, 1);
-        server_sleep_ms(FAULT_GAP_MS_MIN + soak_draw(&soak->random, FAULT_GAP_MS_SPREAD));
+        const long gap_ms = FAULT_GAP_MS_MIN + soak_draw(&soak->random, FAULT_GAP_MS_SPREAD);
+        server_sleep_ms(gap_ms); /* pacing */
         soak_harm_do(&soak->fleet, pair, fault->harm);
     }
     server_sleep_ms(FAULT_LASTS_MS_MIN + soak_draw(&soak->random, FAULT_GAP_MS_SPREAD));
@@ -157,7 +159,7 @@ static void faults_begin(struct soak *soak, const struct soak_round *round) {
 /* Asks the members of the tag's shard until one of them answers with an array. */
 static redisReply *ledger_read(const struct soak_fleet *fleet, const struct soak_tag *tag,
                                uint64_t round) {
-    const int64_t began_ns = soak_now_ns();
+    struct patience patience = SOAK_WAIT;
     for (int attempt = 0;; attempt++) {
         redisContext *client =
             server_connect(&fleet->nodes[soak_sibling(tag->shard * SOAK_MEMBERS, attempt)]);
@@ -169,7 +171,7 @@ static redisReply *ledger_read(const struct soak_fleet *fleet, const struct soak
         }
         freeReplyObject(reply);
         if (attempt % SOAK_MEMBERS == SOAK_MEMBERS - 1) {
-            soak_poll(fleet, began_ns, "the owner of a ledger does not serve it");
+            soak_poll(fleet, &patience, "the owner of a ledger does not serve it");
         }
     }
 }

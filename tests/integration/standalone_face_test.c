@@ -157,12 +157,7 @@ START_TEST(a_node_that_loads_answers_ping_at_the_standalone_port) {
     spawn(&node, server_worker_options[_i], "--cluster-enabled yes --key-load-delay 2000000000",
           NULL);
     const struct server face = standalone_of(&node);
-    for (bool listens = false; !listens; server_sleep_ms(10)) {
-        ck_assert_msg(waitpid(node.pid, NULL, WNOHANG) == 0, "the node ended at its start");
-        redisContext *client = server_try_connect(&face);
-        listens = client->err == 0;
-        redisFree(client);
-    }
+    redisFree(server_connect_soon(&face));
     ck_assert_str_eq(node_ask(&face, "PING").bytes, "+PONG");
     node_expect_soon(&node, "-LOADING", "PING");
     server_kill(&node);

@@ -194,7 +194,7 @@ struct state {
 
 static void expect_state(const struct server *server, const struct state *state) {
     redisContext *client = server_connect(server);
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE;;) {
         if (state->before != NULL) {
             client_ask(client, state->before);
         }
@@ -202,8 +202,7 @@ static void expect_state(const struct server *server, const struct state *state)
         if (strstr(got.bytes, state->reply) != NULL) {
             break;
         }
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "%s: got '%s'", state->probe, got.bytes);
-        server_sleep_ms(10);
+        patience_wait(&patience, "%s: got '%s'", state->probe, got.bytes);
     }
     redisFree(client);
 }
@@ -506,11 +505,7 @@ static void spawn(struct server *server, const char *option, ...) {
     va_start(more, option);
     server_spawn(server, option, more);
     va_end(more);
-    for (bool listens = false; !listens; server_sleep_ms(10)) {
-        redisContext *client = server_try_connect(server);
-        listens = client->err == 0;
-        redisFree(client);
-    }
+    redisFree(server_connect_soon(server));
 }
 
 /* With key-load-delay, the import of an RDB file lasts longer than the test. */

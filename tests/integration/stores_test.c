@@ -62,10 +62,10 @@ static void *player_main(void *context) {
         size_t all = atomic_fetch_add(&round->steps, player->is_on_replica ? 0 : steps);
         own += steps;
         if (player->is_on_replica && own > all / 4) {
-            server_sleep_ms(1);
+            server_sleep_ms(1); /* pacing */
         }
         if (all > 2 * (size_t)ROUND_STEPS) {
-            server_sleep_ms((long)(all / ROUND_STEPS * 10));
+            server_sleep_ms((long)(all / ROUND_STEPS * 10)); /* pacing */
         }
     }
     return NULL;
@@ -74,12 +74,10 @@ static void *player_main(void *context) {
 static void steps_wait(struct round *round, size_t count) {
     size_t seen = atomic_load(&round->steps);
     size_t wanted = seen + count;
-    for (int idle = 0; seen < wanted; idle++) {
-        ck_assert_msg(idle < SERVER_PATIENCE_SECONDS * 1000, "the server answers no client");
-        server_sleep_ms(1);
-        size_t now = atomic_load(&round->steps);
-        idle = now == seen ? idle : 0;
-        seen = now;
+    /* Each step restarts the timeout. */
+    while (seen < wanted) {
+        eventually_msg(atomic_load(&round->steps) != seen, "the server answers no client");
+        seen = atomic_load(&round->steps);
     }
 }
 

@@ -9,16 +9,6 @@
 
 /* Points TARN_SERVER at this program of tests/integration in the same build. Returns the absolute
  * path that TARN_SERVER had before. */
-static inline const char *test_server_choose(const char *name) {
-    static char before[PATH_MAX];
-    static char path[2 * PATH_MAX];
-    const char *program = getenv("TARN_SERVER");
-    if (program != NULL && realpath(program, before) != NULL) {
-        snprintf(path, sizeof(path), "%.*s/tests/integration/%s",
-                 (int)(strrchr(before, '/') - before), before, name);
-        setenv("TARN_SERVER", path, 1);
-    }
-    return before;
-}
+const char *test_server_choose(const char *name);
 
 #endif

@@ -7,53 +7,13 @@
 #include <dirent.h>
 #include <sys/ptrace.h>
 
-/* -1: there is none. */
-static inline pid_t thread_find(const struct server *server, const char *name) {
-    char path[300];
-    char text[32];
-    pid_t found = -1;
-    snprintf(path, sizeof(path), "/proc/%d/task", (int)server->pid);
-    DIR *tasks = opendir(path);
-    ck_assert_ptr_nonnull(tasks);
-    for (struct dirent *task; found < 0 && (task = readdir(tasks)) != NULL;) {
-        snprintf(path, sizeof(path), "/proc/%d/task/%s/comm", (int)server->pid, task->d_name);
-        FILE *file = fopen(path, "r");
-        if (file != NULL && fscanf(file, "%31s", text) == 1 && strcmp(text, name) == 0) {
-            found = (pid_t)strtol(task->d_name, NULL, 10);
-        }
-        if (file != NULL) {
-            fclose(file);
-        }
-    }
-    closedir(tasks);
-    return found;
-}
-
 /* It may not have said its name yet. */
-static inline pid_t thread_wait(const struct server *server, const char *name) {
-    pid_t found;
-    for (int i = 0; (found = thread_find(server, name)) < 0; i++) {
-        ck_assert_msg(i < SERVER_PATIENCE_SECONDS * 100, "the server has no thread %s", name);
-        server_sleep_ms(10);
-    }
-    return found;
-}
+pid_t thread_wait(const struct server *server, const char *name);
 
 /* The server's thread of that name stands still until it is let go of. -1: this machine does not
  * let the test do that, and the test counts as skipped. */
-static inline pid_t thread_hold(const struct server *server, const char *name) {
-    pid_t found = thread_wait(server, name);
-    if (ptrace(PTRACE_SEIZE, found, NULL, NULL) != 0) {
-        unit_skip("ptrace is not allowed here");
-        return -1;
-    }
-    ck_assert_int_eq(ptrace(PTRACE_INTERRUPT, found, NULL, NULL), 0);
-    ck_assert_int_eq(waitpid(found, NULL, __WALL), found);
-    return found;
-}
+pid_t thread_hold(const struct server *server, const char *name);
 
-static inline void thread_let_go(pid_t thread) {
-    ck_assert_int_eq(ptrace(PTRACE_DETACH, thread, NULL, NULL), 0);
-}
+void thread_let_go(pid_t thread);
 
 #endif

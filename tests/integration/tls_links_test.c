@@ -167,8 +167,8 @@ static void expect_linked(const struct tls_server *source, const struct tls_serv
     redisContext *listener = server_connect(&target->plain);
     EXPECT_PART(listener, "subscribe", "SUBSCRIBE news");
     struct pollfd ready = {.fd = listener->fd, .events = POLLIN};
-    for (int i = 0; poll(&ready, 1, 10) == 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 100);
+    for (struct patience patience = PATIENCE_BUSY; poll(&ready, 1, 10) == 0;) {
+        patience_wait(&patience, "no message arrives");
         node_ask(&source->plain, "PUBLISH news hello");
     }
     redisFree(listener);

@@ -143,9 +143,9 @@ static enum visit visit_once(const char *name, int port) {
 }
 
 static void expect_refused_soon(const char *name, int port) {
-    for (int i = 0; visit_once(name, port) != REFUSED; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 10);
-        server_sleep_ms(100);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
+         visit_once(name, port) != REFUSED;) {
+        patience_wait(&patience, "%s is not refused", name);
     }
 }
 
@@ -314,7 +314,7 @@ START_TEST(an_expired_certificate_cannot_resume_its_session) {
     /* With TLS 1.3 each resumption brings a new ticket. */
     while (time(NULL) < expiry) {
         visit(&visitors[0], server.port);
-        server_sleep_ms(300);
+        server_sleep_ms(300); /* pacing */
     }
     for (size_t i = 0; i < UNIT_COUNT(manners); i++) {
         ck_assert_msg(visit(&visitors[i], server.port) == REFUSED, "manner %zu gets in", i);

@@ -75,9 +75,7 @@ START_TEST(a_long_script_answers_old_and_new_clients_of_all_workers) {
     }
     client_send(admin, "EVAL while(1)do\tend 0");
     for (size_t i = 0; i < UNIT_COUNT(clients); i++) {
-        while (strcmp(client_ask(clients[i]->redis, "PING").bytes, "+PONG") == 0) {
-            server_sleep_ms(1);
-        }
+        eventually_text(client_ask(clients[i]->redis, "PING").bytes, TEXT_DIFFERS, "+PONG");
         /* More than one read takes, so OpenSSL has some of it ahead. */
         tls_expect_part(client_ask_with(clients[i]->redis, "ECHO", 40000), "-BUSY");
     }

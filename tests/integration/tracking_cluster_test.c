@@ -16,14 +16,10 @@ static void tell_of(const struct server *node, const char *words, const struct s
 
 /* The first node owns all slots, and serves them. */
 static void start_cluster(struct server *nodes, size_t count, const char *option) {
-    for (size_t i = 0; i < count; i++) {
-        nodes[i] = node_start(option);
-    }
+    nodes_start_with(nodes, count, option);
     nodes_meet(nodes, count);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 16383").bytes, "+OK");
-    for (size_t i = 0; i < count; i++) {
-        node_expect_soon(&nodes[i], "cluster_state:ok", "CLUSTER INFO");
-    }
+    barrier_cluster(nodes, count);
     node_expect_soon(&nodes[0], "+OK", "SET {a}there 1");
 }
 
@@ -35,6 +31,7 @@ static void add_replicas(const struct server *nodes, size_t count) {
     char line[64];
     snprintf(line, sizeof(line), "In sync with this primary: %zu replicas.", count - 1);
     server_expect_log(&nodes[0], line);
+    barrier_cluster(nodes, count);
 }
 
 /* The next two messages name these keys, in any order, and nothing follows. */

@@ -30,14 +30,13 @@ static struct reply_text read_reply(redisContext *client) {
 
 /* A busy machine may end a lease at any time. So the client reads until it gets the value. */
 static void read_key(redisContext *client) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 100; i++) {
+    for (struct patience patience = PATIENCE;;) {
         client_send(client, "GET key");
         if (strcmp(read_reply(client).bytes, "old") == 0) {
             return;
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "the replica does not show the key");
     }
-    ck_abort_msg("the replica does not show the key");
 }
 
 static struct caches caches_fill(const struct server *replica) {
@@ -99,7 +98,7 @@ static void cluster_start(struct server nodes[NODES], const char *options) {
     ck_assert_str_eq(node_ask(&nodes[2], "CLUSTER ADDSLOTS 0").bytes, "+OK");
     tell_of(&nodes[1], "CLUSTER REPLICATE", &nodes[0]);
     server_expect_log(&nodes[0], "In sync with this primary: 1 replicas.");
-    nodes_expect_voters(nodes, NODES);
+    barrier_cluster(nodes, NODES);
     node_expect_soon(&nodes[0], "+OK", "SET key old");
 }
 

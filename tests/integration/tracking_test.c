@@ -157,9 +157,7 @@ START_TEST(keys_beyond_the_limit_are_invalidated) {
     redisContext *reader = tracking_connect(&server, "CLIENT TRACKING on");
     ck_assert_int_eq(read_many(reader), 0);
     EXPECT(admin, "+OK", "CONFIG SET tracking-table-max-keys 50");
-    while (info(admin, "tracking_total_keys") > LIMIT) {
-        server_sleep_ms(10);
-    }
+    eventually_int(info(admin, "tracking_total_keys"), <=, LIMIT);
     const long long kept = info(admin, "tracking_total_keys");
     ck_assert_int_gt(kept, LIMIT / 2);
     ck_assert_int_eq(count_invalidations(reader), KEYS - kept);

@@ -25,7 +25,6 @@
 #define ANY_DATABASE UINT32_MAX
 #define BY_TIME (-1)
 #define KEEPING_PERIOD 6 /* rounds */
-#define INFO_TRIES 3000
 #define PREFIX_SCRIPT                                                                              \
     "local keys = redis.call('KEYS', ARGV[1]) "                                                    \
     "for _, key in ipairs(keys) do redis.call('DEL', key) end return #keys"
@@ -351,15 +350,13 @@ static void refusal_expect(struct checker *checker, const struct mark *mark, siz
     int64_t time_ms = mark->times_ms[shard] - (mark->positions[shard] == BY_TIME ? 0 : 1);
     say("refused: %s", error);
     ck_assert_msg(checker->fleet.kind != FLEET_ALONE, "a moment is refused: %s", error);
-    for (int i = 0;; i++) {
+    for (struct patience patience = PATIENCE_WITH(.timeout_ms = 30000);;) {
         long long earliest_ms = info(checker->fleet.clients[shard], "tarn_undo_earliest_ms");
         if (earliest_ms < 0 || time_ms < earliest_ms) {
             return;
         }
-        ck_assert_msg(i < INFO_TRIES,
-                      "the moment %lld is refused, and INFO reaches back to %lld: %s",
+        patience_wait(&patience, "the moment %lld is refused, and INFO reaches back to %lld: %s",
                       (long long)time_ms, earliest_ms, error);
-        server_sleep_ms(10);
     }
 }
 

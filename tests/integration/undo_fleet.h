@@ -102,12 +102,12 @@ static inline void fleet_level(struct fleet *fleet) {
 /* Returns once each shard has a primary that takes writes, and connects to them. */
 static inline void fleet_settle(struct fleet *fleet) {
     for (size_t shard = 0; shard < fleet->shards; shard++) {
-        for (int i = 0; !node_serves(fleet_primary(fleet, shard), shard); i++) {
-            ck_assert_msg(i < FLEET_TRIES, "shard %zu takes no writes", shard);
+        for (struct patience patience = PATIENCE;
+             !node_serves(fleet_primary(fleet, shard), shard);) {
             if (shard == 0 && fleet->kind == FLEET_CLUSTER) {
                 fleet->primary = 1 - fleet->primary;
             }
-            server_sleep_ms(10);
+            patience_wait(&patience, "shard %zu takes no writes", shard);
         }
         redisFree(fleet->clients[shard]);
         fleet->clients[shard] = server_connect(fleet_primary(fleet, shard));
@@ -130,7 +130,7 @@ static inline void fleet_form_cluster(struct fleet *fleet) {
     node_expect_ok(&nodes[0], "CLUSTER ADDSLOTSRANGE 0 %u", fleet->split - 1);
     node_expect_ok(&nodes[2], "CLUSTER ADDSLOTSRANGE %u %d", fleet->split, SLOTS - 1);
     node_expect_ok(&nodes[1], "CLUSTER REPLICATE %.40s", node_id(&nodes[0]).bytes);
-    nodes_expect_voters(nodes, 3);
+    barrier_cluster(nodes, 3);
 }
 
 /* False: this machine does not let the test have a disk. */
@@ -199,12 +199,12 @@ static inline void fleet_save_any(struct fleet *fleet) {
 /* Asks `asked` again and again, until the replica has become the primary. */
 static inline void fleet_promote(struct fleet *fleet, const struct server *asked,
                                  const char *command) {
-    for (int i = 0; !node_serves(fleet_replica(fleet), 0); i++) {
-        ck_assert_msg(i < FLEET_TRIES, "%s has no effect", command);
-        if (i % 100 == 0) {
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 10);
+         !node_serves(fleet_replica(fleet), 0);) {
+        if (patience.attempts % 100 == 0) {
             node_ask(asked, command);
         }
-        server_sleep_ms(10);
+        patience_wait(&patience, "%s has no effect", command);
     }
     fleet->primary = 1 - fleet->primary;
 }

@@ -198,9 +198,7 @@ static inline int recorded_compare(const void *one, const void *other) {
 static inline struct record record_take(const struct fleet *fleet) {
     struct record record = {.keys = NULL};
     bool is_read = false;
-    for (int i = 0; !is_read; i++) {
-        ck_assert_msg(i < FLEET_TRIES, "the keys cannot be read");
-        server_sleep_ms(i == 0 ? 0 : 20);
+    for (struct patience patience = PATIENCE; !is_read;) {
         record.count = 0;
         is_read = true;
         for (size_t shard = 0; shard < fleet->shards; shard++) {
@@ -208,6 +206,9 @@ static inline struct record record_take(const struct fleet *fleet) {
             for (uint32_t database = fleet->databases; database-- > 0;) {
                 is_read = record_database(&record, fleet->clients[shard], database) && is_read;
             }
+        }
+        if (!is_read) {
+            patience_wait(&patience, "the keys cannot be read");
         }
     }
     qsort(record.keys, record.count, sizeof(record.keys[0]), recorded_compare);

@@ -16,9 +16,7 @@ static long long server_time_ms(redisContext *client) {
 /* A time after all earlier writes, and before all later ones. */
 static long long mark(redisContext *client) {
     const long long time_ms = server_time_ms(client);
-    while (server_time_ms(client) <= time_ms) {
-        server_sleep_ms(1);
-    }
+    eventually_int(server_time_ms(client), >, time_ms);
     return time_ms;
 }
 
@@ -41,16 +39,15 @@ static long long begin(redisContext *client, const char *verb, long long at_ms, 
 
 /* Waits until the job has ended, and checks that its status has the part. */
 static struct reply_text expect_end(redisContext *client, long long id, const char *part) {
-    for (int i = 0; i < SERVER_PATIENCE_SECONDS * 200; i++) {
+    for (struct patience patience = PATIENCE;;) {
         const struct reply_text status = ask(client, "UNDO STATUS %lld", id);
         if (strstr(status.bytes, "state done") != NULL ||
             strstr(status.bytes, "state failed") != NULL) {
             ck_assert_msg(strstr(status.bytes, part) != NULL, "no '%s' in %s", part, status.bytes);
             return status;
         }
-        server_sleep_ms(5);
+        patience_wait(&patience, "job %lld does not end", id);
     }
-    ck_abort_msg("job %lld does not end", id);
 }
 
 static void expect_undo(redisContext *client, long long at_ms, const char *more, const char *part) {
@@ -59,9 +56,7 @@ static void expect_undo(redisContext *client, long long at_ms, const char *more,
 
 /* The job has its past, and does not end for a while. */
 static void expect_running(redisContext *client, long long id) {
-    while (strstr(ask(client, "UNDO STATUS %lld", id).bytes, "state receiving") != NULL) {
-        server_sleep_ms(5);
-    }
+    eventually_text(ask(client, "UNDO STATUS %lld", id).bytes, TEXT_LACKS, "state receiving");
     server_sleep_ms(100);
     ck_assert_ptr_nonnull(strstr(ask(client, "UNDO STATUS %lld", id).bytes, "state running"));
 }
@@ -174,6 +169,7 @@ static void write_piece(redisContext *client, long long id, const char *bytes, s
 static void supply(redisContext *source, long long at_ms, const char *slots, redisContext *target,
                    long long id) {
     const long long export_id = begin(source, "EXPORT", at_ms, slots);
+    struct patience patience = PATIENCE;
     for (bool is_over = false; !is_over;) {
         redisReply *piece = redisCommand(source, "UNDO READ %lld", export_id);
         ck_assert_msg(piece->type != REDIS_REPLY_ERROR, "%s", piece->str);
@@ -181,7 +177,7 @@ static void supply(redisContext *source, long long at_ms, const char *slots, red
             write_piece(target, id, piece->str, piece->len);
             is_over = piece->len == 0;
         } else {
-            server_sleep_ms(2);
+            patience_wait(&patience, "the export does not end");
         }
         freeReplyObject(piece);
     }

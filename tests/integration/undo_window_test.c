@@ -216,8 +216,9 @@ START_TEST(on_a_disk_that_others_fill_no_write_and_no_save_fails) {
     refill_window(&server, client);
     EXPECT(client, "+OK", "CONFIG SET rdb-key-save-delay 100000");
     EXPECT(client, "+Background saving started", "BGSAVE");
-    while (!writes_rdb_file(&place) && info(client, "rdb_bgsave_in_progress") == 1) {
-        server_sleep_ms(1);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = 1);
+         !writes_rdb_file(&place) && info(client, "rdb_bgsave_in_progress") == 1;) {
+        patience_wait(&patience, "the save neither writes an RDB file nor ends");
     }
     fill_at_once(&server, &place);
     expect_info(client, "rdb_bgsave_in_progress", 0);

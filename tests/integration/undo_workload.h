@@ -245,9 +245,7 @@ static inline void workload_write_bulk(struct workload *workload, bool overwrite
 
 /* Returns once the clock, which the servers share, is past that time. */
 static inline void wait_past(int64_t time_ms) {
-    while (clock_wall_ms() <= time_ms) {
-        server_sleep_ms(1);
-    }
+    eventually_int(clock_wall_ms(), >, time_ms);
 }
 
 #endif

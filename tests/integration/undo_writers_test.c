@@ -83,7 +83,7 @@ static void *writer_run(void *context) {
                           "%s has lost a write", writer->keys[i]);
         }
         freeReplyObject(sizes);
-        server_sleep_ms((long)random_below(&writer->random, 3));
+        server_sleep_ms((long)random_below(&writer->random, 3)); /* pacing */
     }
     return NULL;
 }
@@ -162,9 +162,8 @@ static void round_undo(const struct round *round, redisContext *client, struct r
 
 /* Returns once the clock has moved on: a later write is behind all earlier moments. */
 static void next_millisecond(void) {
-    for (int64_t now_ms = clock_wall_ms(); clock_wall_ms() <= now_ms;) {
-        server_sleep_ms(1);
-    }
+    const int64_t now_ms = clock_wall_ms();
+    eventually_int(clock_wall_ms(), >, now_ms);
 }
 
 static void check(const char *workers) {

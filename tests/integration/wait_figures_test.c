@@ -6,10 +6,7 @@
 
 /* Asks until the reply has PART. */
 static void expect_part_soon(redisContext *client, const char *part, const char *command) {
-    for (int tries = 0; strstr(client_ask(client, command).bytes, part) == NULL; tries++) {
-        ck_assert_msg(tries < SERVER_PATIENCE_SECONDS * 100, "%s never has %s", command, part);
-        server_sleep_ms(10);
-    }
+    eventually_part(client_ask(client, command).bytes, part);
 }
 
 /* The number behind FIELD in the reply's line that has LINE. */

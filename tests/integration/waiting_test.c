@@ -156,9 +156,8 @@ START_TEST(no_word_is_lost_or_taken_twice_when_the_server_is_killed) {
         pthread_create(&users[i].thread, NULL, i < TAKERS ? taker_main : writer_main, &users[i]);
     }
     for (int i = 0; i < KILLS; i++) {
-        for (int begun = queue.words; queue.words < begun + 1500;) {
-            server_sleep_ms(1);
-        }
+        const int begun = queue.words;
+        eventually_int(queue.words, >=, begun + 1500);
         server_kill(&queue.server);
         server_restart(&queue.server, server_worker_options[_i], NULL);
     }

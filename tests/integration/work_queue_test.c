@@ -158,8 +158,9 @@ static double cpu_seconds(redisContext *client) {
 static double idle_tick_seconds(redisContext *client) {
     long long ticks = info(client, "eventloop_cycles");
     double seconds = cpu_seconds(client);
-    while (info(client, "eventloop_cycles") < ticks + TICKS) {
-        server_sleep_ms(TICKS * 110);
+    for (struct patience patience = PATIENCE_WITH(.interval_ms = TICKS * 110);
+         info(client, "eventloop_cycles") < ticks + TICKS;) {
+        patience_wait(&patience, "the event loop does not run");
     }
     return (cpu_seconds(client) - seconds) / (double)(info(client, "eventloop_cycles") - ticks);
 }
@@ -176,9 +177,8 @@ static void allow_files(void) {
 /* By the unix socket, so that no ports are used up. Its queue may be full for a moment. */
 static redisContext *connect_locally(const char *path) {
     redisContext *client = redisConnectUnix(path);
-    for (int i = 0; client->err != 0; i++) {
-        ck_assert_int_lt(i, SERVER_PATIENCE_SECONDS * 1000);
-        server_sleep_ms(1);
+    for (struct patience patience = PATIENCE; client->err != 0;) {
+        patience_wait(&patience, "connect: %s", client->errstr);
         redisFree(client);
         client = redisConnectUnix(path);
     }

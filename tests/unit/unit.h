@@ -56,7 +56,8 @@ static inline void unit_skip(const char *why) {
 
 /* A folder that the test removes. What a failed one leaves there is named at the program's end. */
 #define UNIT_FOLDER_BYTES 64
-static pid_t unit_program; /* whose tests are its children */
+/* The parent of the tests. Weak, so that all source files of a program share one variable. */
+__attribute__((weak)) pid_t unit_program;
 
 static inline void unit_folder_make(char folder[UNIT_FOLDER_BYTES]) {
     snprintf(folder, UNIT_FOLDER_BYTES, "/tmp/tarn-test-%d-XXXXXX", (int)unit_program);
