@@ -72,6 +72,15 @@ static void start_waiting(struct connection *connection) {
     }
 }
 
+/* Requests a wake-up when the WAL or a replica advances. Call this before checking the command's
+ * condition, so that progress between the check and the worker's sleep is not missed. */
+static void request_wake_up(struct worker *worker, const struct blocked *blocked) {
+    if (blocked->kind->is_there != NULL && !blocking_is_for_job(blocked)) {
+        atomic_store(&worker->awaits_quorum, true);
+        atomic_store(&worker->awaits_log, true);
+    }
+}
+
 void blocking_arrive(struct connection *connection) {
     struct worker *home = connection->home;
     const struct blocked *blocked = connection->blocked;
@@ -87,6 +96,7 @@ void blocking_arrive(struct connection *connection) {
     if (connection->closes) {
         blocking_abandon(connection);
     }
+    request_wake_up(home, blocked);
     /* It may have come while the connection was away. */
     if (blocked->is_over ||
         (blocked->kind->is_there != NULL && blocked->kind->is_there(connection, blocked))) {
@@ -205,11 +215,7 @@ static void look(struct worker *worker) {
         struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
         const struct blocked *blocked = connection->blocked;
         link = link->next;
-        if (!blocking_is_for_job(blocked)) {
-            /* Asks to be woken before it looks: what comes in between is not missed. */
-            atomic_store(&worker->awaits_quorum, true);
-            atomic_store(&worker->awaits_log, true);
-        }
+        request_wake_up(worker, blocked);
         if (!blocked->is_over && !connection->closes &&
             blocked->kind->is_there(connection, blocked)) {
             blocking_finish(connection);

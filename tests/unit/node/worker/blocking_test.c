@@ -59,6 +59,24 @@ START_TEST(wait_ends_when_so_many_replicas_hold_the_clients_own_changes) {
 }
 END_TEST
 
+/* The worker may sleep right after that tick. */
+START_TEST(wait_requests_a_wake_up_in_the_tick_in_which_it_blocks) {
+    struct logged logged;
+    logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
+    struct peer peer = peer_new(logged.workers, 0);
+    peer_say(&peer, "WAIT 1 0\r\n");
+    workers_tick(logged.workers, 0);
+    expect_blocked(&logged, 1, 0);
+    ck_assert(atomic_load(&workers_at(logged.workers, 0)->awaits_quorum));
+    ck_assert(atomic_load(&workers_at(logged.workers, 0)->awaits_log));
+    report(&logged, 0, UINT64_MAX, 0);
+    settle(&logged);
+    peer_expect(&peer, ":1\r\n");
+    logged_free(&logged);
+    close(peer.fd);
+}
+END_TEST
+
 START_TEST(wait_answers_the_count_when_its_time_is_over) {
     struct logged logged;
     logged_new(&logged, 1, OPLOG_SYNC_EVERYSEC);
@@ -391,6 +409,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         wait_ends_when_so_many_replicas_hold_the_clients_own_changes,
+        wait_requests_a_wake_up_in_the_tick_in_which_it_blocks,
         wait_answers_the_count_when_its_time_is_over,
         waitaof_waits_for_syncs_here_and_there,
         waitaof_ends_when_there_is_no_log_any_more,
