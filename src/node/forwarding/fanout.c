@@ -136,8 +136,7 @@ static void await(struct fanout *fanout) {
     if (fanout->due_ms != 0 && left_ms > 0) {
         forwarding_pause(connection, left_ms);
     } else {
-        list_remove(&connection->run_link);
-        list_push_back(&forwarding_for(fanout)->waiting, &connection->run_link);
+        connection_move(connection, CONNECTION_REMOTE_WAITING, &forwarding_for(fanout)->waiting);
     }
 }
 
@@ -287,7 +286,7 @@ void fanout_depart(struct connection *connection, const struct fanout_kind *kind
     if (forwarder->fanout != NULL && fanout->under_way_count > 0) {
         await(fanout);
     }
-    ASSERT(list_is_linked(&connection->run_link));
+    ASSERT(connection_state_has_queue(connection_state(connection)));
 }
 
 void fanout_free(struct connection *connection) {

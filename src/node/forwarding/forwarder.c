@@ -140,7 +140,7 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
     if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
         connection->forwarder != NULL &&
         (connection->forwarder->fanout != NULL || connection->forwarder->scatter != NULL)) {
-        list_push_back(&worker->forwarding->departing, &connection->run_link);
+        connection_move(connection, CONNECTION_DEPARTING, &worker->forwarding->departing);
         return FORWARDING_TAKEN;
     }
     if (!admission_lets_leave(worker, connection, request)) {
@@ -168,13 +168,12 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
     }
     struct forwarding *forwarding = forwarding_of(worker);
     forwarder_make(connection);
-    list_push_back(&forwarding->departing, &connection->run_link);
+    connection_move(connection, CONNECTION_DEPARTING, &forwarding->departing);
     return FORWARDING_TAKEN;
 }
 
 void forwarder_go_on(struct connection *connection) {
-    list_remove(&connection->run_link);
-    list_push_back(&connection->home->runnable, &connection->run_link);
+    connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
 }
 
 void forwarder_tell_monitors(const struct connection *connection) {
@@ -308,8 +307,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 void forwarder_block(struct inlet *inlet) {
     struct connection *connection = inlet->connection;
     set_blocked(connection, inlet);
-    list_remove(&connection->run_link);
-    list_push_back(&connection->home->blocked, &connection->run_link);
+    connection_move(connection, CONNECTION_REMOTE_BLOCKED, &connection->home->blocked);
     connection_mark_output(connection);
     connection_resume_reading(connection);
 }
@@ -415,7 +413,7 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
         (connection->flags & CONNECTION_HAS_WRITTEN) != 0 && oplog_batch_bytes(&worker->batch) != 0;
     if (is_open || connection->is_gated || !cluster_may_leave(worker, connection)) {
         connection_mark_output(connection); /* Without the lease, writing closes the client. */
-        list_push_back(&worker->held, &connection->run_link);
+        connection_move(connection, CONNECTION_HELD, &worker->held);
         return false;
     }
     const bool was_marked = list_is_linked(&connection->write_link);
@@ -424,9 +422,12 @@ static bool has_passed_gates(struct worker *worker, struct connection *connectio
     if (was_marked || !quorum_gate_is_empty(connection)) {
         connection_mark_output(connection);
     }
-    if (connection->is_gated || !quorum_gate_is_empty(connection)) {
-        list_push_back(connection->is_gated ? &worker->held : &worker->forwarding->gated,
-                       &connection->run_link);
+    if (connection->is_gated) {
+        connection_move(connection, CONNECTION_HELD, &worker->held);
+        return false;
+    }
+    if (!quorum_gate_is_empty(connection)) {
+        connection_move(connection, CONNECTION_REMOTE_GATED, &worker->forwarding->gated);
         return false;
     }
     return true;
@@ -501,7 +502,7 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     }
     inlet_send(inlet);
     connection->last_command = request->command;
-    list_push_back(&worker->forwarding->waiting, &connection->run_link);
+    connection_move(connection, CONNECTION_REMOTE_WAITING, &worker->forwarding->waiting);
 }
 
 void forwarder_depart(struct connection *connection) {

@@ -92,8 +92,7 @@ static void pauses_are_due(void *context) {
 void forwarding_pause(struct connection *connection, int64_t pause_ms) {
     struct forwarding *forwarding = forwarding_of(connection->home);
     connection->forwarder->due_ms = clock_monotonic_us() / US_PER_MS + pause_ms;
-    list_remove(&connection->run_link);
-    list_push_back(&forwarding->paused, &connection->run_link);
+    connection_move(connection, CONNECTION_REMOTE_PAUSED, &forwarding->paused);
     if (!loop_timer_is_running(&forwarding->pause_timer)) {
         loop_timer_start(connection->home->loop, &forwarding->pause_timer, FLIGHT_PAUSE_MS_MIN, 0,
                          pauses_are_due, forwarding);
@@ -106,7 +105,7 @@ static void end_pauses(struct forwarding *forwarding, bool has_new_map) {
     int64_t wait_ms = FLIGHT_PAUSE_MS_MAX;
     forwarding->pauses_are_due = false;
     for (struct list *link = forwarding->paused.next; link != &forwarding->paused;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(link);
         const int64_t left_ms = connection->forwarder->due_ms - now_ms;
         link = link->next;
         if (has_new_map || left_ms <= 0) {
@@ -142,8 +141,9 @@ void forwarding_depart(struct worker *worker) {
         return;
     }
     forward_links_follow_map(forwarding); /* A stop of this tick may have brought one. */
-    for (struct list *link; (link = list_pop_front(&forwarding->departing)) != NULL;) {
-        forwarder_depart(LIST_ENTRY(link, struct connection, run_link));
+    while (!list_is_empty(&forwarding->departing)) {
+        forwarder_depart(
+            connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING));
     }
     forward_links_write(forwarding);
 }
@@ -151,7 +151,7 @@ void forwarding_depart(struct worker *worker) {
 void forwarding_flush(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     for (struct list *link = forwarding->gated.next; link != &forwarding->gated;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(link);
         link = link->next;
         if (quorum_gate_is_empty(connection)) {
             forwarder_go_on(connection);
@@ -170,14 +170,14 @@ void forwarding_cron(struct worker *worker) {
     scratch_trim(worker->forwarding, false);
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(link);
         connection->last_active_ms = worker->steady_ms;
         if (connection_output_bytes(connection) != 0) {
             connection_mark_output(connection);
         }
     }
     LIST_FOR_EACH(link, &worker->forwarding->paused) {
-        LIST_ENTRY(link, struct connection, run_link)->last_active_ms = worker->steady_ms;
+        connection_at(link)->last_active_ms = worker->steady_ms;
     }
     forwarding_flush(worker);
 }

@@ -34,7 +34,7 @@ struct forwarding {
     struct forward_link **by_node; /* the dialled link to each node of the map, or NULL */
     struct outage of_nobody;       /* for slots that have no owner */
 
-    /* Connections at the standalone port whose next request does not run here, by run_link. */
+    /* Connections at the standalone port whose next request does not run here. */
     struct list departing; /* to be sent when the tick has been appended */
     struct list gated;     /* to be sent when their earlier replies have passed the quorum gate */
     struct list waiting;   /* for replies */

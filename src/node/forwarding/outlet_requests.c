@@ -340,7 +340,7 @@ static enum forwarding_outcome take_keep(struct worker *worker, struct connectio
     const enum participant_keeping keeping =
         connection->outlet->is_refusing ? PARTICIPANT_NOT_PRIMARY : participant_keep(connection);
     if (keeping == PARTICIPANT_WAITS) {
-        list_push_back(&worker->held, &connection->run_link);
+        connection_move(connection, CONNECTION_HELD, &worker->held);
         connection_mark_output(connection);
         return FORWARDING_TAKEN;
     }
@@ -359,7 +359,7 @@ static enum forwarding_outcome take_any_word(struct worker *worker, struct conne
     const struct span name = request_args(connection, request)[1];
     if (is_stand(connection, request)) {
         connection_leave(connection);
-        list_push_back(&worker->stopping, &connection->run_link);
+        connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
         return FORWARDING_TAKEN;
     }
     if (request->args_count == 2 && span_is(name, TUNNEL_KEEP)) {

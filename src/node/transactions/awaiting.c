@@ -80,8 +80,7 @@ static struct shard_wait *shard_of(const struct inlet *inlet) {
 
 /* Has the wait go on in this tick. */
 static void go_on(struct connection *connection) {
-    list_remove(&connection->run_link);
-    list_push_back(&connection->home->forwarding->departing, &connection->run_link);
+    connection_move(connection, CONNECTION_DEPARTING, &connection->home->forwarding->departing);
 }
 
 /* Takes a shard's reply. Nil is the end of the wait, unless the front itself has called it off. */
@@ -282,10 +281,10 @@ void awaiting_depart(struct connection *connection) {
             }
         }
     }
-    list_remove(&connection->run_link);
     if (!awaiting->is_ending && awaiting->blocked_count == awaiting->shards_count) {
         forwarder_block(blocked);
     } else {
-        list_push_back(&connection->home->forwarding->waiting, &connection->run_link);
+        connection_move(connection, CONNECTION_REMOTE_WAITING,
+                        &connection->home->forwarding->waiting);
     }
 }

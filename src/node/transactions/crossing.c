@@ -66,9 +66,8 @@ static void report(struct crossing *crossing, uint32_t index, enum coordinator_e
         crossing->failed_part = index;
     }
     coordinator_take(&crossing->coordinator, index, event);
-    list_remove(&crossing->connection->run_link);
-    list_push_back(&crossing->connection->home->forwarding->departing,
-                   &crossing->connection->run_link);
+    connection_move(crossing->connection, CONNECTION_DEPARTING,
+                    &crossing->connection->home->forwarding->departing);
 }
 
 /* Keeps the first error of a shard. CROSSSLOT is none: the shard has another map than the front. */
@@ -524,12 +523,16 @@ void crossing_depart(struct connection *connection) {
     }
     struct crossing *crossing = connection->forwarder->crossing;
     send_steps(crossing);
-    list_remove(&connection->run_link);
+    if (connection_state(connection) == CONNECTION_DEPARTING) {
+        /* A step could not be sent, and send_steps() has already acted on that failure. */
+        connection_move(connection, CONNECTION_SENDING, NULL);
+    }
     if (crossing->coordinator.phase == COORDINATOR_SUCCEEDED) {
         succeed(crossing);
     } else if (coordinator_has_ended(&crossing->coordinator)) {
         fail(crossing);
     } else {
-        list_push_back(&connection->home->forwarding->waiting, &connection->run_link);
+        connection_move(connection, CONNECTION_REMOTE_WAITING,
+                        &connection->home->forwarding->waiting);
     }
 }

@@ -153,8 +153,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 /* Counts a flight as over. Behind the round's last flight, the scatter goes on in this tick. */
 static void end_flight(struct connection *connection) {
     if (--connection->forwarder->scatter->flights_count == 0) {
-        list_remove(&connection->run_link);
-        list_push_back(&connection->home->forwarding->departing, &connection->run_link);
+        connection_move(connection, CONNECTION_DEPARTING, &connection->home->forwarding->departing);
     }
 }
 
@@ -372,5 +371,5 @@ void scatter_depart(struct connection *connection) {
             return;
         }
     }
-    list_push_back(&connection->home->forwarding->waiting, &connection->run_link);
+    connection_move(connection, CONNECTION_REMOTE_WAITING, &connection->home->forwarding->waiting);
 }

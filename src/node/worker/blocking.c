@@ -51,8 +51,7 @@ void blocking_free(struct blocked *blocked) {
 
 static void is_due(void *context) {
     struct connection *connection = context;
-    list_remove(&connection->run_link);
-    list_push_back(&connection->home->overdue, &connection->run_link);
+    connection_move(connection, CONNECTION_OVERDUE, &connection->home->overdue);
 }
 
 static void start_timer(struct connection *connection, int64_t wait_ms) {
@@ -97,14 +96,17 @@ void blocking_arrive(struct connection *connection) {
         blocking_abandon(connection);
     }
     request_wake_up(home, blocked);
+    if (blocked->kind->is_there == NULL) {
+        connection_move(connection, CONNECTION_BLOCKED, &home->blocked);
+    } else {
+        connection_move(connection, CONNECTION_POLLING, &home->lookers);
+    }
     /* It may have come while the connection was away. */
     if (blocked->is_over ||
         (blocked->kind->is_there != NULL && blocked->kind->is_there(connection, blocked))) {
         blocking_finish(connection);
         return;
     }
-    list_push_back(blocked->kind->is_there == NULL ? &home->blocked : &home->lookers,
-                   &connection->run_link);
     connection_resume_reading(connection); /* So that the loop tells when the client leaves. */
     start_waiting(connection);
 }
@@ -159,8 +161,7 @@ void blocking_finish(struct connection *connection) {
     }
     dispatch_answer(home, connection, answer);
     blocking_forget(connection);
-    list_remove(&connection->run_link);
-    list_push_back(&home->runnable, &connection->run_link);
+    connection_move(connection, CONNECTION_RUNNABLE, &home->runnable);
     connection_mark_output(connection);
 }
 
@@ -212,7 +213,7 @@ void blocking_end_all(struct node *node) {
  * there. */
 static void look(struct worker *worker) {
     for (struct list *link = worker->lookers.next; link != &worker->lookers;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(link);
         const struct blocked *blocked = connection->blocked;
         link = link->next;
         request_wake_up(worker, blocked);
@@ -232,13 +233,13 @@ static bool awaits_lease(const struct worker *worker, const struct blocked *bloc
 
 /* Answers the commands whose time is over. One that cannot end now is looked at again soon. */
 static void end_overdue(struct worker *worker) {
-    for (struct list *link; (link = list_pop_front(&worker->overdue)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+    while (!list_is_empty(&worker->overdue)) {
+        struct connection *connection = connection_at(worker->overdue.next);
+        /* The connection also stays blocked if its reply must wait behind gated output. */
+        connection_move(connection, CONNECTION_BLOCKED, &worker->blocked);
         if (connection->blocked->looks) {
-            list_push_back(&worker->blocked, &connection->run_link);
             start_waiting(connection);
         } else if (awaits_lease(worker, connection->blocked) || !blocking_end(connection, NULL)) {
-            list_push_back(&worker->blocked, &connection->run_link);
             start_timer(connection, AGAIN_MS);
         }
     }

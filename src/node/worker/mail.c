@@ -38,12 +38,11 @@ static void arrive(struct worker *worker, struct connection *connection) {
     if (UNLIKELY(connection->blocked != NULL)) {
         blocking_arrive(connection);
     } else {
-        list_push_back(&worker->runnable, &connection->run_link);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
     }
 }
 
 void mail_send(struct worker *worker, struct connection *connection, uint32_t target) {
-    list_remove(&connection->run_link);
     if (connection->home == worker) {
         if (target != worker->index) {
             connection_leave(connection);
@@ -53,9 +52,9 @@ void mail_send(struct worker *worker, struct connection *connection, uint32_t ta
         }
     }
     if (target == worker->index) {
-        list_push_back(&worker->runnable, &connection->run_link);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
     } else {
-        list_push_back(&worker->leaving[target], &connection->run_link);
+        connection_move(connection, CONNECTION_LEAVING, &worker->leaving[target]);
         worker->has_leaving = true;
     }
 }
@@ -120,7 +119,7 @@ void mail_receive_travellers(struct worker *worker) {
         if (connection->home == worker) {
             arrive(worker, connection);
         } else {
-            list_push_back(&worker->runnable, &connection->run_link);
+            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
         }
     }
 }
@@ -146,8 +145,9 @@ void mail_send_stage(struct worker *worker) {
     for (uint32_t i = 0; i < worker->node->worker_count; i++) {
         struct worker *target = worker->node->workers[i];
         bool must_wake = false;
-        for (struct list *link; (link = list_pop_front(&worker->leaving[i])) != NULL;) {
-            struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        while (!list_is_empty(&worker->leaving[i])) {
+            struct connection *connection =
+                connection_dequeue(&worker->leaving[i], CONNECTION_LEAVING, CONNECTION_TRAVELLING);
             gate_carry(worker, connection);
             cluster_may_leave(worker, connection); /* Else its home sees to it. */
             must_wake |= mailbox_push(&target->travellers, &connection->mail);

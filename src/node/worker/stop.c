@@ -38,7 +38,7 @@ void stop_destroy(struct stop *stop) {
 void stop_wait(struct node *node, struct connection *connection) {
     struct stop *stop = &node->stop;
     mutex_lock(&stop->mutex);
-    list_push_back(&stop->waiting, &connection->run_link);
+    connection_move(connection, CONNECTION_STOP_QUEUED, &stop->waiting);
     atomic_store_explicit(&stop->is_wanted, true, memory_order_release);
     mutex_unlock(&stop->mutex);
 }
@@ -177,9 +177,12 @@ static void end_alone(struct worker *executor) {
  * where a script that becomes busy finds them (busy.h). */
 static struct connection *take_call(struct stop *stop) {
     mutex_lock(&stop->mutex);
-    struct list *link = list_pop_front(&stop->waiting);
+    struct connection *connection =
+        list_is_empty(&stop->waiting)
+            ? NULL
+            : connection_dequeue(&stop->waiting, CONNECTION_STOP_QUEUED, CONNECTION_RUNNING);
     mutex_unlock(&stop->mutex);
-    return link == NULL ? NULL : LIST_ENTRY(link, struct connection, run_link);
+    return connection;
 }
 
 /* Runs the waiting calls, and the visits that waited when the stop began. Clients that wait for a

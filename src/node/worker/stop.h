@@ -43,7 +43,7 @@ struct stop {
     struct mutex mutex;
     pthread_cond_t changed;
     atomic_bool is_wanted;    /* a look at it per tick is all that a stop costs who has none */
-    struct list waiting;      /* connections, by run_link; with the mutex */
+    struct list waiting;      /* in CONNECTION_STOP_QUEUED; with the mutex */
     struct list visits;       /* likewise */
     bool is_asked;            /* there is something to serve: stop_ask(); with the mutex */
     struct worker *executor;  /* NULL: no stop is on */

@@ -72,18 +72,18 @@ static void read_stage(struct worker *worker) {
     const struct tick_work *work = &worker->work;
     while (!list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX &&
            work->read_bytes < TICK_READ_BYTES_MAX) {
-        struct list *link = list_pop_front(&worker->readable);
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(worker->readable.next);
         connection->told = 0;
-        if (connection->closes) {
-            continue;
+        if (!connection->closes) {
+            worker->work.reads++;
+            connection_read(connection);
         }
-        worker->work.reads++;
-        connection_read(connection);
-        if ((connection->flags & CONNECTION_INPUT_LEFT) == 0) {
+        if ((connection->flags & CONNECTION_INPUT_LEFT) != 0 && !connection->closes) {
+            connection_transition(connection, CONNECTION_READABLE, CONNECTION_RUNNABLE,
+                                  &worker->runnable);
+        } else {
+            connection_transition(connection, CONNECTION_READABLE, CONNECTION_IDLE, NULL);
             connection_resume_reading(connection); /* Its turn may have been long in coming. */
-        } else if (!connection->closes) {
-            list_push_back(&worker->runnable, &connection->run_link);
         }
     }
     worker->bytes_wait = !list_is_empty(&worker->readable) && work->reads < TICK_READS_MAX;
@@ -93,10 +93,10 @@ static void read_stage(struct worker *worker) {
  * became ready later, unless the connection has had its turn. */
 static void take_turn(struct worker *worker, struct connection *connection) {
     if (connection->turn < TURN_REQUESTS_MAX) {
-        list_push_front(&worker->group, &connection->run_link);
+        connection_move(connection, CONNECTION_GROUPED, worker->group.next);
     } else {
         connection->turn = 0;
-        list_push_back(&worker->runnable, &connection->run_link);
+        connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
     }
 }
 
@@ -108,6 +108,7 @@ static void requests_finished(struct worker *worker, struct connection *connecti
     connection_requests_done(connection);
     connection_mark_output(connection);
     if (connection->closes) {
+        connection_move(connection, CONNECTION_IDLE, NULL);
         return;
     }
     if ((connection->flags & CONNECTION_CLOSE_AFTER_REPLY) == 0) {
@@ -121,10 +122,12 @@ static void requests_finished(struct worker *worker, struct connection *connecti
             }
             executor_count_error(&worker->executor, span_of_string(connection->parser.error));
             connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+            connection_move(connection, CONNECTION_IDLE, NULL);
             return;
         }
     }
     connection->turn = 0;
+    connection_move(connection, CONNECTION_IDLE, NULL);
     connection_resume_reading(connection);
 }
 
@@ -193,7 +196,7 @@ static void find_route(struct worker *worker, struct connection *connection,
 /* Postpones the connection's next request, and times its wait. Earlier replies are still sent. */
 static void hold(struct worker *worker, struct connection *connection) {
     waits_hold(worker, connection, worker->hold_cause);
-    list_push_back(&worker->held, &connection->run_link);
+    connection_move(connection, CONNECTION_HELD, &worker->held);
     if (connection->home == worker) {
         connection_mark_output(connection); /* It may take long. */
     }
@@ -253,7 +256,7 @@ static void run_requests(struct worker *worker, struct connection *connection) {
             if (connection->home == worker) {
                 connection_leave(connection);
             }
-            list_push_back(&worker->stopping, &connection->run_link);
+            connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
             return;
         case DISPATCH_HOLD:
             hold(worker, connection);
@@ -335,7 +338,7 @@ static bool may_run_more(const struct worker *worker, uint64_t most) {
 static bool has_requests(struct worker *worker, struct connection *connection) {
     if (UNLIKELY(connection->is_gated || connection->quorum != NULL) &&
         connection->home == worker && (connection->is_gated || quorum_gate_is_full(connection))) {
-        list_push_back(&worker->held, &connection->run_link);
+        connection_move(connection, CONNECTION_HELD, &worker->held);
         return false;
     }
     if (connection->home == worker && !connection_parse(connection)) {
@@ -347,10 +350,7 @@ static bool has_requests(struct worker *worker, struct connection *connection) {
 
 /* The group has ended: its connections are the first of those that wait to run. */
 static void leave_group(struct worker *worker) {
-    struct list *others = worker->runnable.next;
-    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
-        list_insert_before(others, link);
-    }
+    connection_move_all(&worker->group, CONNECTION_RUNNABLE, worker->runnable.next);
 }
 
 /* Runs the requests of the group, connection by connection. A connection that has more input goes
@@ -358,11 +358,12 @@ static void leave_group(struct worker *worker) {
  * Returns false if the tick's frame has become so large that the tick has to end. */
 static bool run_group(struct worker *worker, uint64_t most) {
     bool has_room = true;
-    for (struct list *link; has_room && (link = list_pop_front(&worker->group)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+    while (has_room && !list_is_empty(&worker->group)) {
+        struct connection *connection =
+            connection_dequeue(&worker->group, CONNECTION_GROUPED, CONNECTION_RUNNING);
         if (connection->requests == NULL) {
             if (!may_run_more(worker, most)) {
-                list_push_front(&worker->group, link);
+                connection_move(connection, CONNECTION_GROUPED, worker->group.next);
                 break;
             }
             if (!has_requests(worker, connection)) {
@@ -390,17 +391,15 @@ static void run_stage(struct worker *worker) {
         uint32_t requests = 0;
         uint64_t args = 0;
         while (count < GROUP_CONNECTIONS_MAX && requests < GROUP_REQUESTS_MAX &&
-               args < LOOK_AHEAD_ARGS_MAX) {
-            struct list *link = list_pop_front(&worker->runnable);
-            if (link == NULL) {
-                break;
-            }
-            struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+               args < LOOK_AHEAD_ARGS_MAX && !list_is_empty(&worker->runnable)) {
+            struct connection *connection =
+                connection_dequeue(&worker->runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
             if (has_requests(worker, connection)) {
                 requests += connection->requests->count - connection->requests->next;
                 args += connection->requests->spans_count;
                 group[count++] = connection;
-                list_push_back(&worker->group, &connection->run_link);
+                connection_transition(connection, CONNECTION_RUNNING, CONNECTION_GROUPED,
+                                      &worker->group);
             }
         }
         look_ahead(worker, group, count);
@@ -446,12 +445,7 @@ static void release_stage(struct worker *worker) {
     gate_open_step(worker);
     quorum_gate_open_step(worker);
     blocking_step(worker);
-    if (LIKELY(list_is_empty(&worker->held))) {
-        return;
-    }
-    for (struct list *link; (link = list_pop_front(&worker->held)) != NULL;) {
-        list_push_back(&worker->runnable, link);
-    }
+    connection_move_all(&worker->held, CONNECTION_RUNNABLE, &worker->runnable);
 }
 
 static void write_stage(struct worker *worker) {
@@ -503,21 +497,6 @@ static void send_stage(struct worker *worker) {
     }
 }
 
-/* Leaves out connections whose requests wait to run: reading would move their input. The loop
- * reports them again. */
-static void skip_readers(struct worker *worker) {
-    for (struct list *link = worker->readable.next; link != &worker->readable;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
-        const struct request_list *requests = connection->requests;
-        link = link->next;
-        if (connection == worker->running ||
-            (requests != NULL && requests->next < requests->count)) {
-            list_remove(&connection->run_link);
-            connection->told = 0;
-        }
-    }
-}
-
 /* Answers the connection's requests while a script is busy, mostly with an error. A gather that is
  * half done waits for the script's end. */
 static void run_busy(struct worker *worker, struct connection *connection) {
@@ -559,7 +538,7 @@ static void run_busy(struct worker *worker, struct connection *connection) {
 static void release_allowed(struct worker *worker) {
     const unsigned wanted = COMMAND_ALLOW_BUSY | COMMAND_WAITS;
     for (struct list *link = worker->held.next; link != &worker->held;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+        struct connection *connection = connection_at(link);
         const struct request_list *list = connection->requests;
         link = link->next;
         if (list == NULL || list->next == list->count || connection->is_gated) {
@@ -568,8 +547,7 @@ static void release_allowed(struct worker *worker) {
         const struct request *request = &list->items[list->next];
         if (request->awaits_store ||
             (request->command != NULL && (request->command->command->flags & wanted) == wanted)) {
-            list_remove(&connection->run_link);
-            list_push_back(&worker->runnable, &connection->run_link);
+            connection_move(connection, CONNECTION_RUNNABLE, &worker->runnable);
         }
     }
 }
@@ -585,19 +563,15 @@ void worker_serve_busy(struct worker *worker) {
     if (worker->forwarding != NULL) {
         forwarding_receive(worker);
     }
-    skip_readers(worker);
     read_stage(worker);
     release_allowed(worker);
     struct list runnable;
     list_init(&runnable);
-    for (struct list *link; (link = list_pop_front(&worker->group)) != NULL;) {
-        list_push_back(&runnable, link);
-    }
-    for (struct list *link; (link = list_pop_front(&worker->runnable)) != NULL;) {
-        list_push_back(&runnable, link);
-    }
-    for (struct list *link; (link = list_pop_front(&runnable)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+    connection_move_all(&worker->group, CONNECTION_RUNNABLE, &runnable);
+    connection_move_all(&worker->runnable, CONNECTION_RUNNABLE, &runnable);
+    while (!list_is_empty(&runnable)) {
+        struct connection *connection =
+            connection_dequeue(&runnable, CONNECTION_RUNNABLE, CONNECTION_RUNNING);
         if (connection->home == worker && !connection_parse(connection)) {
             requests_finished(worker, connection);
         } else {
@@ -614,8 +588,8 @@ void worker_serve_busy(struct worker *worker) {
 
 /* From here on another worker may answer them: their replies wait for what this tick appended. */
 static void stop_stage(struct worker *worker) {
-    for (struct list *link; (link = list_pop_front(&worker->stopping)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+    while (!list_is_empty(&worker->stopping)) {
+        struct connection *connection = connection_at(worker->stopping.next);
         gate_carry(worker, connection);
         stop_wait(worker->node, connection);
     }
@@ -799,10 +773,7 @@ void worker_configure_all(const struct node *node) {
 void worker_end_pause(struct worker *worker) {
     worker->is_paused = false;
     while (!list_is_empty(&worker->suspended)) {
-        struct connection *connection =
-            LIST_ENTRY(worker->suspended.next, struct connection, run_link);
-        connection_end_suspension(connection);
-        list_push_back(&worker->runnable, &connection->run_link);
+        connection_end_suspension(connection_at(worker->suspended.next));
     }
 }
 
@@ -874,25 +845,24 @@ struct worker *worker_new(struct node *node, uint32_t index) {
     return worker;
 }
 
-static void list_empty(struct list *list) {
-    while (list_pop_front(list) != NULL) {
-    }
+static void drop_queue(struct list *queue) {
+    connection_move_all(queue, CONNECTION_DROPPED, NULL);
 }
 
 /* Connections of any home leave the places where they wait to run here. */
 static void drop_travellers(struct worker *worker) {
     mailbox_take_all(&worker->travellers);
     fetching_end(worker);
-    list_empty(&worker->readable);
-    list_empty(&worker->runnable);
-    list_empty(&worker->held);
-    list_empty(&worker->suspended);
-    list_empty(&worker->blocked);
-    list_empty(&worker->lookers);
-    list_empty(&worker->overdue);
-    list_empty(&worker->stopping);
+    drop_queue(&worker->readable);
+    drop_queue(&worker->runnable);
+    drop_queue(&worker->held);
+    drop_queue(&worker->suspended);
+    drop_queue(&worker->blocked);
+    drop_queue(&worker->lookers);
+    drop_queue(&worker->overdue);
+    drop_queue(&worker->stopping);
     for (uint32_t i = 0; i < KEYSPACE_STORES_MAX; i++) {
-        list_empty(&worker->leaving[i]);
+        drop_queue(&worker->leaving[i]);
     }
 }
 

@@ -26,6 +26,7 @@
 #include "core/execute/executor.h"
 #include "core/oplog/oplog.h"
 #include "node/worker/connection/connection.h"
+#include "node/worker/connection/connection_state.h"
 #include "node/worker/lease.h"
 #include "node/worker/locks.h"
 #include "node/worker/node.h"
@@ -134,22 +135,23 @@ struct worker {
 
     struct list connections; /* at home here */
     uint32_t connections_count;
-    struct list readable;  /* by run_link: input is there, to be read */
-    struct list runnable;  /* by run_link: requests may be there, to be parsed and run */
-    struct list group;     /* by run_link: parsed together, to run one after the other */
-    struct list suspended; /* by run_link: CLIENT PAUSE */
-    struct list blocked;   /* by run_link: for something that others bring: blocking.h */
-    struct list lookers;   /* by run_link: for what is to be looked for: blocking.h */
-    struct list overdue;   /* by run_link: the time of their wait is over */
+    /* Queues of connections. Unless another link is named, see connection_state.h. */
+    struct list readable;  /* input is there, to be read */
+    struct list runnable;  /* requests may be there, to be parsed and run */
+    struct list group;     /* parsed together, to run one after the other */
+    struct list suspended; /* CLIENT PAUSE */
+    struct list blocked;   /* for something that others bring: blocking.h */
+    struct list lookers;   /* for what is to be looked for: blocking.h */
+    struct list overdue;   /* the time of their wait is over */
     struct list writable;  /* by write_link */
     struct list put_aside; /* by write_link: writable once a long script has ended: busy.h */
     struct list closing;   /* by link */
-    struct list leaving[KEYSPACE_STORES_MAX]; /* by run_link: to be sent to that worker */
+    struct list leaving[KEYSPACE_STORES_MAX]; /* to be sent to that worker */
     bool has_leaving;
-    struct list stopping; /* by run_link: to wait for a stop, once the tick is appended */
-    struct list gated;    /* by write_link: output that waits for the log: gate.h */
-    bool gated_may_go;    /* some of them: the tick had no writes left for them */
-    struct list held;     /* by run_link: requests that wait for a gate, for room in log or image */
+    struct list stopping;          /* to wait for a stop, once the tick is appended */
+    struct list gated;             /* by write_link: output that waits for the log: gate.h */
+    bool gated_may_go;             /* some of them: the tick had no writes left for them */
+    struct list held;              /* requests that wait for a gate, for room in log or image */
     enum wait_cause hold_cause;    /* of the request that was last told to wait */
     struct list quorum_gates;      /* whose replies wait for others: quorum_gate.h */
     bool is_late;                  /* a command took long since the clock was read */

@@ -22,8 +22,8 @@ struct fetch {
 };
 
 struct fetching {
-    struct list arrivals; /* by run_link: connections that this tick has parked */
-    struct list parked;   /* by run_link */
+    struct list arrivals; /* connections that this tick has parked */
+    struct list parked;   /* connections that earlier ticks have parked */
     struct list queued;   /* fetches that wait for FETCHING_WORKER_BYTES */
     struct list reading;
     size_t reading_bytes;
@@ -254,9 +254,9 @@ static void park(struct worker *worker, struct fetch *fetch) {
         list_init(&worker->fetching->reading);
     }
     struct connection *connection = fetch->connection;
-    ASSERT(!list_is_linked(&connection->run_link));
+    ASSERT(connection_state(connection) == CONNECTION_RUNNING);
     waits_hold(worker, connection, WAIT_FOR_COLD);
-    list_push_back(&worker->fetching->arrivals, &connection->run_link);
+    connection_move(connection, CONNECTION_PARKING, &worker->fetching->arrivals);
     if (is_at_home(worker, connection)) {
         connection_mark_output(connection);
     }
@@ -339,9 +339,9 @@ static bool output_can_wait(const struct connection *connection) {
 
 /* Earlier replies pass the lease and the gate in their own tick. Only their write waits. */
 void fetching_settle(struct worker *worker) {
-    for (struct list *link; (link = list_pop_front(&worker->fetching->arrivals)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
-        list_push_back(&worker->fetching->parked, link);
+    while (!list_is_empty(&worker->fetching->arrivals)) {
+        struct connection *connection = connection_at(worker->fetching->arrivals.next);
+        connection_move(connection, CONNECTION_PARKED, &worker->fetching->parked);
         const bool may_leave = cluster_may_leave(worker, connection);
         if (!is_at_home(worker, connection)) {
             gate_carry(worker, connection);
@@ -382,7 +382,7 @@ static void end_fetches(struct list *fetches) {
     for (struct list *link; (link = list_pop_front(fetches)) != NULL;) {
         struct fetch *fetch = LIST_ENTRY(link, struct fetch, link);
         if (fetch->connection != NULL) {
-            list_remove(&fetch->connection->run_link);
+            connection_move(fetch->connection, CONNECTION_DROPPED, NULL);
             fetch->connection->requests->fetch = NULL;
         }
         fetch_free(fetch);

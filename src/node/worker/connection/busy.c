@@ -10,8 +10,8 @@ static void put_aside(struct worker *worker, struct connection *connection) {
 
 /* Hands each connection of the list back to its home, which runs the pending request again. */
 static void send_home(struct list *connections) {
-    for (struct list *link; (link = list_pop_front(connections)) != NULL;) {
-        struct connection *connection = LIST_ENTRY(link, struct connection, run_link);
+    while (!list_is_empty(connections)) {
+        struct connection *connection = connection_at(connections->next);
         mail_send(connection->home, connection, connection->home->index);
     }
 }
@@ -26,7 +26,7 @@ static void recall_from_stop(struct worker *worker) {
     mutex_unlock(&stop->mutex);
     if (oplog_batch_bytes(&worker->batch) == 0) { /* Else their replies may depend on the batch. */
         LIST_FOR_EACH(link, &worker->stopping) {
-            gate_carry(worker, LIST_ENTRY(link, struct connection, run_link));
+            gate_carry(worker, connection_at(link));
         }
         send_home(&worker->stopping);
     }

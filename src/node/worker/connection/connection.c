@@ -36,7 +36,6 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
     connection->peer = memory_copy_string(peer);
     connection->own = memory_copy_string(own);
     connection->is_writable = true;
-    list_init(&connection->run_link);
     list_init(&connection->write_link);
     list_init(&connection->monitor_link);
     list_init(&connection->pieces);
@@ -67,7 +66,7 @@ void connection_free(struct connection *connection) {
     blocking_forget(connection);
     connection_end_suspension(connection);
     quorum_gate_free(connection);
-    list_remove(&connection->run_link);
+    connection_move(connection, CONNECTION_DROPPED, NULL);
     list_remove(&connection->write_link);
     transport_close(&connection->transport);
     if (connection->detachment != NULL) {
@@ -107,21 +106,20 @@ void connection_detach(struct connection *connection, struct detachment *detachm
 
 void connection_suspend(struct connection *connection) {
     struct worker *home = connection->home;
-    connection->is_suspended = true;
     atomic_fetch_add(&home->node->counters.blocked_clients, 1);
-    list_push_back(&home->suspended, &connection->run_link);
+    connection_move(connection, CONNECTION_SUSPENDED, &home->suspended);
 }
 
 void connection_end_suspension(struct connection *connection) {
-    if (connection->is_suspended) {
-        connection->is_suspended = false;
+    if (connection_state(connection) == CONNECTION_SUSPENDED) {
         atomic_fetch_sub(&connection->home->node->counters.blocked_clients, 1);
-        list_remove(&connection->run_link);
+        connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
     }
 }
 
 bool connection_is_kept(const struct connection *connection) {
-    return connection->is_suspended || forwarder_is_blocked(connection) ||
+    return connection_state(connection) == CONNECTION_SUSPENDED ||
+           forwarder_is_blocked(connection) ||
            (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
 }
 
@@ -165,7 +163,7 @@ static void readable(void *context, unsigned events) {
         connection->told++;
         return;
     }
-    if (connection->is_away || list_is_linked(&connection->run_link) ||
+    if (connection->is_away || connection_state_has_queue(connection_state(connection)) ||
         (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0) {
         /* Its turn has not come yet, or never will: the loop shall not tell of it again and
          * again. */
@@ -173,8 +171,13 @@ static void readable(void *context, unsigned events) {
         connection->is_reading = false;
         return;
     }
+    /* A busy script polls the loop while its own connection is running. Reading would move the
+     * script's arguments, so the input is left for the loop to report again. */
+    if (UNLIKELY(connection_state(connection) != CONNECTION_IDLE)) {
+        return;
+    }
     connection->told = 1;
-    list_push_back(&home->readable, &connection->run_link);
+    connection_transition(connection, CONNECTION_IDLE, CONNECTION_READABLE, &home->readable);
 }
 
 void connection_watch(struct connection *connection) {

@@ -3,9 +3,7 @@
  * with the requests that were parsed and the replies so far. So nothing is copied, and the pipeline
  * stays in order. Only home reads and writes the socket.
  *
- *   home -> [parse, run] -> away (in a mailbox or run elsewhere) -> home -> [write]
- *   home -> waiting for a stop -> home        home -> suspended (CLIENT PAUSE) -> home
- *   home -> blocked (WAIT, BLPOP) -> home
+ * connection_state.h has the states of a connection and their diagram.
  *
  * Invariants
  *  1. Requests run in the order in which they arrived; the next one starts when the one before is
@@ -178,15 +176,16 @@ struct replica_words {
 
 struct connection {
     /* What travels: the first cache lines, which a worker that runs its requests touches. */
-    struct mailbox_node mail; /* for travelling */
-    struct list run_link;     /* in the list of the worker that holds it: runnable or waiting */
+    struct mailbox_node mail;     /* for travelling */
+    struct list private_run_link; /* in the queue of its state: connection_state.h */
     struct worker *home;
     struct request_list *requests;
     struct transaction *transaction;     /* NULL until MULTI or WATCH */
     struct subscriptions *subscriptions; /* NULL until the first; see pubsub.h */
     unsigned flags;
     uint32_t database;
-    enum client_face face; /* never changes */
+    enum client_face face;     /* never changes */
+    uint8_t private_run_state; /* enum connection_state */
     /* Of a client that sees one server: node/forwarding/forwarding.h. */
     bool is_diverted;         /* its next request needs more than the short check */
     uint32_t settings_number; /* grows whenever user, database or the like may have changed */
@@ -207,12 +206,11 @@ struct connection {
     struct list write_link; /* in home's list of those with something to write */
     struct transport transport;
     bool is_away;
-    bool closes;       /* to be freed when it is at home and the tick's stages are over */
-    bool is_writable;  /* false: the socket was full; wait for it */
-    bool is_gated;     /* its output waits for the log, and its requests with it */
-    bool is_suspended; /* CLIENT PAUSE holds its next request */
-    bool is_reading;   /* the watch looks for input */
-    bool is_mute;      /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
+    bool closes;      /* to be freed when it is at home and the tick's stages are over */
+    bool is_writable; /* false: the socket was full; wait for it */
+    bool is_gated;    /* its output waits for the log, and its requests with it */
+    bool is_reading;  /* the watch looks for input */
+    bool is_mute;     /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
     enum client_class away_class; /* when it left: only home sees its subscriptions */
     uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
     uint32_t turn; /* requests parsed since others had their turn */
@@ -285,7 +283,7 @@ void connection_detach(struct connection *connection, struct detachment *detachm
 /* CLIENT PAUSE holds its next request: until that ends it waits in its home's list of such, and
  * counts as blocked. At home. */
 void connection_suspend(struct connection *connection);
-/* It goes on, or goes; if it was not suspended, nothing changes. */
+/* Makes a suspended connection runnable. Does nothing in any other state. */
 void connection_end_suspension(struct connection *connection);
 
 /* Gives back what its input holds; for connection_free(). */

@@ -227,8 +227,8 @@ struct wait_span waits_current(const struct connection *connection) {
         return quorum_gate_current_wait(connection);
     }
     /* A request that runs has waited before, but waits no more. */
-    bool is_held =
-        (connection->flags & CONNECTION_WAITED) != 0 && list_is_linked(&connection->run_link);
+    bool is_held = (connection->flags & CONNECTION_WAITED) != 0 &&
+                   connection_state_has_queue(connection_state(connection));
     return is_held ? connection->waits.held : (struct wait_span){.cause = WAIT_FOR_NOTHING};
 }
 

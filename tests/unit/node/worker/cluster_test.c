@@ -266,8 +266,7 @@ START_TEST(a_blocked_command_that_is_due_during_a_hand_over_is_sent_on_too) {
     struct peer taker = peer_saying(0, "TAKE {a} 0\r\n");
     atomic_store(&cluster.refuses_from_ms, UINT64_MAX);
     atomic_store(&cluster.lease_until_ms, 0);
-    list_remove(&taker.connection->run_link);
-    list_push_back(&workers_at(workers, 0)->overdue, &taker.connection->run_link);
+    connection_move(taker.connection, CONNECTION_OVERDUE, &workers_at(workers, 0)->overdue);
     workers_tick(workers, 0);
     show_successor('a');
     peer_expect(&taker, MOVED_TO_C);

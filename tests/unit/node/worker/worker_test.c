@@ -430,7 +430,8 @@ START_TEST(who_leaves_during_a_pause_goes_at_once) {
     peer_say(&eager, "SET b 1\r\n");
     peer_say(&patient, "SET c 1\r\n");
     workers_settle(workers);
-    ck_assert(plain.connection->is_suspended && eager.connection->is_suspended);
+    ck_assert(connection_state(plain.connection) == CONNECTION_SUSPENDED &&
+              connection_state(eager.connection) == CONNECTION_SUSPENDED);
     close(plain.fd);
     workers_settle(workers);
     ck_assert_uint_eq(atomic_load(&workers->node.counters.clients), 3);
