@@ -4,6 +4,7 @@
 #include "core/commands/sort/sort_pattern.h"
 #include "node/forwarding/command_reach.h"
 #include "node/worker/databases.h"
+#include "node/worker/route.h"
 #include "node/worker/tracking/tracking_commands.h"
 
 #define SPANS_NODES                                                                                \
@@ -47,18 +48,6 @@ static void add_all_slots(struct search *search) {
     }
 }
 
-bool destination_is_about_data(const struct command *row) {
-    const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
-    return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
-           (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
-}
-
-bool destination_is_about_database(const struct command *row) {
-    return row->keys[0].flags == 0 && row->databases.first == 0 &&
-           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 &&
-           (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
-}
-
 bool destination_swaps_spread(const struct connection *connection,
                               const struct queued_command *command) {
     const struct cluster *cluster = connection->home->node->cluster;
@@ -97,7 +86,7 @@ static void add_command(struct search *search, uint32_t database,
     } else if (UNLIKELY(row->databases.first != 0) &&
                destination_swaps_spread(search->connection, command)) {
         add_all_slots(search);
-    } else if (!destination_is_about_database(row)) {
+    } else if (!route_is_about_database(row)) {
         cluster_each_owning_slot(search->connection, database, command, add_slot, search);
     } else if ((row->rules & RULE_FLUSHES_ALL) == 0 &&
                cluster_keeps_whole(search->cluster, database)) {
@@ -157,7 +146,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
                     bool is_queued) {
     const struct command_reach *row = command_reach_of(command);
     if (row->reach == REACH_OWN) {
-        const bool needs_shard = destination_is_about_data(command->command->command);
+        const bool needs_shard = route_is_about_data(command->command->command);
         if (needs_shard) {
             add_command(search, database, command);
         }
@@ -166,7 +155,7 @@ static bool add_any(struct search *search, uint32_t database, const struct queue
     const bool is_of_data = row->reach == REACH_DATABASE || row->reach == REACH_ALL_DATA;
     const bool needs_more = needs_several(search->cluster, database, row->reach) &&
                             !(is_queued && row->is_queued_anywhere);
-    if (needs_more && is_queued && destination_is_about_database(command->command->command)) {
+    if (needs_more && is_queued && route_is_about_database(command->command->command)) {
         add_all_slots(search);
     } else if (needs_more) {
         search->found = (struct destination){
@@ -225,7 +214,7 @@ struct destination destination_of(const struct worker *worker, const struct conn
         add_slot(&search, cluster_owning_slot(search.cluster, database, request->first_slot));
         return search.found;
     }
-    const struct queued_command command = destination_command(connection, request);
+    const struct queued_command command = request_command(connection, request);
     bool needs_shard = false;
     if ((row->rules & RULE_RUNS_QUEUE) != 0) {
         needs_shard = add_transaction(&search);

@@ -52,11 +52,6 @@ enum queued_place {
 };
 enum queued_place destination_of_queued(const struct command_entry *entry);
 
-/* Whether the command reads or changes data. */
-bool destination_is_about_data(const struct command *row);
-/* Whether such a command is about all keys of the selected database, as DBSIZE is. */
-bool destination_is_about_database(const struct command *row);
-
 /* Whether the command is SWAPDB of a spread database with another database. */
 bool destination_swaps_spread(const struct connection *connection,
                               const struct queued_command *command);
@@ -68,17 +63,6 @@ bool destination_finds_keys(const struct connection *connection, uint32_t databa
 static inline bool destination_is_watch(const struct command_entry *entry) {
     return (entry->command->flags & COMMAND_BY_KEYS) != 0 &&
            (entry->command->rules & RULE_NEVER_QUEUED) != 0;
-}
-
-/* The request as a command with its arguments. They stay the request's. */
-static inline struct queued_command destination_command(const struct connection *connection,
-                                                        const struct request *request) {
-    return (struct queued_command){
-        .command = request->command,
-        .args = request_args(connection, request),
-        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
-        .args_count = request->args_count,
-    };
 }
 
 #endif

@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
+#include "node/forwarding/fanout_kinds.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/pubsub/monitor.h"
@@ -21,7 +22,7 @@ static const struct request *request_of(const struct fanout *fanout) {
 }
 
 struct queued_command fanout_command(const struct fanout *fanout) {
-    return destination_command(fanout->connection, request_of(fanout));
+    return request_command(fanout->connection, request_of(fanout));
 }
 
 const struct map *fanout_map(const struct fanout *fanout) {
@@ -122,7 +123,7 @@ const struct question *fanout_first_error(const struct fanout *fanout) {
 
 /* The question that is under way in the inlet. */
 static struct question *question_in(const struct inlet *inlet) {
-    struct question *question = inlet->connection->forwarder->fanout->questions;
+    struct question *question = fanout_of(inlet->connection)->questions;
     while (question->inlet != inlet) {
         question++;
     }
@@ -142,6 +143,7 @@ static void await(struct fanout *fanout) {
 
 /* The question is under way no longer. */
 static void settle(struct fanout *fanout, struct question *question, enum question_state state) {
+    ASSERT(question->state == QUESTION_UNDER_WAY);
     question->inlet = NULL;
     question->state = state;
     fanout->under_way_count--;
@@ -150,7 +152,7 @@ static void settle(struct fanout *fanout, struct question *question, enum questi
 
 /* As settle(), for a listener. The next step follows the last answer. */
 static void arrive(struct inlet *inlet, enum question_state state) {
-    struct fanout *fanout = inlet->connection->forwarder->fanout;
+    struct fanout *fanout = fanout_of(inlet->connection);
     settle(fanout, question_in(inlet), state);
     if (fanout->under_way_count == 0) {
         forwarder_go_on(fanout->connection);
@@ -167,7 +169,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 /* The question has blocked at its node, so the client counts as blocked. */
 static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note) {
     forwarder_begin_wait(inlet, timeout_ms, note);
-    await(inlet->connection->forwarder->fanout);
+    await(fanout_of(inlet->connection));
 }
 
 /* A primary that answers for its shard ends its outage. */
@@ -265,41 +267,56 @@ static void abandon_late(struct fanout *fanout) {
     }
 }
 
-void fanout_depart(struct connection *connection, const struct fanout_kind *kind) {
-    struct forwarder *forwarder = connection->forwarder;
-    if (forwarder->fanout == NULL) {
-        forwarder->fanout = memory_alloc(sizeof(struct fanout));
-        *forwarder->fanout = (struct fanout){.kind = kind,
-                                             .connection = connection,
-                                             .map = map_borrow(connection->home->forwarding->map),
-                                             .began_ms = now_ms()};
-        connection->last_command = request_of(forwarder->fanout)->command;
-        connection->is_diverted = true;
-    }
-    struct fanout *fanout = forwarder->fanout;
+/* Runs the next step unless questions are outstanding. The step may free the fanout. */
+static void advance(struct connection *connection) {
+    struct fanout *fanout = fanout_of(connection);
     if (fanout_is_due(fanout)) {
         abandon_late(fanout);
     }
     if (fanout->under_way_count == 0) {
         fanout->kind->step(fanout);
     }
-    if (forwarder->fanout != NULL && fanout->under_way_count > 0) {
+    if (fanout_of(connection) != NULL && fanout->under_way_count > 0) {
         await(fanout);
     }
     ASSERT(connection_state_has_queue(connection_state(connection)));
 }
 
-void fanout_free(struct connection *connection) {
-    struct fanout *fanout = connection->forwarder->fanout;
-    if (fanout == NULL) {
-        return;
-    }
+/* If questions are outstanding, the caller frees the connection's inlets next. */
+static void release(struct connection *connection) {
+    struct fanout *fanout = fanout_of(connection);
     if (fanout->kind->release != NULL) {
         fanout->kind->release(fanout);
     }
     free_questions(fanout);
+    remote_operation_end(connection, &fanout->operation);
     memory_free(fanout);
-    connection->forwarder->fanout = NULL;
+}
+
+static const struct remote_operation_kind operation_kind = {
+    .advance = advance,
+    .release = release,
+    .deletes_user = fanout_awaits_deletion,
+    .awaits_gates = true,
+};
+
+struct fanout *fanout_of(const struct connection *connection) {
+    struct remote_operation *operation = connection->remote.operation;
+    return operation != NULL && operation->kind == &operation_kind
+               ? LIST_ENTRY(operation, struct fanout, operation)
+               : NULL;
+}
+
+void fanout_start(struct connection *connection, const struct fanout_kind *kind) {
+    struct fanout *fanout = memory_alloc(sizeof(*fanout));
+    *fanout = (struct fanout){.kind = kind,
+                              .connection = connection,
+                              .map = map_borrow(connection->home->forwarding->map),
+                              .began_ms = now_ms()};
+    remote_operation_begin(connection, &fanout->operation, &operation_kind);
+    connection->last_command = request_of(fanout)->command;
+    connection->is_diverted = true;
+    advance(connection);
 }
 
 /* ---- the end ---- */
@@ -316,7 +333,7 @@ struct reply *fanout_reply(struct fanout *fanout) {
 static void leave(struct fanout *fanout) {
     struct connection *connection = fanout->connection;
     ASSERT(fanout->under_way_count == 0);
-    fanout_free(connection);
+    release(connection);
     forwarder_end_attempt(connection);
     forwarder_go_on(connection);
 }

@@ -51,6 +51,7 @@ struct fanout_kind {
 };
 
 struct fanout {
+    struct remote_operation operation;
     const struct fanout_kind *kind;
     struct connection *connection;
     struct map *map; /* borrowed: the map at the last fanout_clear(), or at the beginning */
@@ -68,12 +69,10 @@ struct fanout {
 
 /* ---- for the forwarder ---- */
 
-/* Runs the next step for the connection's request, and begins a fanout of this kind if there is
- * none. */
-void fanout_depart(struct connection *connection, const struct fanout_kind *kind);
-/* Frees the connection's fanout, if it has one. If questions are under way, the caller frees the
- * connection's inlets next. */
-void fanout_free(struct connection *connection);
+/* Begins a fanout as the connection's remote operation, and runs its first step. */
+void fanout_start(struct connection *connection, const struct fanout_kind *kind);
+/* Returns the connection's operation if that is a fanout, else NULL. */
+struct fanout *fanout_of(const struct connection *connection);
 
 /* ---- for steps: questions ---- */
 

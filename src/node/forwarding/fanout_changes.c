@@ -166,8 +166,7 @@ static void config_set_step(struct fanout *fanout) {
 }
 
 bool fanout_awaits_deletion(const struct connection *connection) {
-    const struct fanout *fanout =
-        connection->forwarder == NULL ? NULL : connection->forwarder->fanout;
+    const struct fanout *fanout = fanout_of(connection);
     return fanout != NULL && fanout->kind == &fanout_acl_deluser &&
            (fanout->stage & STAGE_SECOND) != 0 &&
            fanout->questions[fanout->questions_count - 1].state == QUESTION_UNDER_WAY;

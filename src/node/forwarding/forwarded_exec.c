@@ -156,7 +156,7 @@ bool forwarded_exec_take_reply(struct inlet *inlet, const struct request *reques
                                const struct reply *reply) {
     struct connection *connection = inlet->connection;
     const struct node *node = connection->home->node;
-    const struct queued_command command = destination_command(connection, request);
+    const struct queued_command command = request_command(connection, request);
     const struct span text = buffer_span(&reply->buffer);
     if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
         return take_exec(inlet, reply);

@@ -7,9 +7,6 @@
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
-#include "node/transactions/awaiting.h"
-#include "node/transactions/crossing.h"
-#include "node/transactions/scatter.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/dispatch.h"
 #include "node/worker/gate.h"
@@ -20,6 +17,7 @@
 _Static_assert(REQUESTS_MAX <= FLIGHT_REQUESTS_MAX, "a list of requests fits into one flight");
 
 static struct request *next_request(const struct connection *connection) {
+    ASSERT_IN_TESTS(connection->requests->next < connection->requests->count);
     return &connection->requests->items[connection->requests->next];
 }
 
@@ -47,6 +45,7 @@ static void set_blocked(struct connection *connection, struct inlet *inlet) {
                          forwarder->attempt.wait_due_ms != 0 ? change : 0);
     }
     forwarder->blocked_at = inlet;
+    connection->remote.is_blocked = inlet != NULL;
     forwarder->is_unblocked = false;
 }
 
@@ -67,11 +66,10 @@ void forwarder_free(struct connection *connection) {
         return;
     }
     end_attempt(connection);
-    fanout_free(connection);
+    if (connection->remote.operation != NULL) {
+        connection->remote.operation->kind->release(connection);
+    }
     written_shards_free(&forwarder->written);
-    crossing_free(connection);
-    awaiting_free(connection);
-    scatter_free(connection);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
     }
@@ -123,7 +121,7 @@ bool forwarder_allows(const struct worker *worker, const struct connection *conn
 
 /* A request that the front runs or queues itself. Tunnels get the client's settings anew after any
  * command that may change them. */
-static enum forwarding_outcome keep(struct connection *connection, struct request *request) {
+static enum remote_outcome keep(struct connection *connection, struct request *request) {
     request->is_for_node = true;
     if (is_exec(request) || destination_of_queued(request->command) != QUEUED_AT_OWNER) {
         connection->settings_number++;
@@ -132,20 +130,19 @@ static enum forwarding_outcome keep(struct connection *connection, struct reques
         connection->forwarder->repeats_exec = connection_has_exec_answers(connection);
         connection->forwarder->repeats_over_shards &= connection->forwarder->repeats_exec;
     }
-    return FORWARDING_RUNS_HERE;
+    return REMOTE_RUNS_HERE;
 }
 
-enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
-                                       struct request *request) {
+enum remote_outcome forwarder_take(struct worker *worker, struct connection *connection,
+                                   struct request *request) {
     if (UNLIKELY(connection->is_diverted) && connection->home == worker &&
-        connection->forwarder != NULL &&
-        (connection->forwarder->fanout != NULL || connection->forwarder->scatter != NULL)) {
+        connection->remote.operation != NULL) {
         connection_move(connection, CONNECTION_DEPARTING, &worker->forwarding->departing);
-        return FORWARDING_TAKEN;
+        return REMOTE_TAKEN;
     }
     if (!admission_lets_leave(worker, connection, request)) {
         request->is_for_node = false;
-        return FORWARDING_RUNS_HERE; /* Admission refuses the request, or suspends it. */
+        return REMOTE_RUNS_HERE; /* Admission refuses the request, or suspends it. */
     }
     const struct destination destination = destination_of(worker, connection, request);
     const bool is_here = runs_here(worker, connection, request, &destination);
@@ -154,14 +151,14 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
     request->is_for_node = false;
     if (connection->home != worker && (!is_local || connection->is_diverted)) {
         mail_send(worker, connection, connection->home->index);
-        return FORWARDING_TAKEN;
+        return REMOTE_TAKEN;
     }
     if (UNLIKELY(connection->is_diverted) && is_local && connection->forwarder != NULL) {
         end_attempt(connection);
     }
     if (is_here) {
         connection->settings_number += is_exec(request); /* The queue may have SELECT or AUTH. */
-        return FORWARDING_RUNS_HERE;
+        return REMOTE_RUNS_HERE;
     }
     if (is_local) {
         return keep(connection, request);
@@ -169,24 +166,24 @@ enum forwarding_outcome forwarder_take(struct worker *worker, struct connection 
     struct forwarding *forwarding = forwarding_of(worker);
     forwarder_make(connection);
     connection_move(connection, CONNECTION_DEPARTING, &forwarding->departing);
-    return FORWARDING_TAKEN;
+    return REMOTE_TAKEN;
 }
 
 void forwarder_go_on(struct connection *connection) {
+    ASSERT(!connection->is_away);
     connection_move(connection, CONNECTION_RUNNABLE, &connection->home->runnable);
 }
 
 void forwarder_tell_monitors(const struct connection *connection) {
     const struct request_list *list = connection->requests;
     if (!connection->forwarder->attempt.has_waited) {
-        const struct queued_command command =
-            destination_command(connection, &list->items[list->next]);
+        const struct queued_command command = request_command(connection, &list->items[list->next]);
         monitor_feed_at_front(connection, connection->database, &command);
     }
 }
 
 void forwarder_finish(struct connection *connection, const struct reply_mark *mark) {
-    const bool has_crossed = connection->forwarder->crossing != NULL;
+    const bool has_crossed = remote_is_in_transaction(&connection->remote);
     connection->forwarder->repeats_over_shards = has_crossed && mark == NULL;
     if (has_crossed && mark != NULL) {
         forwarder_tell_monitors(connection);
@@ -375,8 +372,9 @@ bool forwarder_unblock(struct connection *connection, bool is_error) {
     }
     connection->forwarder->is_unblocked = true;
     /* The owner's wait may be over before the signal arrives, and WAIT then asks the next shard. */
-    if (connection->forwarder->fanout != NULL) {
-        connection->forwarder->fanout->is_unblocked = true;
+    struct fanout *fanout = fanout_of(connection);
+    if (fanout != NULL) {
+        fanout->is_unblocked = true;
     }
     mux_signal(&connection->forwarder->blocked_at->tunnel,
                is_error ? MUX_UNBLOCK_ERROR : MUX_UNBLOCK);
@@ -459,7 +457,7 @@ static void add_followers(struct inlet *inlet, uint16_t shard) {
             runs_here(worker, connection, request, &destination)) {
             return;
         }
-        const struct queued_command command = destination_command(connection, request);
+        const struct queued_command command = request_command(connection, request);
         inlet->has_watches |= destination_is_watch(request->command);
         inlet_add_request(inlet, &command, may_write(worker, &command));
     }
@@ -479,7 +477,7 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
     const struct worker *worker = connection->home;
     const struct attempt *attempt = &connection->forwarder->attempt;
     const struct request *request = next_request(connection);
-    const struct queued_command command = destination_command(connection, request);
+    const struct queued_command command = request_command(connection, request);
     const bool is_caching = (connection->flags & CONNECTION_CACHING) != 0;
     inlet_begin(inlet, &listener, attempt->needs_scripts ? mode | TUNNEL_NO_SCRIPT : mode);
     if (UNLIKELY(attempt->needs_scripts)) {
@@ -507,37 +505,27 @@ static void send_flight(struct inlet *inlet, const struct destination *destinati
 
 void forwarder_depart(struct connection *connection) {
     struct worker *worker = connection->home;
-    if (UNLIKELY(connection->forwarder->scatter != NULL) && !connection->closes) {
-        scatter_depart(connection);
+    const struct remote_operation *operation = connection->remote.operation;
+    ASSERT(!connection->is_away);
+    ASSERT(connection_state(connection) == CONNECTION_SENDING);
+    const bool awaits_gates = operation == NULL || operation->kind->awaits_gates;
+    if (connection->closes || (awaits_gates && !has_passed_gates(worker, connection))) {
         return;
     }
-    const bool is_crossing =
-        connection->forwarder->crossing != NULL || connection->forwarder->awaiting != NULL;
-    if (connection->closes || (!is_crossing && !has_passed_gates(worker, connection))) {
+    if (UNLIKELY(operation != NULL)) {
+        operation->kind->advance(connection);
         return;
     }
     const struct attempt *attempt = &connection->forwarder->attempt;
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
-    const struct destination destination = is_crossing
-                                               ? (struct destination){.kind = DESTINATION_SHARDS}
-                                               : destination_of(worker, connection, request);
-    if (UNLIKELY(destination.kind == DESTINATION_FANOUT || connection->forwarder->fanout != NULL)) {
-        fanout_depart(connection, destination.fanout);
+    const struct destination destination = destination_of(worker, connection, request);
+    if (UNLIKELY(destination.kind == DESTINATION_FANOUT)) {
+        fanout_start(connection, destination.fanout);
         return;
     }
-    if (UNLIKELY(connection_is_relaxed(connection)) && !is_crossing &&
-        scatter_begin(connection, &destination)) {
-        scatter_depart(connection);
-        return;
-    }
-    if (UNLIKELY(destination.kind == DESTINATION_SHARDS)) {
-        if (destination.error == NULL) {
-            crossing_depart(connection);
-        } else {
-            worker->forwarding->figures.crossings++;
-            forwarder_refuse(connection, destination.error, false);
-        }
+    if (UNLIKELY(destination.kind == DESTINATION_SHARDS || connection_is_relaxed(connection)) &&
+        worker->forwarding->cross_shard->begin(connection, &destination)) {
         return;
     }
     if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {

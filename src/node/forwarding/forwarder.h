@@ -23,12 +23,8 @@
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/written_shards.h"
 
-struct fanout;
-struct awaiting;
-struct crossing;
 struct forward_link;
 struct inlet;
-struct scatter;
 struct standing;
 
 /* What is known of the client's next request from its earlier tries. */
@@ -52,22 +48,18 @@ struct forwarder {
     bool is_unblocked;        /* CLIENT UNBLOCK has asked for the end of that wait */
     int64_t due_ms;           /* monotonic: the end of a pause */
     struct attempt attempt;
-    struct crossing *crossing; /* the try of a request over several shards, or NULL */
-    struct awaiting *awaiting; /* the wait of such a request between two tries, or NULL */
-    struct scatter *scatter;   /* the requests of a relaxed client that are under way, or NULL */
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
-    struct fanout *fanout;     /* of the next request, or NULL */
     struct written_shards written;
 };
 
 /* Makes the forwarder of a client that has none. */
 void forwarder_make(struct connection *connection);
 
-/* As forwarding_take() and forwarding_allows(). */
-enum forwarding_outcome forwarder_take(struct worker *worker, struct connection *connection,
-                                       struct request *request);
+/* As forwarding_take(). The second function tests whether the request may still run here. */
+enum remote_outcome forwarder_take(struct worker *worker, struct connection *connection,
+                                   struct request *request);
 bool forwarder_allows(const struct worker *worker, const struct connection *connection,
                       const struct request *request);
 /* Sends the connection's next requests, or lets the connection wait for its gates. */
@@ -100,23 +92,20 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link);
 /* Appends the error for such a request, and a zero. `subject` names what has not run. */
 void forwarder_explain(const struct forward_link *link, const char *subject, struct buffer *error);
 
-/* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
-static inline bool connection_has_exec_answers(const struct connection *connection) {
-    return connection->transaction != NULL && connection->transaction->answers != NULL;
-}
-
 /* For fanouts. The client counts as blocked from the first call to the second one. The third one
  * follows the request's end. */
 void forwarder_begin_wait(struct inlet *inlet, int64_t timeout_ms, struct span note);
 void forwarder_end_wait(struct connection *connection);
 void forwarder_end_attempt(struct connection *connection);
 
-/* Whether the client's request has blocked at another node. */
-static inline bool forwarder_is_blocked(const struct connection *connection) {
-    return connection->forwarder != NULL && connection->forwarder->blocked_at != NULL;
+/* Whether the client has chosen CLIENT RELAXED, or else the server cluster-relaxed. */
+static inline bool connection_is_relaxed(const struct connection *connection) {
+    return connection->order == ORDER_OF_SERVER ? connection->home->node->options->cluster_relaxed
+                                                : connection->order == ORDER_RELAXED;
 }
-/* CLIENT UNBLOCK of such a client. False: an earlier one is ending the wait. Also under a stop of
- * all workers. */
+
+/* CLIENT UNBLOCK of a client whose request has blocked on another node. Returns false if an earlier
+ * call is ending the wait. May also be called under a stop. */
 bool forwarder_unblock(struct connection *connection, bool is_error);
 
 /* Closes idle tunnels, and gives back memory. About once a second. */

@@ -6,9 +6,6 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standing.h"
-#include "node/transactions/participant.h"
-#include "node/transactions/resolver.h"
-#include "node/transactions/scratch.h"
 #include "node/worker/connection/quorum_gate.h"
 
 /* ---- lifecycle ---- */
@@ -19,6 +16,7 @@ struct forwarding *forwarding_of(struct worker *worker) {
     }
     struct forwarding *forwarding = memory_alloc_zeroed(sizeof(*forwarding));
     forwarding->worker = worker;
+    forwarding->cross_shard = worker->node->cross_shard;
     list_init(&forwarding->links);
     list_init(&forwarding->departing);
     list_init(&forwarding->gated);
@@ -35,20 +33,15 @@ struct forwarding *forwarding_of(struct worker *worker) {
 }
 
 void forwarding_end(struct worker *worker) {
-    if (worker->forwarding != NULL) {
-        worker->forwarding->is_over = true;
-        forward_links_free(worker->forwarding);
-    }
+    worker->forwarding->is_over = true;
+    forward_links_free(worker->forwarding);
 }
 
 void forwarding_free(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
-    if (forwarding == NULL) {
-        return;
-    }
     forward_links_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
-    scratch_trim(forwarding, true);
+    forwarding->cross_shard->release(forwarding);
     reply_free(&forwarding->requests);
     memory_free(forwarding->input);
     memory_free(forwarding);
@@ -66,19 +59,25 @@ bool forwarding_is_fit(const struct worker *worker) {
            !node_has_flag(node, NODE_IS_LOADING);
 }
 
-enum forwarding_outcome forwarding_take(struct worker *worker, struct connection *connection,
-                                        struct request *request) {
+enum remote_outcome forwarding_take(struct worker *worker, struct connection *connection,
+                                    struct request *request) {
     if (connection->gather.store_count != 0) {
-        return FORWARDING_RUNS_HERE; /* The request has begun. */
+        return REMOTE_RUNS_HERE; /* The request has begun. */
     }
     return connection->face == FACE_TUNNEL ? outlet_take(worker, connection, request)
                                            : forwarder_take(worker, connection, request);
 }
 
-bool forwarding_allows(const struct worker *worker, const struct connection *connection,
-                       const struct request *request) {
-    return connection->face == FACE_TUNNEL ? outlet_allows(worker, connection, request)
-                                           : forwarder_allows(worker, connection, request);
+enum remote_outcome forwarding_take_stopped(struct worker *worker, struct connection *connection,
+                                            const struct request *request) {
+    ASSERT(node_is_stopped(worker->node));
+    if (connection->face != FACE_TUNNEL) {
+        return forwarder_allows(worker, connection, request) ? REMOTE_RUNS_HERE : REMOTE_TAKEN;
+    }
+    if (outlet_take_stopped(worker, connection, request)) {
+        return REMOTE_DONE;
+    }
+    return outlet_allows(worker, connection, request) ? REMOTE_RUNS_HERE : REMOTE_TAKEN;
 }
 
 /* ---- pauses ---- */
@@ -136,14 +135,16 @@ void forwarding_receive(struct worker *worker) {
 void forwarding_depart(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     standings_step(forwarding);
-    resolver_step(forwarding);
+    forwarding->cross_shard->depart(forwarding);
     if (list_is_empty(&forwarding->departing)) {
         return;
     }
     forward_links_follow_map(forwarding); /* A stop of this tick may have brought one. */
     while (!list_is_empty(&forwarding->departing)) {
-        forwarder_depart(
-            connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING));
+        struct connection *connection =
+            connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
+        forwarder_depart(connection);
+        ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));
     }
     forward_links_write(forwarding);
 }
@@ -166,8 +167,7 @@ void forwarding_flush(struct worker *worker) {
 void forwarding_cron(struct worker *worker) {
     forward_links_cron(worker->forwarding);
     standings_cron(worker->forwarding);
-    participants_cron(worker->forwarding);
-    scratch_trim(worker->forwarding, false);
+    worker->forwarding->cross_shard->cron(worker->forwarding);
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
         struct connection *connection = connection_at(link);

@@ -2,8 +2,8 @@
  *
  *   client -> front: forwarder -> inlet -> link -> outlet -> connection at the owner
  *
- * This header has what the worker calls: a hook before each request, and three stages of the tick.
- * A node in no cluster, and a worker that has never forwarded, pay one comparison for each.
+ * The worker calls these functions through node/worker/remote.h: one before each request, and three
+ * stages of the tick. A worker that has never forwarded pays one comparison for each.
  *
  * Thread: the worker's, or a thread for which the worker stands still.
  */
@@ -14,6 +14,7 @@
 #include "core/forwarding/flight.h"
 #include "node/worker/admission.h"
 
+struct destination;
 struct forward_link;
 
 /* What a worker has forwarded since it started. */
@@ -29,7 +30,8 @@ struct forwarding_figures {
 /* A worker's state. It is made when the worker first needs it. */
 struct forwarding {
     struct worker *worker;
-    struct list links;             /* dialled and accepted ones */
+    const struct cross_shard_functions *cross_shard; /* the node's */
+    struct list links;                               /* dialled and accepted ones */
     struct map *map;               /* borrowed: the map that `by_node` belongs to */
     struct forward_link **by_node; /* the dialled link to each node of the map, or NULL */
     struct outage of_nobody;       /* for slots that have no owner */
@@ -62,6 +64,27 @@ struct forwarding {
     struct forwarding_figures figures;
 };
 
+/* How this layer reaches node/transactions, the layer above it. */
+struct cross_shard_functions {
+    /* On the entry node, for a relaxed client or DESTINATION_SHARDS: begins an operation for the next
+     * request, or refuses the request. Returns false if an ordinary flight must take the request. */
+    bool (*begin)(struct connection *connection, const struct destination *destination);
+
+    /* In a tunnel, at home: acts on a word of the transaction protocol, and sets the outcome. Returns
+     * false for any other word. */
+    bool (*take_word)(struct connection *connection, struct request *request,
+                      enum remote_outcome *outcome);
+    /* In a tunnel with connection_has_part(): adds the request to that part. */
+    void (*queue)(struct connection *connection, const struct request *request);
+    /* Called before the connection's outlet is freed. */
+    void (*close_outlet)(struct connection *connection);
+
+    /* Called by forwarding_depart(), forwarding_cron() and forwarding_free(). */
+    void (*depart)(struct forwarding *forwarding);
+    void (*cron)(struct forwarding *forwarding);
+    void (*release)(struct forwarding *forwarding);
+};
+
 struct forwarding *forwarding_of(struct worker *worker);
 /* Ends all links, before the worker's connections are closed. */
 void forwarding_end(struct worker *worker);
@@ -69,28 +92,12 @@ void forwarding_free(struct worker *worker);
 
 /* ---- before each request of a connection that sees one server ---- */
 
-/* The common case at little cost: a data command with one key, which this node serves now. */
-static inline bool forwarding_is_needless(const struct worker *worker,
-                                          const struct connection *connection,
-                                          const struct request *request) {
-    return request->command != NULL && request->command->is_plain &&
-           cluster_serves(worker->node->cluster, connection, request) &&
-           connection->transaction == NULL && !connection->is_diverted &&
-           !admission_may_refuse(worker) && !cluster_holds_slots(worker->node->cluster);
-}
-
-enum forwarding_outcome {
-    FORWARDING_RUNS_HERE, /* dispatch takes the request */
-    FORWARDING_DONE,      /* the request needs no more */
-    FORWARDING_TAKEN,     /* the connection goes on elsewhere, or later */
-};
-
 /* Decides on the connection's next request, on the worker that has the connection. */
-enum forwarding_outcome forwarding_take(struct worker *worker, struct connection *connection,
-                                        struct request *request);
-/* For a request that was to run here and has waited for a stop since: whether it still may. */
-bool forwarding_allows(const struct worker *worker, const struct connection *connection,
-                       const struct request *request);
+enum remote_outcome forwarding_take(struct worker *worker, struct connection *connection,
+                                    struct request *request);
+/* Decides again on a request that has waited for a stop: remote_functions.route_stopped. */
+enum remote_outcome forwarding_take_stopped(struct worker *worker, struct connection *connection,
+                                            const struct request *request);
 /* Whether this node may serve the keys of its shard now, as one server would. */
 bool forwarding_is_fit(const struct worker *worker);
 

@@ -67,7 +67,8 @@ bool inlet_watches(const struct inlet *inlet) {
 
 bool inlet_is_idle(const struct inlet *inlet) {
     return flight_has_landed(&inlet->flight) && !inlet_watches(inlet) &&
-           inlet->connection->forwarder->crossing == NULL && !mirror_stands(&inlet->mirror) &&
+           !remote_is_in_transaction(&inlet->connection->remote) &&
+           !mirror_stands(&inlet->mirror) &&
            inlet->connection->home->steady_ms - inlet->used_ms >= INLET_IDLE_MS;
 }
 

@@ -3,6 +3,7 @@
 #include "node/forwarding/inlet.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/monitor.h"
 #include "node/worker/tracking/invalidation.h"
 
 /* ---- telling ---- */

@@ -3,7 +3,6 @@
 
 #include "base/memory.h"
 #include "node/forwarding/forward_link.h"
-#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 
@@ -111,11 +110,13 @@ static void watch(struct transport *transport, unsigned events, loop_watch_funct
 /* The connection is freed: ends the tunnel, and frees the outlet. */
 static void close_outlet(struct transport *transport) {
     struct outlet *outlet = outlet_of(transport);
-    participant_free(outlet->connection);
-    mux_close(&outlet->tunnel, outlet->end);
+    struct connection *connection = outlet->connection;
+    connection->home->node->cross_shard->close_outlet(connection);
+    /* After MUX_BREAK, the entry node may send its reads again. */
+    mux_close(&outlet->tunnel, connection->remote.has_lost_lease ? MUX_BREAK : MUX_CLOSE);
     list_remove(&outlet->link);
     buffer_free(&outlet->input);
-    buffer_free(&outlet->resumed_note);
+    buffer_free(&outlet->resumed.note);
     memory_free(outlet->missing_user);
     memory_free(outlet);
     loop_wake(transport->loop); /* The tick may have written its links already. */
@@ -155,8 +156,7 @@ static struct tunnel *open_outlet(struct mux *mux) {
     struct transport transport = {.functions = &transport_of_outlets, .fd = -1};
     struct connection *connection = connection_new(worker, &transport, false);
     struct outlet *outlet = memory_alloc(sizeof(*outlet));
-    *outlet = (struct outlet){
-        .connection = connection, .end = MUX_CLOSE, .missing_user = memory_copy_string("")};
+    *outlet = (struct outlet){.connection = connection, .missing_user = memory_copy_string("")};
     list_init(&outlet->link);
     connection->face = FACE_TUNNEL;
     connection->outlet = outlet;

@@ -19,7 +19,6 @@
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/tunnel_words.h"
 
-struct call_waiting;
 struct participant;
 
 struct outlet {
@@ -30,7 +29,6 @@ struct outlet {
     size_t input_at;     /* ... from here on */
     struct list link;    /* in forwarding.outlets, while there is such input and a watch for it */
     unsigned events;     /* that the connection watches for */
-    enum mux_frame end;  /* that tells the front when the connection closes */
     uint64_t counted;    /* of the connection's commands, those in forwarding_figures.served */
 
     /* What travels with the connection. */
@@ -40,9 +38,7 @@ struct outlet {
     bool uses_tls;                   /* the client does, at its front */
     struct participant *participant; /* NULL until the first step of a transaction over shards */
     char *missing_user;              /* that the front has named, or NULL */
-    bool resumes;                    /* the next request has waited before: tunnel_words.h */
-    int64_t resumed_timeout_ms;
-    struct buffer resumed_note;
+    struct remote_wait resumed;      /* valid while remote_client.resumed points to it */
 };
 
 /* A word of the front with its arguments. */
@@ -55,10 +51,6 @@ struct word {
 
 extern const struct mux_functions outlet_functions;
 
-/* Whether the connection is a tunnel whose front only counts. */
-static inline bool outlet_only_counts(const struct connection *connection) {
-    return connection->outlet != NULL && (connection->outlet->mode & TUNNEL_COUNTS) != 0;
-}
 /* Whether the connection's client speaks TLS. The client of a tunnel does so at its front. */
 static inline bool outlet_client_uses_tls(const struct connection *connection) {
     return connection->outlet != NULL ? connection->outlet->uses_tls
@@ -70,9 +62,9 @@ void outlet_assume_write(struct connection *connection);
 /* Tells the connections of all outlets with input that they can read. */
 void outlets_tell(struct forwarding *forwarding);
 
-/* As forwarding_take() and forwarding_allows(). */
-enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
-                                    struct request *request);
+/* As forwarding_take(). The second function tests whether the request may still run here. */
+enum remote_outcome outlet_take(struct worker *worker, struct connection *connection,
+                                struct request *request);
 bool outlet_allows(const struct worker *worker, const struct connection *connection,
                    const struct request *request);
 /* Under a stop of all workers: takes the request if it is a word, and then returns true. */
@@ -80,14 +72,12 @@ bool outlet_take_stopped(struct worker *worker, struct connection *connection,
                          const struct request *request);
 /* Whether this node has the user that the front has named. The connection is that user then. */
 bool outlet_has_user(struct connection *connection);
+/* Writes a refusal, and refuses all further requests until the entry node sends `go`. */
+void outlet_refuse(struct connection *connection, enum flight_refusal refusal);
 /* Admission or the end of a wait has written a reply at the mark. If that is a redirect, or says
  * that the node cannot serve now, a refusal takes its place. */
 void outlet_turn_away(struct connection *connection, struct reply_mark mark);
 
-/* Before and behind the first run of a blocking command: gives the run the note and the timeout of
- * an earlier wait at another node. */
-void outlet_resume_note(struct connection *connection, struct call_waiting *waiting);
-void outlet_resume_timeout(struct connection *connection, struct call_waiting *waiting);
 /* Tells the front that the connection's request has blocked. At home. */
 void outlet_tell_wait(struct connection *connection);
 

@@ -6,7 +6,6 @@
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/outlet_wishes.h"
 #include "node/forwarding/tunnel_words.h"
-#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/deadlines.h"
@@ -97,7 +96,8 @@ static bool take_go(const struct word *word) {
     const bool is_right = number_parse_unsigned(word->args[0], &mode);
     outlet->mode = (unsigned)mode;
     outlet->is_refusing = false;
-    outlet->resumes = false;
+    word->connection->remote.resumed = NULL;
+    word->connection->remote.only_counts = (mode & TUNNEL_COUNTS) != 0;
     return is_right;
 }
 
@@ -125,11 +125,11 @@ static bool take_caching(const struct word *word) {
 /* Keeps what the next request knew when it waited at another node. */
 static bool take_resume(const struct word *word) {
     struct outlet *outlet = word->connection->outlet;
-    outlet->resumes = true;
-    buffer_clear(&outlet->resumed_note);
-    buffer_append_span(&outlet->resumed_note, word->args[1]);
-    return number_parse(word->args[0], &outlet->resumed_timeout_ms) &&
-           outlet->resumed_timeout_ms >= 0;
+    word->connection->remote.resumed = &outlet->resumed;
+    buffer_clear(&outlet->resumed.note);
+    buffer_append_span(&outlet->resumed.note, word->args[1]);
+    return number_parse(word->args[0], &outlet->resumed.timeout_ms) &&
+           outlet->resumed.timeout_ms >= 0;
 }
 
 static bool take_script(const struct word *word) {
@@ -151,26 +151,6 @@ static bool take_wrote(const struct word *word) {
     return true;
 }
 
-static bool take_part(const struct word *word) {
-    participant_begin_part(word->connection, span_is(word->args[0], "1"));
-    return true;
-}
-
-/* Gives the tunnel the rights of a part's user. A user that this node lacks has no rights. */
-static bool take_as(const struct word *word) {
-    const struct user *user =
-        span_equal(word->args[0], span_of_string(TUNNEL_SUPERUSER))
-            ? &user_superuser
-            : users_find(&node_state(word->worker->node)->users, word->args[0]);
-    login_as(word->connection, user != NULL ? user : &user_deleted);
-    return true;
-}
-
-static bool take_unpin(const struct word *word) {
-    participant_finish(word->worker, word->connection);
-    return true;
-}
-
 static const struct {
     const char *name;
     uint32_t args_count;
@@ -185,9 +165,6 @@ static const struct {
     {TUNNEL_CACHING, 0, take_caching},
     {TUNNEL_RESUME, 2, take_resume},
     {TUNNEL_SCRIPT, 1, take_script},
-    {TUNNEL_PART, 1, take_part},
-    {TUNNEL_AS, 1, take_as},
-    {TUNNEL_UNPIN, 0, take_unpin},
     {TUNNEL_LISTEN, 2, outlet_take_listen},
     {TUNNEL_UNLISTEN, 2, outlet_take_unlisten},
     {TUNNEL_CONFIRM, 0, outlet_take_confirm},
@@ -234,8 +211,7 @@ bool outlet_take_stopped(struct worker *worker, struct connection *connection,
 
 /* ---- refusals ---- */
 
-/* Writes a refusal, and refuses from here on. */
-static void refuse(struct connection *connection, enum flight_refusal refusal) {
+void outlet_refuse(struct connection *connection, enum flight_refusal refusal) {
     const char line[] = {FLIGHT_REFUSAL_TYPE, (char)refusal, '\r', '\n'};
     buffer_append(&connection->reply.buffer, line, sizeof(line));
     if (connection_in_multi(connection)) {
@@ -262,7 +238,7 @@ void outlet_turn_away(struct connection *connection, struct reply_mark mark) {
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (span_starts_with(text, span_of_string(codes[i]))) {
             reply_rewind(&connection->reply, mark);
-            refuse(connection, codes[i][0] == 'A' ? FLIGHT_ASK : FLIGHT_NOT_HERE);
+            outlet_refuse(connection, codes[i][0] == 'A' ? FLIGHT_ASK : FLIGHT_NOT_HERE);
             return;
         }
     }
@@ -316,7 +292,7 @@ static enum flight_refusal refusal_of(const struct worker *worker,
         (request->command->command->rules & RULE_RUNS_SCRIPT) == 0) {
         return FLIGHT_NOT_REFUSED;
     }
-    const struct queued_command command = destination_command(connection, request);
+    const struct queued_command command = request_command(connection, request);
     return node->script_texts->is_missing(node, &command) ? FLIGHT_LACKS_SCRIPT
                                                           : FLIGHT_NOT_REFUSED;
 }
@@ -334,65 +310,40 @@ static void reject_stranger(struct worker *worker, struct connection *connection
     buffer_free(&error);
 }
 
-/* Answers `keep`, or holds the connection until the shard has kept its log. */
-static enum forwarding_outcome take_keep(struct worker *worker, struct connection *connection) {
-    const struct reply_mark mark = reply_mark_here(&connection->reply);
-    const enum participant_keeping keeping =
-        connection->outlet->is_refusing ? PARTICIPANT_NOT_PRIMARY : participant_keep(connection);
-    if (keeping == PARTICIPANT_WAITS) {
-        connection_move(connection, CONNECTION_HELD, &worker->held);
-        connection_mark_output(connection);
-        return FORWARDING_TAKEN;
-    }
-    if (keeping == PARTICIPANT_KEPT) {
-        reply_ok(&connection->reply);
-    } else {
-        refuse(connection, FLIGHT_NOT_HERE);
-    }
-    dispatch_end_reply(worker, connection, mark);
-    return FORWARDING_DONE;
-}
-
 /* Acts on a word of the front, at home. RUNS_HERE: the word was a step, and is EXEC now. */
-static enum forwarding_outcome take_any_word(struct worker *worker, struct connection *connection,
-                                             struct request *request) {
-    const struct span name = request_args(connection, request)[1];
+static enum remote_outcome take_any_word(struct worker *worker, struct connection *connection,
+                                         struct request *request) {
+    ASSERT(connection->home == worker);
     if (is_stand(connection, request)) {
         connection_leave(connection);
         connection_move(connection, CONNECTION_STOPPING, &worker->stopping);
-        return FORWARDING_TAKEN;
+        return REMOTE_TAKEN;
     }
-    if (request->args_count == 2 && span_is(name, TUNNEL_KEEP)) {
-        return take_keep(worker, connection);
-    }
-    if (request->args_count > 2 + STEP_ARGS && span_is(name, CARRIAGE_AWAIT)) {
-        participant_take_await(connection, request);
-        return FORWARDING_RUNS_HERE;
-    }
-    if (request->args_count == 2 + STEP_ARGS && span_is(name, TUNNEL_EXEC) &&
-        participant_take_step(connection, request)) {
-        return FORWARDING_RUNS_HERE;
+    enum remote_outcome outcome = REMOTE_DONE;
+    if (worker->node->cross_shard->take_word(connection, request, &outcome)) {
+        follow_state(connection);
+        return outcome;
     }
     take_word(worker, connection, request);
     connection_take_deferred(connection); /* A word has no reply that pushes could follow. */
-    return FORWARDING_DONE;
+    return REMOTE_DONE;
 }
 
-enum forwarding_outcome outlet_take(struct worker *worker, struct connection *connection,
-                                    struct request *request) {
+enum remote_outcome outlet_take(struct worker *worker, struct connection *connection,
+                                struct request *request) {
     struct outlet *outlet = connection->outlet;
     if (is_word(connection, request)) {
         if (connection->home != worker) {
             mail_send(worker, connection, connection->home->index);
-            return FORWARDING_TAKEN;
+            return REMOTE_TAKEN;
         }
-        const enum forwarding_outcome outcome = take_any_word(worker, connection, request);
-        if (outcome != FORWARDING_RUNS_HERE) {
+        const enum remote_outcome outcome = take_any_word(worker, connection, request);
+        if (outcome != REMOTE_RUNS_HERE) {
             return outcome;
         }
-    } else if (participant_has_part(connection) && !request->is_step) {
-        participant_queue(connection, request);
-        return FORWARDING_DONE;
+    } else if (connection_has_part(connection) && !request->is_step) {
+        worker->node->cross_shard->queue(connection, request);
+        return REMOTE_DONE;
     }
     if (UNLIKELY(outlet->missing_user != NULL)) {
         find_user(connection);
@@ -401,34 +352,18 @@ enum forwarding_outcome outlet_take(struct worker *worker, struct connection *co
     const struct reply_mark mark = reply_mark_here(&connection->reply);
     const enum flight_refusal refusal = refusal_of(worker, connection, request);
     if (refusal != FLIGHT_NOT_REFUSED) {
-        refuse(connection, refusal);
+        outlet_refuse(connection, refusal);
     } else if (UNLIKELY(outlet->missing_user != NULL)) {
         reject_stranger(worker, connection, request);
     } else {
         connection->flags |= (outlet->mode & TUNNEL_ASKING) != 0 ? CONNECTION_ASKING : 0;
-        return FORWARDING_RUNS_HERE;
+        return REMOTE_RUNS_HERE;
     }
     dispatch_end_reply(worker, connection, mark);
-    return FORWARDING_DONE;
+    return REMOTE_DONE;
 }
 
 /* ---- blocking commands ---- */
-
-void outlet_resume_note(struct connection *connection, struct call_waiting *waiting) {
-    struct outlet *outlet = connection->outlet;
-    if (outlet->resumes) {
-        waiting->note = outlet->resumed_note;
-        outlet->resumed_note = BUFFER_EMPTY;
-    }
-}
-
-void outlet_resume_timeout(struct connection *connection, struct call_waiting *waiting) {
-    struct outlet *outlet = connection->outlet;
-    if (outlet->resumes) {
-        waiting->wanted.timeout_ms = outlet->resumed_timeout_ms;
-        outlet->resumes = false;
-    }
-}
 
 void outlet_tell_wait(struct connection *connection) {
     const struct blocked *blocked = connection->blocked;

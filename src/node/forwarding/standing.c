@@ -24,11 +24,18 @@ static struct standing *standing_make(struct connection *connection) {
     return connection->forwarder->standing;
 }
 
+/* Holds the client's output until this time, or releases the output if the time is 0. */
+static void set_hold(struct standing *standing, int64_t until_ms) {
+    standing->holds_until_ms = until_ms;
+    standing->connection->remote.holds_output = until_ms != 0;
+}
+
 void standing_free(struct connection *connection) {
     struct standing *standing = standing_of(connection);
     if (standing != NULL) {
         list_remove(&standing->link);
         list_remove(&standing->due_link);
+        set_hold(standing, 0);
         memory_free(standing);
         connection->forwarder->standing = NULL;
     }
@@ -60,7 +67,7 @@ static bool wants_all_nodes(const struct standing *standing) {
 static void hold_output(struct standing *standing) {
     standing->needs_round = true;
     if (standing->holds_until_ms == 0) {
-        standing->holds_until_ms = standing->connection->home->steady_ms + STANDING_HOLD_MS;
+        set_hold(standing, standing->connection->home->steady_ms + STANDING_HOLD_MS);
     }
 }
 
@@ -181,7 +188,7 @@ static void look(struct standing *standing) {
     }
     const bool has_wishes = wants_all_nodes(standing) || tracker_if_on(connection) != NULL;
     if (standing->holds_until_ms != 0 && (is_confirmed || !has_wishes)) {
-        standing->holds_until_ms = 0;
+        set_hold(standing, 0);
         connection_mark_output(connection);
     }
     if (!has_wishes) {
@@ -260,7 +267,7 @@ void standings_cron(struct forwarding *forwarding) {
     LIST_FOR_EACH(at, &forwarding->standings) {
         struct standing *standing = LIST_ENTRY(at, struct standing, link);
         if (standing->holds_until_ms != 0 && now_ms >= standing->holds_until_ms) {
-            standing->holds_until_ms = 0;
+            set_hold(standing, 0);
             connection_mark_output(standing->connection);
         }
         if (standing->retries_at_ms != 0 && now_ms >= standing->retries_at_ms) {

@@ -47,12 +47,6 @@ static inline struct standing *standing_of(const struct connection *connection) 
     return connection->forwarder == NULL ? NULL : connection->forwarder->standing;
 }
 
-/* Whether the client's output waits for a confirmation. */
-static inline bool standing_holds_output(const struct connection *connection) {
-    const struct standing *standing = standing_of(connection);
-    return standing != NULL && standing->holds_until_ms != 0;
-}
-
 /* ---- for commands; a connection of another port is left alone ---- */
 
 /* CLIENT TRACKING, MONITOR or RESET has run. */

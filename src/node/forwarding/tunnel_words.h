@@ -48,12 +48,11 @@
 #define TUNNEL_UNLISTEN "unlisten"
 #define TUNNEL_CONFIRM "confirm"
 
-/* How pushes begin. */
+/* How pushes begin. The worker writes `ran` itself: see node/worker/pubsub/monitor.h. */
 #define TUNNEL_WAITS ">3\r\n+waits\r\n"
 #define TUNNEL_INVALIDATE ">2\r\n$10\r\ninvalidate\r\n"
 #define TUNNEL_MESSAGE ">3\r\n$7\r\nmessage\r\n"
 #define TUNNEL_PMESSAGE ">4\r\n$8\r\npmessage\r\n"
-#define TUNNEL_RAN ">2\r\n+ran\r\n"
 #define TUNNEL_DENIED ">1\r\n+denied\r\n"
 #define TUNNEL_CONFIRMED ">1\r\n+confirmed\r\n"
 

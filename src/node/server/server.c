@@ -26,11 +26,13 @@
 #include "node/server/option_changes.h"
 #include "node/server/page/page.h"
 #include "node/server/persistence.h"
+#include "node/server/remote_setup.h"
 #include "node/server/server_users.h"
 #include "node/server/shutdown.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
+#include "node/transactions/resolver.h"
 #include "node/undo/undo.h"
 #include "node/worker/cold/cold_threads.h"
 #include "node/worker/connection/listeners.h"
@@ -69,6 +71,9 @@ void server_draw_id(char text[SERVER_ID_LENGTH + 1]) {
 
 /* The periodic work of worker 0 for the whole server. */
 static void cron(struct node *node) {
+    if (node->cluster != NULL) {
+        resolver_cron(node->workers[0]);
+    }
     struct saving *saving = atomic_load(&node->server->saving);
     if (saving != NULL) {
         saving_cron(saving);
@@ -125,6 +130,7 @@ static void node_init(struct server *server) {
     node->take_scrape = web_take_scrape;
     node->read_identity = replica_lend_identity;
     node->script_texts = &eval_script_texts;
+    remote_setup(node);
     node->links = link_clients(server);
     cutting_turn_init(&node->cutting_turn);
     stop_init(&node->stop);

@@ -15,6 +15,7 @@ struct shard_wait {
 };
 
 struct awaiting {
+    struct remote_operation operation;
     struct shard_wait *shards;
     uint32_t shards_count;
     uint32_t flights_count; /* under way */
@@ -25,6 +26,18 @@ struct awaiting {
     bool is_over;        /* the time is over, or CLIENT UNBLOCK has come */
     struct buffer error; /* of the latter, or of a shard; with its zero */
 };
+
+static void advance(struct connection *connection);
+static void release(struct connection *connection);
+
+static const struct remote_operation_kind operation_kind = {.advance = advance, .release = release};
+
+/* Returns the connection's operation, which must be of this kind. */
+static struct awaiting *awaiting_of(const struct connection *connection) {
+    struct remote_operation *operation = connection->remote.operation;
+    ASSERT(operation != NULL && operation->kind == &operation_kind);
+    return LIST_ENTRY(operation, struct awaiting, operation);
+}
 
 /* ---- what a command waits for ---- */
 
@@ -71,7 +84,7 @@ bool awaiting_is_wanted(const struct connection *connection, const struct queued
 /* ---- what the shards answer ---- */
 
 static struct shard_wait *shard_of(const struct inlet *inlet) {
-    struct shard_wait *shard = inlet->connection->forwarder->awaiting->shards;
+    struct shard_wait *shard = awaiting_of(inlet->connection)->shards;
     while (shard->inlet != inlet->number) {
         shard++;
     }
@@ -85,7 +98,7 @@ static void go_on(struct connection *connection) {
 
 /* Takes a shard's reply. Nil is the end of the wait, unless the front itself has called it off. */
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
-    struct awaiting *awaiting = inlet->connection->forwarder->awaiting;
+    struct awaiting *awaiting = awaiting_of(inlet->connection);
     const struct span text = buffer_span(&reply->buffer);
     awaiting->has_something |= !is_prelude && text.bytes[0] == '+';
     if (is_prelude || text.bytes[0] == '+' ||
@@ -102,15 +115,16 @@ static void take_wait(struct inlet *inlet, int64_t timeout_ms, struct span note)
     (void)timeout_ms;
     (void)note;
     shard_of(inlet)->is_blocked = true;
-    inlet->connection->forwarder->awaiting->blocked_count++;
+    awaiting_of(inlet->connection)->blocked_count++;
     inlet->to->outage = (struct outage){.since_ms = 0};
     go_on(inlet->connection);
 }
 
 /* A shard has ended its wait, for whatever reason. */
 static void end_flight(struct inlet *inlet, bool has_failed) {
-    struct awaiting *awaiting = inlet->connection->forwarder->awaiting;
+    struct awaiting *awaiting = awaiting_of(inlet->connection);
     shard_of(inlet)->inlet = 0;
+    ASSERT(awaiting->flights_count > 0);
     awaiting->flights_count--;
     awaiting->is_ending = true;
     awaiting->has_failed |= has_failed;
@@ -132,14 +146,12 @@ static const struct inlet_listener listener = {
 
 /* ---- the wait ---- */
 
-void awaiting_free(struct connection *connection) {
-    struct awaiting *awaiting = connection->forwarder->awaiting;
-    if (awaiting != NULL) {
-        buffer_free(&awaiting->error);
-        memory_free(awaiting->shards);
-        memory_free(awaiting);
-        connection->forwarder->awaiting = NULL;
-    }
+static void release(struct connection *connection) {
+    struct awaiting *awaiting = awaiting_of(connection);
+    remote_operation_end(connection, &awaiting->operation);
+    buffer_free(&awaiting->error);
+    memory_free(awaiting->shards);
+    memory_free(awaiting);
 }
 
 /* The keys of the wait on one shard. */
@@ -153,7 +165,7 @@ struct keys_of_shard {
 static bool send_wait(struct connection *connection, const struct wanted *wanted, uint16_t shard,
                       struct keys_of_shard *keys) {
     struct forwarding *forwarding = connection->home->forwarding;
-    struct awaiting *awaiting = connection->forwarder->awaiting;
+    struct awaiting *awaiting = awaiting_of(connection);
     struct inlet *inlet =
         inlet_to(connection, forward_link_to(forwarding, forwarding->map->shards[shard].primary));
     const bool is_free = inlet != NULL && flight_has_landed(&inlet->flight);
@@ -181,7 +193,7 @@ static void send_waits(struct connection *connection, const struct wanted *wante
     const struct request_list *list = connection->requests;
     const struct span *keys =
         request_args(connection, &list->items[list->next]) + wanted->first_key;
-    struct awaiting *awaiting = connection->forwarder->awaiting;
+    struct awaiting *awaiting = awaiting_of(connection);
     struct keys_of_shard *by_shard =
         memory_alloc_zeroed(cluster->map->shards_count * sizeof(*by_shard));
     for (uint32_t i = 0; i < wanted->keys_count; i++) {
@@ -236,22 +248,22 @@ void awaiting_begin(struct connection *connection, const struct wanted *wanted, 
     rest.timeout_ms = attempt->wait_due_ms == 0 ? 0 : attempt->wait_due_ms - now_ms;
     struct awaiting *awaiting = memory_alloc_zeroed(sizeof(*awaiting));
     awaiting->shards = memory_alloc_zeroed(wanted->keys_count * sizeof(*awaiting->shards));
-    connection->forwarder->awaiting = awaiting;
+    remote_operation_begin(connection, &awaiting->operation, &operation_kind);
     send_waits(connection, &rest, marks);
-    awaiting_depart(connection);
+    advance(connection);
 }
 
 /* Ends the wait, whose flights have all landed. A failed one is tried again, which finds its shard
  * or gives the error. An element that has come at the last moment still gets its try. */
 static void end_wait(struct connection *connection) {
-    struct awaiting *awaiting = connection->forwarder->awaiting;
+    struct awaiting *awaiting = awaiting_of(connection);
     struct buffer error = awaiting->error;
     const int64_t due_ms = connection->forwarder->attempt.wait_due_ms;
     const bool is_due = due_ms != 0 && due_ms <= clock_monotonic_us() / US_PER_MS;
     const bool is_over = awaiting->is_over && !(is_due && awaiting->has_something);
     const bool has_failed = awaiting->has_failed;
     awaiting->error = BUFFER_EMPTY;
-    awaiting_free(connection);
+    release(connection);
     if (error.length != 0) {
         forwarder_refuse(connection, error.bytes, false);
     } else if (is_over) {
@@ -264,8 +276,9 @@ static void end_wait(struct connection *connection) {
     buffer_free(&error);
 }
 
-void awaiting_depart(struct connection *connection) {
-    struct awaiting *awaiting = connection->forwarder->awaiting;
+/* Ends the wait once all shards have answered. After the first answer, cancels the other waits. */
+static void advance(struct connection *connection) {
+    struct awaiting *awaiting = awaiting_of(connection);
     struct inlet *blocked = NULL;
     if (awaiting->flights_count == 0) {
         end_wait(connection);

@@ -30,9 +30,5 @@ bool awaiting_is_wanted(const struct connection *connection, const struct queued
                         struct wanted *wanted);
 /* A try has found nothing. Begins the wait. `marks` is carrying_marks(). */
 void awaiting_begin(struct connection *connection, const struct wanted *wanted, struct span marks);
-/* Goes on with the connection's wait, from forwarder_depart(). */
-void awaiting_depart(struct connection *connection);
-/* Frees the connection's wait, if there is one. Its tunnels are about to end. */
-void awaiting_free(struct connection *connection);
 
 #endif

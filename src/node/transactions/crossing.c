@@ -24,6 +24,7 @@ struct leg {
 };
 
 struct crossing {
+    struct remote_operation operation;
     struct connection *connection;
     struct plan plan;
     struct carrying *carrying; /* NULL: no command carries data */
@@ -36,17 +37,28 @@ struct crossing {
     bool is_closed;       /* a shard has closed the client's tunnel */
 };
 
-void crossing_free(struct connection *connection) {
-    struct crossing *crossing = connection->forwarder->crossing;
-    if (crossing != NULL) {
-        carrying_free(crossing->carrying);
-        plan_free(&crossing->plan);
-        buffer_free(&crossing->error);
-        memory_free(crossing->parts);
-        memory_free(crossing->legs);
-        memory_free(crossing);
-        connection->forwarder->crossing = NULL;
-    }
+static void advance(struct connection *connection);
+static void release(struct connection *connection);
+
+static const struct remote_operation_kind operation_kind = {
+    .advance = advance, .release = release, .is_transaction = true};
+
+/* Returns the connection's operation, which must be of this kind. */
+static struct crossing *crossing_of(const struct connection *connection) {
+    struct remote_operation *operation = connection->remote.operation;
+    ASSERT(operation != NULL && operation->kind == &operation_kind);
+    return LIST_ENTRY(operation, struct crossing, operation);
+}
+
+static void release(struct connection *connection) {
+    struct crossing *crossing = crossing_of(connection);
+    remote_operation_end(connection, &crossing->operation);
+    carrying_free(crossing->carrying);
+    plan_free(&crossing->plan);
+    buffer_free(&crossing->error);
+    memory_free(crossing->parts);
+    memory_free(crossing->legs);
+    memory_free(crossing);
 }
 
 /* ---- what the shards answer ---- */
@@ -87,7 +99,7 @@ static void note_error(struct crossing *crossing, struct span reply) {
 
 /* Takes a reply to a step. The first reply of a step is that of its EXEC. */
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
-    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    struct crossing *crossing = crossing_of(inlet->connection);
     const uint32_t index = part_of(crossing, inlet);
     struct leg *leg = &crossing->legs[index];
     const struct span text = buffer_span(&reply->buffer);
@@ -116,7 +128,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 
 /* A step has ended. One that has failed behind its first reply may have run. */
 static void landed(struct inlet *inlet, enum flight_refusal refusal) {
-    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    struct crossing *crossing = crossing_of(inlet->connection);
     const uint32_t index = part_of(crossing, inlet);
     struct leg *leg = &crossing->legs[index];
     if (leg->has_failed || refusal != FLIGHT_NOT_REFUSED) {
@@ -129,7 +141,7 @@ static void landed(struct inlet *inlet, enum flight_refusal refusal) {
 }
 
 static void lost(struct inlet *inlet, enum inlet_loss loss) {
-    struct crossing *crossing = inlet->connection->forwarder->crossing;
+    struct crossing *crossing = crossing_of(inlet->connection);
     const uint32_t index = part_of(crossing, inlet);
     crossing->is_closed |= loss == INLET_IS_CLOSED;
     report(crossing, index,
@@ -292,12 +304,16 @@ static void unpin_all(const struct crossing *crossing) {
     }
 }
 
-/* Frees the try, and gives the client the pushes that have waited for its end. */
-static void end_try(struct connection *connection) {
-    crossing_free(connection);
+/* Gives the client the pushes that have waited for the end of a try. */
+static void deliver_pushes(struct connection *connection) {
     if ((connection->flags & CONNECTION_PUSHED) != 0 && !connection->is_gated) {
         connection_take_deferred(connection);
     }
+}
+
+static void end_try(struct connection *connection) {
+    release(connection);
+    deliver_pushes(connection);
 }
 
 /* Notes in which tunnels WATCH has run. */
@@ -350,6 +366,17 @@ static bool is_nil(const struct reply *reply, struct reply_mark mark) {
     return text[0] == '_' || ((text[0] == '$' || text[0] == '*') && text[1] == '-');
 }
 
+/* Replaces a try that has found nothing by a wait on all of its shards. */
+static void begin_wait(struct crossing *crossing, const struct wanted *wanted) {
+    struct connection *connection = crossing->connection;
+    struct buffer marks = BUFFER_EMPTY;
+    buffer_append_span(&marks, carrying_marks(crossing->carrying));
+    release(connection);
+    awaiting_begin(connection, wanted, buffer_span(&marks));
+    buffer_free(&marks);
+    deliver_pushes(connection);
+}
+
 /* Gives the client the reply of a try that has succeeded. A blocking command that has found nothing
  * waits instead. */
 static void succeed(struct crossing *crossing) {
@@ -376,11 +403,11 @@ static void succeed(struct crossing *crossing) {
     if (!crossing->plan.is_exec && crossing->carrying != NULL && is_nil(&connection->reply, mark) &&
         awaiting_is_wanted(connection, &crossing->plan.commands[0].command, &wanted)) {
         reply_rewind(&connection->reply, mark);
-        awaiting_begin(connection, &wanted, carrying_marks(crossing->carrying));
+        begin_wait(crossing, &wanted);
     } else {
         forwarder_finish(connection, is_answered ? &mark : NULL);
+        end_try(connection);
     }
-    end_try(connection);
 }
 
 /* Ends a try that has not succeeded. */
@@ -470,7 +497,7 @@ static bool begin(struct connection *connection) {
     const struct request *request = &connection->requests->items[connection->requests->next];
     struct crossing *crossing = memory_alloc_zeroed(sizeof(*crossing));
     struct plan *plan = &crossing->plan;
-    connection->forwarder->crossing = crossing;
+    remote_operation_begin(connection, &crossing->operation, &operation_kind);
     connection->last_command = request->command;
     crossing->connection = connection;
     plan_make(plan, connection, request);
@@ -488,7 +515,7 @@ static bool begin(struct connection *connection) {
                                               : NULL;
     if (plan->lacks_owner || error != NULL) {
         const bool lacks_owner = plan->lacks_owner;
-        crossing_free(connection);
+        release(connection);
         if (lacks_owner) {
             forwarder_try_again(connection, NULL);
         } else {
@@ -499,7 +526,7 @@ static bool begin(struct connection *connection) {
     }
     if (plan->is_exec && !reaches_watches(crossing)) {
         connection->transaction->has_lost_watch = true;
-        crossing_free(connection);
+        release(connection);
         forwarder_go_on(connection);
         return false;
     }
@@ -510,18 +537,9 @@ static bool begin(struct connection *connection) {
     return true;
 }
 
-void crossing_depart(struct connection *connection) {
-    if (connection->forwarder->awaiting != NULL) {
-        awaiting_depart(connection);
-        return;
-    }
-    if (connection->forwarder->crossing == NULL && connection->forwarder->attempt.has_waited) {
-        connection_close_if_left(connection); /* An element that it took would be lost. */
-    }
-    if (connection->closes || (connection->forwarder->crossing == NULL && !begin(connection))) {
-        return;
-    }
-    struct crossing *crossing = connection->forwarder->crossing;
+/* Sends the steps that are due, and ends the try if the coordinator has an outcome. */
+static void advance(struct connection *connection) {
+    struct crossing *crossing = crossing_of(connection);
     send_steps(crossing);
     if (connection_state(connection) == CONNECTION_DEPARTING) {
         /* A step could not be sent, and send_steps() has already acted on that failure. */
@@ -534,5 +552,14 @@ void crossing_depart(struct connection *connection) {
     } else {
         connection_move(connection, CONNECTION_REMOTE_WAITING,
                         &connection->home->forwarding->waiting);
+    }
+}
+
+void crossing_begin(struct connection *connection) {
+    if (connection->forwarder->attempt.has_waited) {
+        connection_close_if_left(connection); /* An element that it took would be lost. */
+    }
+    if (!connection->closes && begin(connection)) {
+        advance(connection);
     }
 }

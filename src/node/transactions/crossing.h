@@ -18,9 +18,8 @@
 
 struct connection;
 
-/* Begins a try of the connection's next request, or goes on with the try that is under way. */
-void crossing_depart(struct connection *connection);
-/* Frees the connection's try, if there is one. Its tunnels are about to end. */
-void crossing_free(struct connection *connection);
+/* Begins a try of the connection's next request as its remote operation, and sends the first steps.
+ * The request may also be refused or postponed at once. */
+void crossing_begin(struct connection *connection);
 
 #endif

@@ -198,7 +198,7 @@ void participant_begin_part(struct connection *connection, bool uses_watches) {
 }
 
 void participant_queue(struct connection *connection, const struct request *request) {
-    struct queued_command command = destination_command(connection, request);
+    struct queued_command command = request_command(connection, request);
     if (UNLIKELY(command.command == NULL)) {
         command.command = command_named(connection, command.args[0]);
     }

@@ -3,6 +3,7 @@
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
 #include "node/worker/databases.h"
+#include "node/worker/route.h"
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
     "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
@@ -56,8 +57,8 @@ static bool needs_all_slots(const struct plan *plan, const struct plan_command *
     if (destination_swaps_spread(plan->connection, &planned->command)) {
         return true;
     }
-    return destination_is_about_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
-                                                  !cluster_keeps_whole(cluster, planned->database));
+    return route_is_about_database(row) && ((row->rules & RULE_FLUSHES_ALL) != 0 ||
+                                            !cluster_keeps_whole(cluster, planned->database));
 }
 
 /* Adds the shards of one command about data. */
@@ -72,7 +73,7 @@ static void reach_command(const struct plan *plan, const struct plan_command *pl
             own.count += has_slots;
         }
     }
-    if (!destination_is_about_database(planned->command.command->command)) {
+    if (!route_is_about_database(planned->command.command->command)) {
         cluster_each_owning_slot(plan->connection, planned->database, &planned->command, reach_slot,
                                  &own);
     }
@@ -98,7 +99,7 @@ static void list_commands(struct plan *plan, const struct request *request) {
     for (uint32_t i = 0; i < plan->commands_count; i++) {
         struct plan_command *planned = &plan->commands[i];
         planned->command =
-            plan->is_exec ? transaction->commands[i] : destination_command(connection, request);
+            plan->is_exec ? transaction->commands[i] : request_command(connection, request);
         planned->database = database;
         reply_init(&planned->fixed, connection->reply.protocol);
         database = databases_behind(connection, &planned->command, database);
@@ -128,7 +129,7 @@ static void make_parts(struct plan *plan) {
         reach_slot(&reach, transaction->tunnels[i].slot);
     }
     for (uint32_t i = 0; i < plan->commands_count; i++) {
-        if (destination_is_about_data(plan->commands[i].command.command->command)) {
+        if (route_is_about_data(plan->commands[i].command.command->command)) {
             reach_command(plan, &plan->commands[i], &reach);
         }
     }
@@ -357,7 +358,7 @@ static void cut_over_shards(struct plan *plan, struct plan_command *planned) {
 
 void plan_cut(struct plan *plan, struct plan_command *planned) {
     const struct command *row = planned->command.command->command;
-    if (!destination_is_about_data(row)) {
+    if (!route_is_about_data(row)) {
         planned->merge = MERGE_FRONT;
         return;
     }

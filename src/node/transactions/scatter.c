@@ -24,6 +24,7 @@ struct leg {
 };
 
 struct scatter {
+    struct remote_operation operation;
     struct share *shares; /* in the order of the requests and their keys */
     uint32_t shares_count;
     uint32_t first_open;               /* all shares before this one are answered */
@@ -38,15 +39,25 @@ struct scatter {
     bool asks;                   /* and goes to the importer of that share's slot */
 };
 
-void scatter_free(struct connection *connection) {
-    struct scatter *scatter = connection->forwarder->scatter;
-    if (scatter != NULL) {
-        reply_free(&scatter->answers);
-        memory_free(scatter->shares);
-        memory_free(scatter->legs);
-        memory_free(scatter);
-        connection->forwarder->scatter = NULL;
-    }
+static void advance(struct connection *connection);
+static void release(struct connection *connection);
+
+static const struct remote_operation_kind operation_kind = {.advance = advance, .release = release};
+
+/* Returns the connection's operation, which must be of this kind. */
+static struct scatter *scatter_of(const struct connection *connection) {
+    struct remote_operation *operation = connection->remote.operation;
+    ASSERT(operation != NULL && operation->kind == &operation_kind);
+    return LIST_ENTRY(operation, struct scatter, operation);
+}
+
+static void release(struct connection *connection) {
+    struct scatter *scatter = scatter_of(connection);
+    remote_operation_end(connection, &scatter->operation);
+    reply_free(&scatter->answers);
+    memory_free(scatter->shares);
+    memory_free(scatter->legs);
+    memory_free(scatter);
 }
 
 /* ---- the beginning ---- */
@@ -112,8 +123,9 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     for (uint32_t i = list->next; i < end; i++) {
         add_shares(scatter, connection, i);
     }
-    connection->forwarder->scatter = scatter;
+    remote_operation_begin(connection, &scatter->operation, &operation_kind);
     connection->is_diverted = true;
+    advance(connection);
     return true;
 }
 
@@ -122,7 +134,7 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
 /* Takes the reply to the leg's next request. Each key of MGET gets its value. Of any other request,
  * and of an error, the first share gets the whole reply. */
 static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_prelude) {
-    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(inlet->connection);
     struct reply *answers = &scatter->answers;
     struct leg *leg = scatter->legs;
     ASSERT(!is_prelude);
@@ -140,6 +152,7 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     }
     while (leg->count > 0 && scatter->shares[leg->first].request == request) {
         struct share *share = &scatter->shares[leg->first];
+        ASSERT(!share->is_answered);
         share->is_answered = true;
         share->begin = at;
         at = has_values ? reply_skip(answers, at) : reply_mark_here(answers);
@@ -152,20 +165,21 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
 
 /* Counts a flight as over. Behind the round's last flight, the scatter goes on in this tick. */
 static void end_flight(struct connection *connection) {
-    if (--connection->forwarder->scatter->flights_count == 0) {
+    ASSERT(scatter_of(connection)->flights_count > 0);
+    if (--scatter_of(connection)->flights_count == 0) {
         connection_move(connection, CONNECTION_DEPARTING, &connection->home->forwarding->departing);
     }
 }
 
 static void landed(struct inlet *inlet, enum flight_refusal refusal) {
-    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(inlet->connection);
     scatter->has_failed |= refusal != FLIGHT_NOT_REFUSED;
     scatter->refusal = refusal == FLIGHT_ASK ? refusal : scatter->refusal;
     end_flight(inlet->connection);
 }
 
 static void lost(struct inlet *inlet, enum inlet_loss loss) {
-    struct scatter *scatter = inlet->connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(inlet->connection);
     scatter->has_failed = true;
     scatter->loss =
         scatter->loss == INLET_IS_UNKNOWN || loss == INLET_MAY_RETRY ? scatter->loss : loss;
@@ -183,7 +197,7 @@ static struct forward_link *link_of(struct connection *connection, const struct 
     if (slot->owner == MAP_NOBODY) {
         return NULL;
     }
-    const bool asks = connection->forwarder->scatter->asks && slot->migrating_to != MAP_NOBODY;
+    const bool asks = scatter_of(connection)->asks && slot->migrating_to != MAP_NOBODY;
     return forward_link_to(forwarding, asks ? slot->migrating_to
                                             : forwarding->map->shards[slot->owner].primary);
 }
@@ -193,11 +207,11 @@ static struct forward_link *link_of(struct connection *connection, const struct 
  * `left`. */
 static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) {
     const struct connection *connection = inlet->connection;
-    const struct scatter *scatter = connection->forwarder->scatter;
+    const struct scatter *scatter = scatter_of(connection);
     const uint8_t index = scatter->shares[*next].request;
     const uint32_t step = scatter->cuts[index].step;
     const struct queued_command whole =
-        destination_command(connection, &connection->requests->items[index]);
+        request_command(connection, &connection->requests->items[index]);
     const bool may_write =
         (whole.command->command->flags & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
     if (step == 0) {
@@ -222,7 +236,7 @@ static uint32_t add_request(struct inlet *inlet, uint32_t *next, uint32_t left) 
 
 /* Sends a leg's flight, unless the link is down. */
 static void send_leg(struct connection *connection, struct leg *leg) {
-    struct scatter *scatter = connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(connection);
     struct inlet *inlet = inlet_to(connection, link_of(connection, &scatter->shares[leg->first]));
     if (inlet == NULL) {
         scatter->has_failed = true;
@@ -239,7 +253,7 @@ static void send_leg(struct connection *connection, struct leg *leg) {
 
 /* Sorts the open shares into legs by the current map, and sends the legs. */
 static void send_round(struct connection *connection) {
-    struct scatter *scatter = connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(connection);
     const struct map *map = connection->home->forwarding->map;
     memory_free(scatter->legs);
     scatter->legs = memory_alloc_zeroed((map->shards_count + 1) * sizeof(*scatter->legs));
@@ -266,7 +280,7 @@ static void send_round(struct connection *connection) {
 /* Answers each open share whose slot has the same owner as the first open one with the error for a
  * node that has not served the share. */
 static void give_up(struct connection *connection, const struct forward_link *link) {
-    struct scatter *scatter = connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(connection);
     const struct map *map = connection->home->forwarding->map;
     const uint16_t shard = map->slots[scatter->shares[scatter->first_open].slot].owner;
     for (uint32_t i = scatter->first_open; i < scatter->shares_count; i++) {
@@ -287,7 +301,7 @@ static void give_up(struct connection *connection, const struct forward_link *li
 /* Prepares the round behind one that has failed. True: the connection pauses first. The owner's
  * hint to ask the importer is followed at once. */
 static bool pauses(struct connection *connection) {
-    struct scatter *scatter = connection->forwarder->scatter;
+    struct scatter *scatter = scatter_of(connection);
     struct forward_link *link = link_of(connection, &scatter->shares[scatter->first_open]);
     const bool is_hint = scatter->refusal == FLIGHT_ASK && !scatter->asks;
     scatter->asks = is_hint && scatter->goes_singly;
@@ -333,7 +347,7 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
 
 /* Gives the client the replies of all requests before the first open share. */
 static void answer(struct connection *connection) {
-    const struct scatter *scatter = connection->forwarder->scatter;
+    const struct scatter *scatter = scatter_of(connection);
     for (uint32_t first = 0, end = 0; !connection->closes && first < scatter->first_open;
          first = end) {
         const uint8_t request = scatter->shares[first].request;
@@ -349,8 +363,9 @@ static void answer(struct connection *connection) {
     }
 }
 
-void scatter_depart(struct connection *connection) {
-    struct scatter *scatter = connection->forwarder->scatter;
+/* Sends the next round, or ends the scatter. */
+static void advance(struct connection *connection) {
+    struct scatter *scatter = scatter_of(connection);
     while (scatter->flights_count == 0) {
         while (scatter->first_open < scatter->shares_count &&
                scatter->shares[scatter->first_open].is_answered) {
@@ -362,7 +377,7 @@ void scatter_depart(struct connection *connection) {
             if (scatter->loss != INLET_MAY_RETRY && !connection->closes) {
                 forwarder_hang_up(connection, scatter->loss == INLET_IS_UNKNOWN);
             }
-            scatter_free(connection);
+            release(connection);
             return;
         }
         if (!scatter->has_failed) {

@@ -21,18 +21,8 @@
 
 #include "node/forwarding/destination.h"
 
-/* Whether the client has chosen CLIENT RELAXED, or else the server cluster-relaxed. */
-static inline bool connection_is_relaxed(const struct connection *connection) {
-    return connection->order == ORDER_OF_SERVER ? connection->home->node->options->cluster_relaxed
-                                                : connection->order == ORDER_RELAXED;
-}
-
-/* Makes a scatter of a relaxed client's next requests. False: a flight or a transaction must take
- * the next request, whose destination is given. */
+/* Makes a scatter of a relaxed client's next requests, and sends its first round. Returns false if
+ * a flight or a transaction must take the next request, whose destination is given. */
 bool scatter_begin(struct connection *connection, const struct destination *destination);
-/* Sends a round of the connection's scatter, or ends the scatter. */
-void scatter_depart(struct connection *connection);
-/* Frees the connection's scatter, if there is one. Its tunnels are about to end. */
-void scatter_free(struct connection *connection);
 
 #endif

@@ -4,7 +4,6 @@
 #include "base/io/files.h"
 #include "base/logger.h"
 #include "base/units.h"
-#include "node/transactions/participant.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/access/sentinel_face.h"
@@ -730,16 +729,16 @@ static bool ignores_state(const struct worker *worker, const struct connection *
 static enum admission for_pins(struct worker *worker, struct connection *connection,
                                const struct request *request) {
     const struct cluster *cluster = worker->node->cluster;
-    const bool will_pin = request->is_step && participant_will_pin(connection);
-    const enum participant_admission of_pin =
-        will_pin ? participant_admit_pin(connection) : PARTICIPANT_MAY_PIN;
+    const bool will_pin = request->is_step && remote_step_of(connection).will_pin;
+    const struct pin_slots slots =
+        will_pin ? pin_waits_check_slots(connection) : (struct pin_slots){.is_held = false};
     if (will_pin && cluster->holds_pins_back) {
         return held_for(worker, WAIT_FOR_PAUSE);
     }
-    if (of_pin == PARTICIPANT_IS_HELD) {
+    if (slots.is_held) {
         return held_for(worker, WAIT_FOR_MOVE);
     }
-    if (of_pin == PARTICIPANT_IS_MARKED) {
+    if (slots.is_marked) {
         admission_reject(worker, connection, request->command, "TRYAGAIN A slot is on its way");
         return ADMISSION_REFUSED;
     }
@@ -785,7 +784,7 @@ static enum admission for_later_step(struct worker *worker, const struct connect
         return held_for(worker, WAIT_FOR_STORE);
     }
     return is_suspended(worker, connection, request) ||
-                   (worker->is_paused && participant_writes_records(connection))
+                   (worker->is_paused && remote_step_of(connection).writes_records)
                ? ADMISSION_SUSPENDED
                : ADMISSION_GRANTED;
 }
@@ -804,7 +803,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
         return node_state(worker->node)->busy_error == NULL ? ADMISSION_GRANTED
                                                             : held_for(worker, WAIT_FOR_STORE);
     }
-    if (UNLIKELY(request->is_step) && !participant_needs_admission(connection)) {
+    if (UNLIKELY(request->is_step) && !remote_step_of(connection).needs_admission) {
         return for_later_step(worker, connection, request);
     }
     if (UNLIKELY(!request->is_trusted && !authorise(worker, connection, request))) {
@@ -880,7 +879,7 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
     if (LIKELY(room == REMOVAL_ROOM) ||
-        (request->is_step && !participant_needs_admission(connection))) {
+        (request->is_step && !remote_step_of(connection).needs_admission)) {
         return ADMISSION_GRANTED;
     }
     const unsigned flags = flags_of(worker, connection, request);
@@ -934,12 +933,12 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script) {
     if (UNLIKELY(admission_may_refuse(worker)) && !script->has_written &&
-        !participant_runs_orphan(connection) &&
+        !remote_step_of(connection).is_orphan &&
         refuse_for_state(worker, connection, command->command, command->command->command->flags)) {
         return false;
     }
     if (UNLIKELY(is_out_of_memory(worker, command->command->command, script)) &&
-        !participant_runs_orphan(connection)) {
+        !remote_step_of(connection).is_orphan) {
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
         return false;
     }

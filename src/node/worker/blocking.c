@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/forwarding/outlet.h"
 #include "node/worker/cluster.h"
 #include "node/worker/connection/redirection.h"
 #include "node/worker/deadlines.h"
@@ -88,7 +87,7 @@ void blocking_arrive(struct connection *connection) {
         connection_requests_done(connection);
     }
     if (connection->face == FACE_TUNNEL && !blocking_is_for_job(blocked)) {
-        outlet_tell_wait(connection);
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_BLOCKED});
     }
     connection_take_deferred(connection); /* Pushes of its first run do not wait with it. */
     connection_mark_output(connection);

@@ -1,7 +1,6 @@
 #include "node/worker/dispatch.h"
 
 #include "core/commands/wait.h"
-#include "node/forwarding/outlet.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
@@ -385,16 +384,19 @@ static bool run_data_or_wait(struct worker *worker, struct connection *connectio
     struct reply_mark mark = reply_mark_here(&connection->reply);
     struct call call = call_of(worker, connection, command);
     call.waiting = &waiting;
-    if (UNLIKELY(connection->face == FACE_TUNNEL)) {
-        outlet_resume_note(connection, &waiting);
+    struct remote_wait *resumed = connection->remote.resumed;
+    if (UNLIKELY(resumed != NULL)) {
+        waiting.note = resumed->note;
+        resumed->note = BUFFER_EMPTY;
     }
     size_t reply_before = reply_bytes(&connection->reply);
     struct execution_timer timer =
         executor_begin(&worker->executor, command->command, &connection->reply, false);
     executor_run(&worker->executor, &call);
     connection->flags |= CONNECTION_FOLLOWS;
-    if (UNLIKELY(connection->face == FACE_TUNNEL)) {
-        outlet_resume_timeout(connection, &waiting);
+    if (UNLIKELY(resumed != NULL)) {
+        waiting.wanted.timeout_ms = resumed->timeout_ms;
+        connection->remote.resumed = NULL;
     }
     if (waiting.is_wanted) {
         if (waiter_begin(worker, connection, command, &waiting)) {
@@ -751,7 +753,7 @@ dispatch_any(struct worker *worker, struct connection *connection, const struct 
         break;
     case ADMISSION_REFUSED:
         if (connection->face == FACE_TUNNEL) {
-            outlet_turn_away(connection, mark);
+            remote_notify_answer(connection, mark);
         }
         break;
     case ADMISSION_SUSPENDED:
@@ -834,7 +836,7 @@ void dispatch_answer(struct worker *worker, struct connection *connection,
     size_t bytes_before = reply_bytes(&connection->reply);
     answer(connection);
     if (connection->face == FACE_TUNNEL && !blocking_is_for_job(blocked)) {
-        outlet_turn_away(connection, mark);
+        remote_notify_answer(connection, mark);
     }
     note_sizes(worker, connection, command, 0, reply_bytes(&connection->reply) - bytes_before);
     int64_t duration_us =

@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "core/commands/effect_codec.h"
 #include "core/forwarding/flight.h"
-#include "node/forwarding/written_shards.h"
 #include "node/worker/blocking.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/hot/read_leases.h"
@@ -118,7 +117,7 @@ void gate_configure(struct worker *worker) {
     LIST_FOR_EACH(link, &worker->connections) {
         struct connection *connection = LIST_ENTRY(link, struct connection, link);
         if (connection->face == FACE_STANDALONE && node_is_led(node)) {
-            written_shards_note_demotion(connection);
+            remote_notify(connection, &(struct remote_event){.kind = REMOTE_DEMOTED});
         }
         connection->last_change = connection->last_change == 0 ? 0 : state->all_changed;
     }

@@ -3,8 +3,6 @@
 #include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
-#include "node/forwarding/forwarder.h"
-#include "node/transactions/resolver.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
@@ -59,9 +57,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
     }
     trim(connection);
     fetching_sweep(connection);
-    if (connection->forwarder != NULL) {
-        forwarder_sweep(connection);
-    }
+    remote_notify(connection, &(struct remote_event){.kind = REMOTE_SWEPT});
 }
 
 /* Looks at a tenth of the connections per period: one timer instead of one per connection. */
@@ -148,9 +144,7 @@ void housekeeping_tick(struct worker *worker) {
     worker->cron_is_due = false;
     worker->cron_runs++;
     worker->steady_ms = clock_monotonic_us() / 1000;
-    if (worker->forwarding != NULL) {
-        forwarding_cron(worker);
-    }
+    worker_run_remote(worker, REMOTE_CRON);
     sweep(worker);
     if (worker->listeners != NULL) {
         listeners_resume(worker->listeners);
@@ -165,7 +159,6 @@ void housekeeping_tick(struct worker *worker) {
             worker->node->measure_memory(worker->node);
         }
         if (worker->node->cluster != NULL) {
-            resolver_cron(worker);
             slot_notices_look(worker->node);
             notes_look(worker);
         } else {

@@ -229,6 +229,8 @@ struct node {
      * whether links between nodes are to use TLS. */
     bool (*read_identity)(const struct node *node, struct replica_identity *identity);
     const struct script_texts *script_texts;
+    const struct remote_functions *remote;           /* remote.h */
+    const struct cross_shard_functions *cross_shard; /* used only by node/forwarding */
     /* Called by worker 0 each HOUSEKEEPING_PERIOD_MS. May be NULL. */
     void (*cron)(struct node *node);
     /* node_measure_memory(), or NULL: the figures of memory stay as they are. */

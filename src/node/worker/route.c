@@ -247,3 +247,15 @@ enum route_kind route_reach(struct worker *worker, const struct queued_command *
     return locks_try(worker, stores) && applying_is_in_view(worker, stores) ? ROUTE_HERE
                                                                             : ROUTE_WAIT;
 }
+
+bool route_is_about_data(const struct command *row) {
+    const bool has_keys = row->keys[0].flags != 0 && (row->keys[0].flags & KEY_NOT_KEY) == 0;
+    return row->session == NULL || has_keys || (row->flags & COMMAND_WRITE) != 0 ||
+           (row->flags & (COMMAND_GATHERS | COMMAND_PUBSUB)) == COMMAND_GATHERS;
+}
+
+bool route_is_about_database(const struct command *row) {
+    return row->keys[0].flags == 0 && row->databases.first == 0 &&
+           (row->categories & CATEGORY_KEYSPACE) != 0 && (row->flags & COMMAND_BY_CURSOR) == 0 &&
+           (row->flags & (COMMAND_READONLY | COMMAND_WRITE)) != 0;
+}

@@ -62,4 +62,9 @@ static inline bool request_is_queued(const struct connection *connection,
            (request->command->command->rules & RULE_NEVER_QUEUED) == 0;
 }
 
+/* Whether the command reads or changes data. */
+bool route_is_about_data(const struct command *row);
+/* Whether such a command is about all keys of the selected database, as DBSIZE is. */
+bool route_is_about_database(const struct command *row);
+
 #endif

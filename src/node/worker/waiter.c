@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "core/commands/keyspace/carriage.h"
-#include "node/transactions/participant.h"
 #include "node/worker/access/permission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
@@ -248,7 +247,7 @@ static void release(struct blocked *blocked) {
     waiter->connection = NULL;
     int state = atomic_exchange(&waiter->state, WAITER_IS_OVER);
     if (state == WAITER_IS_OVER && atomic_load(&waiter->keeps_places)) {
-        participant_keep_places(connection, waiter);
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_WOKEN, .waiter = waiter});
         return;
     }
     if (state == WAITER_WAITS || state == WAITER_IS_LEFT) {

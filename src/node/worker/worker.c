@@ -4,8 +4,6 @@
 #include "base/io/thread.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/forwarding/forwarding.h"
-#include "node/forwarding/outlet.h"
 #include "node/worker/access/certificate_login.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
@@ -202,6 +200,25 @@ static void hold(struct worker *worker, struct connection *connection) {
     }
 }
 
+/* The common case at little cost: a data command with one key, which this node serves now. */
+static inline bool remote_is_needless(const struct worker *worker,
+                                      const struct connection *connection,
+                                      const struct request *request) {
+    return request->command != NULL && request->command->is_plain &&
+           cluster_serves(worker->node->cluster, connection, request) &&
+           connection->transaction == NULL && !connection->is_diverted &&
+           !admission_may_refuse(worker) && !cluster_holds_slots(worker->node->cluster);
+}
+
+/* Asks the layers above where the request of a connection that sees one server runs. */
+static enum remote_outcome route_remotely(struct worker *worker, struct connection *connection,
+                                          struct request *request) {
+    const enum remote_outcome outcome = worker->node->remote->route(worker, connection, request);
+    ASSERT_IN_TESTS((outcome == REMOTE_TAKEN) ==
+                    (connection_state(connection) != CONNECTION_RUNNING));
+    return outcome;
+}
+
 /* Runs the parsed requests for as long as they may run here. */
 static void run_requests(struct worker *worker, struct connection *connection) {
     struct request_list *list = connection->requests;
@@ -220,12 +237,12 @@ static void run_requests(struct worker *worker, struct connection *connection) {
             look_ahead_know(worker, connection, request);
         }
         if (UNLIKELY(connection_sees_one_server(connection)) &&
-            !forwarding_is_needless(worker, connection, request)) {
-            const enum forwarding_outcome outcome = forwarding_take(worker, connection, request);
-            if (outcome == FORWARDING_TAKEN) {
+            !remote_is_needless(worker, connection, request)) {
+            const enum remote_outcome outcome = route_remotely(worker, connection, request);
+            if (outcome == REMOTE_TAKEN) {
                 return;
             }
-            if (outcome == FORWARDING_DONE) {
+            if (outcome == REMOTE_DONE) {
                 list->next++;
                 worker->work.requests++;
                 continue;
@@ -290,25 +307,36 @@ static void run_requests(struct worker *worker, struct connection *connection) {
     }
 }
 
+/* Dispatches the connection's next request under the stop, unless the request has to wait again. */
+static enum dispatch_outcome dispatch_stopped(struct worker *worker,
+                                              struct connection *connection) {
+    struct request *request = &connection->requests->items[connection->requests->next];
+    admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
+    const enum remote_outcome routed =
+        connection_sees_one_server(connection)
+            ? worker->node->remote->route_stopped(worker, connection, request)
+            : REMOTE_RUNS_HERE;
+    if (routed != REMOTE_RUNS_HERE) {
+        return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
+    }
+    struct route route = {0};
+    worker->running = connection;
+    const bool must_wait =
+        may_write(worker, connection, request) &&
+        cutting_holds(connection->home, connection, request, worker->locks.usable);
+    const enum dispatch_outcome outcome =
+        must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
+    worker->running = NULL;
+    return outcome;
+}
+
 void worker_run_stopped(struct worker *worker, struct connection *connection) {
     ASSERT(node_is_stopped(worker->node));
+    ASSERT(connection_state(connection) == CONNECTION_RUNNING);
     struct request_list *list = connection->requests;
-    struct route route = {0};
-    enum dispatch_outcome outcome = DISPATCH_DONE;
-    struct request *request = &list->items[list->next];
-    if ((connection->home != worker || !connection->closes) &&
-        !(connection->face == FACE_TUNNEL && outlet_take_stopped(worker, connection, request))) {
-        admission_refresh(worker); /* An earlier call of this stop may have changed the node. */
-        worker->running = connection;
-        bool must_wait =
-            (connection_sees_one_server(connection) &&
-             !forwarding_allows(worker, connection, request)) ||
-            (may_write(worker, connection, request) &&
-             cutting_holds(connection->home, connection, request, worker->locks.usable));
-        outcome =
-            must_wait ? DISPATCH_HOLD : dispatch_request(worker, connection, request, true, &route);
-        worker->running = NULL;
-    }
+    const enum dispatch_outcome outcome = connection->home == worker && connection->closes
+                                              ? DISPATCH_DONE
+                                              : dispatch_stopped(worker, connection);
     if (outcome == DISPATCH_FETCH) {
         return;
     }
@@ -462,9 +490,7 @@ static void write_stage(struct worker *worker) {
         if (UNLIKELY(!cluster_may_leave(worker, connection))) {
             client_info_log(LOG_WARNING, "The lease ended while it was served: client ", connection,
                             " is disconnected.");
-            if (connection->face == FACE_TUNNEL) {
-                connection->outlet->end = MUX_BREAK; /* The front may send reads again. */
-            }
+            connection->remote.has_lost_lease = true;
             connection_close(connection);
             continue;
         }
@@ -488,13 +514,9 @@ static void write_stage(struct worker *worker) {
 /* Writes all that leaves in this tick. Forwarded requests go first, so that their owners work while
  * this worker writes to its clients. */
 static void send_stage(struct worker *worker) {
-    if (UNLIKELY(worker->forwarding != NULL)) {
-        forwarding_depart(worker);
-    }
+    worker_run_remote(worker, REMOTE_DEPART);
     write_stage(worker);
-    if (UNLIKELY(worker->forwarding != NULL)) {
-        forwarding_flush(worker);
-    }
+    worker_run_remote(worker, REMOTE_FLUSH);
 }
 
 /* Answers the connection's requests while a script is busy, mostly with an error. A gather that is
@@ -509,15 +531,15 @@ static void run_busy(struct worker *worker, struct connection *connection) {
         if (!request->is_known) {
             look_ahead_know(worker, connection, request);
         }
-        const enum forwarding_outcome outcome = connection_sees_one_server(connection)
-                                                    ? forwarding_take(worker, connection, request)
-                                                    : FORWARDING_RUNS_HERE;
-        if (outcome == FORWARDING_TAKEN) {
+        const enum remote_outcome outcome = connection_sees_one_server(connection)
+                                                ? route_remotely(worker, connection, request)
+                                                : REMOTE_RUNS_HERE;
+        if (outcome == REMOTE_TAKEN) {
             return;
         }
         struct route route = {0};
         worker->hold_cause = WAIT_FOR_STORE;
-        if (outcome == FORWARDING_RUNS_HERE &&
+        if (outcome == REMOTE_RUNS_HERE &&
             (connection->gather.store_count != 0 ||
              dispatch_request(worker, connection, request, true, &route) != DISPATCH_DONE)) {
             hold(worker, connection);
@@ -560,9 +582,7 @@ void worker_serve_busy(struct worker *worker) {
     admission_refresh(worker);
     loop_run(worker->loop, 0);
     mail_receive_travellers(worker);
-    if (worker->forwarding != NULL) {
-        forwarding_receive(worker);
-    }
+    worker_run_remote(worker, REMOTE_RECEIVE);
     read_stage(worker);
     release_allowed(worker);
     struct list runnable;
@@ -684,9 +704,7 @@ void worker_tick(struct worker *worker) {
     if (UNLIKELY(has_waited)) {
         housekeeping_of_store(worker, true); /* While the store is still reserved. */
     }
-    if (UNLIKELY(worker->forwarding != NULL)) {
-        forwarding_receive(worker);
-    }
+    worker_run_remote(worker, REMOTE_RECEIVE);
     read_stage(worker);
     tracking_deliver(worker);
     if (LIKELY(freshness_check(worker))) {
@@ -866,6 +884,10 @@ static void drop_travellers(struct worker *worker) {
     }
 }
 
+static void end_remote(struct worker *worker) {
+    worker_run_remote(worker, REMOTE_END);
+}
+
 static void close_connections(struct worker *worker) {
     while (!list_is_empty(&worker->connections)) {
         connection_close(LIST_ENTRY(worker->connections.next, struct connection, link));
@@ -879,7 +901,7 @@ static void close_connections(struct worker *worker) {
 /* Lets go of what workers hold of each other: all threads have ended, the worker may be the first
  * of several to be freed, and connections may be anywhere. */
 static void part(const struct node *node) {
-    void (*const steps[])(struct worker *) = {drop_travellers, forwarding_end,
+    void (*const steps[])(struct worker *) = {drop_travellers, end_remote,
                                               mail_run_posts,  close_connections,
                                               mail_run_posts,  mail_run_store_posts};
     for (size_t step = 0; step < sizeof(steps) / sizeof(steps[0]); step++) {
@@ -894,7 +916,7 @@ static void part(const struct node *node) {
 void worker_free(struct worker *worker) {
     worker_listen_stop(worker);
     part(worker->node);
-    forwarding_free(worker);
+    worker_run_remote(worker, REMOTE_FREE);
     cold_reads_free(worker);
     trackers_free(worker->node);
     worker->node->workers[worker->index] = NULL;

@@ -311,6 +311,13 @@ static inline uint64_t worker_bit(const struct worker *worker) {
     return UINT64_C(1) << worker->index;
 }
 
+/* Runs a stage of the layers above, if the worker has forwarding state. */
+static inline void worker_run_remote(struct worker *worker, enum remote_stage stage) {
+    if (UNLIKELY(worker->forwarding != NULL)) {
+        worker->node->remote->stages[stage](worker);
+    }
+}
+
 /* One tick; waits for events when there is nothing to do. For the thread, and for tests. */
 void worker_tick(struct worker *worker);
 

@@ -1,15 +1,13 @@
 #include "node/worker/access/login.h"
 
 #include "base/memory.h"
-#include "node/forwarding/fanout_kinds.h"
-#include "node/forwarding/standing.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/tracking/trackers.h"
 
 static void set_user(struct connection *connection, const struct user *user) {
     if (connection->user != user) {
-        standing_follow_user(connection);
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_USER_CHANGED});
     }
     connection->user = user;
     tracker_follow_user(connection);
@@ -63,6 +61,13 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
     return !permit_subscription(user, name, kind == PUBSUB_PATTERN);
 }
 
+/* Whether the client's own ACL DELUSER is in progress, and will close the client after its reply. */
+static bool deletes_own_user(const struct connection *connection) {
+    const struct remote_operation *operation = connection->remote.operation;
+    return operation != NULL && operation->kind->deletes_user != NULL &&
+           operation->kind->deletes_user(connection);
+}
+
 /* Closes the connection if its user is gone, or may no longer use one of its channels. */
 static void review_connection(const struct users *users, struct connection *connection,
                               bool is_running) {
@@ -75,7 +80,7 @@ static void review_connection(const struct users *users, struct connection *conn
     }
     if (is_running) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
-    } else if (!is_gone || !fanout_awaits_deletion(connection)) {
+    } else if (!is_gone || !deletes_own_user(connection)) {
         connection_close(connection);
     }
 }

@@ -1,7 +1,6 @@
 #include "node/worker/cold/fetching.h"
 
 #include "core/commands/value_needs.h"
-#include "node/transactions/participant.h"
 #include "node/worker/cluster.h"
 #include "node/worker/cold/cold_reads.h"
 #include "node/worker/databases.h"
@@ -150,7 +149,7 @@ static void search_command(struct search *search, const struct connection *conne
 static void search_queue(struct search *search, const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
     if (!connection_in_multi(connection) || transaction->is_aborted ||
-        (transaction->is_part && !participant_runs_queue(connection))) {
+        (transaction->is_part && !remote_step_of(connection).runs_queue)) {
         return;
     }
     for (uint32_t i = 0; i < transaction->commands_count && !search->is_over; i++) {

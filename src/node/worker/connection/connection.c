@@ -3,8 +3,6 @@
 #include "base/io/tls/tls_transport.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/forwarding/forwarder.h"
-#include "node/transactions/resolver.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -53,8 +51,8 @@ struct connection *connection_new(struct worker *home, struct transport *transpo
 void connection_free(struct connection *connection) {
     ASSERT(!connection->is_away);
     struct worker *home = connection->home;
-    forwarder_free(connection);
-    resolver_forget(connection);
+    remote_notify(connection, &(struct remote_event){.kind = REMOTE_CLOSED});
+    ASSERT(connection->remote.operation == NULL);
     quorum_gate_abandon(connection);
     waits_abandon(connection);
     pubsub_forget(connection);
@@ -118,8 +116,7 @@ void connection_end_suspension(struct connection *connection) {
 }
 
 bool connection_is_kept(const struct connection *connection) {
-    return connection_state(connection) == CONNECTION_SUSPENDED ||
-           forwarder_is_blocked(connection) ||
+    return connection_state(connection) == CONNECTION_SUSPENDED || connection->remote.is_blocked ||
            (connection->blocked != NULL && !blocking_is_for_job(connection->blocked));
 }
 

@@ -29,6 +29,7 @@
 #include "base/units.h"
 #include "core/execute/transaction.h"
 #include "node/worker/connection/waits.h"
+#include "node/worker/remote.h"
 #include "node/worker/worker_options.h"
 
 #define REQUESTS_MAX 32 /* that are parsed ahead */
@@ -186,7 +187,7 @@ struct connection {
     uint32_t database;
     enum client_face face;     /* never changes */
     uint8_t private_run_state; /* enum connection_state */
-    /* Of a client that sees one server: node/forwarding/forwarding.h. */
+    /* Of a client that sees one server: remote.h. */
     bool is_diverted;         /* its next request needs more than the short check */
     uint32_t settings_number; /* grows whenever user, database or the like may have changed */
     struct reply reply;
@@ -263,6 +264,7 @@ struct connection {
     int64_t last_active_ms;
     uint64_t read_bytes;
     uint64_t written_bytes;
+    struct remote_client remote;
 
     /* Travels, too. It stands last because a request touches little of it. */
     struct client_waits waits;
@@ -344,6 +346,17 @@ static inline struct span *request_args(const struct connection *connection,
     return connection->requests->spans + request->args_at;
 }
 
+/* The request as a command with its arguments. They stay the request's. */
+static inline struct queued_command request_command(const struct connection *connection,
+                                                    const struct request *request) {
+    return (struct queued_command){
+        .command = request->command,
+        .args = request_args(connection, request),
+        .blocks = request->has_blocks ? connection->requests->blocks : NULL,
+        .args_count = request->args_count,
+    };
+}
+
 /* Whether the client takes the cluster for one server. Such a client may use every database, and
  * keys of several slots in one request. */
 static inline bool connection_sees_one_server(const struct connection *connection) {
@@ -358,6 +371,16 @@ static inline bool connection_sees_all_databases(const struct connection *connec
 
 static inline bool connection_in_multi(const struct connection *connection) {
     return connection->transaction != NULL && connection->transaction->is_open;
+}
+
+/* Whether the owner has answered the client's EXEC, and the front is still to run its own part. */
+static inline bool connection_has_exec_answers(const struct connection *connection) {
+    return connection->transaction != NULL && connection->transaction->answers != NULL;
+}
+
+/* Whether the connection's queue is part of a cross-shard transaction, so that EXEC is a step. */
+static inline bool connection_has_part(const struct connection *connection) {
+    return connection->transaction != NULL && UNLIKELY(connection->transaction->is_part);
 }
 
 /* Whether the connection waits for other clients or nodes, possibly for ever: for BLPOP, WAIT, or

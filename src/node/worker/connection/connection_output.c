@@ -1,7 +1,6 @@
 /* Output of connections: writing, pushes, and its limits. */
 #include "base/logger.h"
 #include "base/memory.h"
-#include "node/forwarding/standing.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_info.h"
@@ -211,7 +210,7 @@ void connection_write(struct connection *connection) {
     if (connection->is_away || connection->gather.store_count != 0) {
         return;
     }
-    if (!connection->is_writable || UNLIKELY(standing_holds_output(connection))) {
+    if (!connection->is_writable || UNLIKELY(connection->remote.holds_output)) {
         put_aside(connection);
         return;
     }
@@ -256,8 +255,7 @@ void connection_write(struct connection *connection) {
  * overtake the reply that has that shard's old value. */
 static bool awaits_parts(const struct connection *connection) {
     return connection->gather.store_count != 0 || connection_has_exec_answers(connection) ||
-           (connection->tracker != NULL && connection->forwarder != NULL &&
-            connection->forwarder->crossing != NULL);
+           (connection->tracker != NULL && remote_is_in_transaction(&connection->remote));
 }
 
 /* A command of its own is under way: what is in the reply may be a part of its answer. */

@@ -3,11 +3,11 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/units.h"
-#include "node/forwarding/tunnel_words.h"
 #include "node/worker/cluster.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/gate.h"
 #include "node/worker/hot/read_leases.h"
+#include "node/worker/pubsub/monitor.h"
 #include "node/worker/tracking/freshness.h"
 
 #include <errno.h>

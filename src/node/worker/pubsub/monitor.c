@@ -1,8 +1,6 @@
 #include "node/worker/pubsub/monitor.h"
 
 #include "base/io/clock.h"
-#include "node/forwarding/standing.h"
-#include "node/forwarding/tunnel_words.h"
 #include "node/worker/pubsub/notices.h"
 
 /* ---- telling ---- */
@@ -67,7 +65,8 @@ static void show(struct worker *worker, const struct connection *connection, uin
 
 void monitor_feed(struct worker *worker, const struct connection *connection,
                   const struct queued_command *command, uint64_t redacted) {
-    if (!standing_hides_command(connection, command->command)) {
+    if (!connection_sees_one_server(connection) ||
+        !worker->node->remote->hides_command(connection, command->command)) {
         show(worker, connection, connection->database, command, redacted);
     }
 }
@@ -139,7 +138,7 @@ static void monitor_command(struct session *session) {
     }
     if ((connection->flags & CONNECTION_MONITOR) == 0) {
         monitor_join(connection);
-        standing_follow_options(connection);
+        remote_notify(connection, &(struct remote_event){.kind = REMOTE_OPTIONS_CHANGED});
         reply_ok(session->reply);
     } /* Redis does not answer a second MONITOR. */
 }

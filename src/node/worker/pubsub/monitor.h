@@ -35,4 +35,7 @@ static inline bool argument_is_redacted(uint64_t redacted, uint32_t i) {
 
 extern const struct command monitor_commands[];
 
+/* Precedes a line of MONITOR in a tunnel, where the line travels as a push. */
+#define TUNNEL_RAN ">2\r\n+ran\r\n"
+
 #endif

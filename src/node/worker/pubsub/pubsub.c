@@ -6,7 +6,6 @@
 #include "base/structures/table.h"
 #include "core/commands/effect_codec.h"
 #include "core/commands/note.h"
-#include "node/forwarding/standing.h"
 #include "node/worker/pubsub/field_events.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
@@ -231,7 +230,9 @@ enum pubsub_outcome pubsub_subscribe(struct connection *connection, enum pubsub_
     if (connection->face != FACE_TUNNEL) {
         pubsub->client_topics[kind] += topic->clients_count++ == 0;
     }
-    standing_follow_topic(connection, kind, name, true);
+    const struct remote_event event = {.kind = REMOTE_TOPIC_CHANGED,
+                                       .topic = {.name = name, .kind = kind, .is_added = true}};
+    remote_notify(connection, &event);
     return PUBSUB_CHANGED;
 }
 
@@ -248,7 +249,11 @@ static void leave(struct pubsub *pubsub, struct topic *topic, struct connection 
     if (connection->face != FACE_TUNNEL) {
         pubsub->client_topics[topic->kind] -= --topic->clients_count == 0;
     }
-    standing_follow_topic(connection, topic->kind, span_of(topic->name, topic->length), false);
+    const struct remote_event event = {.kind = REMOTE_TOPIC_CHANGED,
+                                       .topic = {.name = span_of(topic->name, topic->length),
+                                                 .kind = topic->kind,
+                                                 .is_added = false}};
+    remote_notify(connection, &event);
     if (--topic->subscriptions_count == 0) {
         topic_free(pubsub, topic);
     }

@@ -1,7 +1,6 @@
 #include "node/worker/pubsub/pubsub.h"
 
 #include "base/glob.h"
-#include "node/forwarding/outlet.h"
 
 /* ---- subscribing ---- */
 
@@ -107,7 +106,7 @@ static void sunsubscribe_command(struct session *session) {
 
 static void publish(struct session *session, enum pubsub_kind kind) {
     struct gather *gather = session->gather;
-    if (UNLIKELY(outlet_only_counts(session->connection))) {
+    if (UNLIKELY(session->connection->remote.only_counts)) {
         gather->count += pubsub_receivers(session->worker, kind, session->args[1]);
         if (gather_is_last(gather)) {
             reply_integer(session->reply, (int64_t)gather->count);
@@ -193,7 +192,7 @@ static void shardnumsub_command(struct session *session) {
 
 /* A front that counts the patterns of all nodes needs their names. */
 static void numpat_command(struct session *session) {
-    if (outlet_only_counts(session->connection)) {
+    if (session->connection->remote.only_counts) {
         list_topics(session, PUBSUB_PATTERN);
         return;
     }

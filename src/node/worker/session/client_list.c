@@ -1,7 +1,6 @@
 /* CLIENT LIST, KILL and UNBLOCK: all connections of the node, or those that fit. All workers stand
  * still. */
 #include "base/memory.h"
-#include "node/forwarding/forwarder.h"
 #include "node/worker/blocking.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/client_filter.h"
@@ -208,8 +207,8 @@ static bool unblock(const struct node *node, int64_t id, const char *error) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         LIST_FOR_EACH(link, &node->workers[i]->connections) {
             struct connection *connection = LIST_ENTRY(link, struct connection, link);
-            if (connection->id == (uint64_t)id && forwarder_is_blocked(connection)) {
-                return forwarder_unblock(connection, error != NULL);
+            if (connection->id == (uint64_t)id && connection->remote.is_blocked) {
+                return node->remote->unblock(connection, error != NULL);
             }
             if (connection->id == (uint64_t)id) {
                 return connection->blocked != NULL && blocking_end(connection, error);

@@ -2,7 +2,6 @@
 
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
-#include "node/forwarding/standing.h"
 #include "node/worker/access/login.h"
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/cluster.h"
@@ -233,7 +232,7 @@ static void reset_command(struct session *session) {
     monitor_leave(connection);
     pubsub_forget(connection);
     tracker_switch_off(connection);
-    standing_follow_options(connection);
+    remote_notify(connection, &(struct remote_event){.kind = REMOTE_OPTIONS_CHANGED});
     if (connection->transaction != NULL) {
         transaction_drop(session->worker, connection);
     }

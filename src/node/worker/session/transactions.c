@@ -1,7 +1,6 @@
 #include "node/worker/session/transactions.h"
 
 #include "base/memory.h"
-#include "node/transactions/participant.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
@@ -27,7 +26,7 @@ struct transaction_needs transaction_needs(const struct node *node,
                                            const struct connection *connection) {
     const struct transaction *transaction = connection->transaction;
     struct transaction_needs needs = {
-        .stores = participant_has_part(connection) ? participant_stores(connection) : 0};
+        .stores = connection_has_part(connection) ? node->remote->step_stores(connection) : 0};
     for (uint32_t i = 0; transaction != NULL && i < transaction->watched_count; i++) {
         needs.stores |= node_store_bit(node, transaction->watched[i].slot);
     }
@@ -248,7 +247,7 @@ static void exec_command(struct session *session) {
         return;
     }
     if (UNLIKELY(transaction->is_part)) {
-        participant_run(session);
+        session_node(session)->remote->run_step(session);
         return;
     }
     if (transaction->is_aborted) {

@@ -18,7 +18,6 @@
 #define TARN_WORKER_TRACKING_H
 
 #include "core/store/slot_set.h"
-#include "node/transactions/participant.h"
 #include "node/worker/tracking/trackers.h"
 
 /* Keys of one store that a tick invalidates for the limit or for lost slots, and keys that it frees
@@ -46,7 +45,7 @@ static inline uint64_t tracking_reader(const struct connection *connection,
     if ((tracker->modes & excluded) != 0) {
         return 0;
     }
-    return participant_runs_step(connection) ? tracker->author_id : tracker->id;
+    return remote_step_of(connection).is_running ? tracker->author_id : tracker->id;
 }
 
 /* A request has been answered. CLIENT CACHING holds for one command or transaction, and through

@@ -1,6 +1,5 @@
 #include "node/worker/tracking/tracking_commands.h"
 
-#include "node/forwarding/standing.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/tracking/broadcast.h"
 #include "node/worker/tracking/tracking.h"
@@ -220,7 +219,7 @@ static void switch_on(struct session *session, struct tracking_options *options)
         reply_error(session->reply, "OOM there is not enough memory for these prefixes");
         return;
     }
-    standing_follow_options(session->connection);
+    remote_notify(session->connection, &(struct remote_event){.kind = REMOTE_OPTIONS_CHANGED});
     reply_ok(session->reply);
 }
 
@@ -236,7 +235,8 @@ void client_tracking_command(struct session *session) {
             switch_on(session, &options);
         } else if (span_is(session->args[2], "off")) {
             tracker_switch_off(session->connection);
-            standing_follow_options(session->connection);
+            remote_notify(session->connection,
+                          &(struct remote_event){.kind = REMOTE_OPTIONS_CHANGED});
             reply_ok(session->reply);
         } else {
             session_reply_syntax_error(session);

@@ -11,8 +11,8 @@
  *
  * Thread: the worker that has the connection.
  */
-#ifndef TARN_TRANSACTIONS_PIN_WAITS_H
-#define TARN_TRANSACTIONS_PIN_WAITS_H
+#ifndef TARN_WORKER_PIN_WAITS_H
+#define TARN_WORKER_PIN_WAITS_H
 
 #include "core/store/pins.h"
 
@@ -46,6 +46,14 @@ struct pin_waits {
  * watched keys. A slot may come several times. */
 void pin_waits_each_slot(const struct connection *connection,
                          void (*visit)(void *context, uint16_t slot), void *context);
+
+/* What holds for at least one of these slots. */
+struct pin_slots {
+    bool is_held;    /* a slot migration holds its writes */
+    bool is_marked;  /* CLUSTER SETSLOT has marked it */
+    bool has_anchor; /* it is SLOT_ANCHOR */
+};
+struct pin_slots pin_waits_check_slots(const struct connection *connection);
 
 enum pin_wait { PIN_WAIT_NONE, PIN_WAIT_GOES_ON, PIN_WAIT_IS_TOO_LONG };
 

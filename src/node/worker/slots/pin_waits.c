@@ -1,10 +1,10 @@
-#include "node/transactions/pin_waits.h"
+#include "node/worker/slots/pin_waits.h"
 
 #include "base/io/clock.h"
-#include "node/forwarding/destination.h"
-#include "node/transactions/participant.h"
+#include "node/worker/cluster.h"
 #include "node/worker/databases.h"
 #include "node/worker/deadlines.h"
+#include "node/worker/route.h"
 
 /* A mark has the ticket, in microseconds, above the low bits of the milliseconds of its renewal. */
 #define RENEWAL_BITS 16
@@ -33,13 +33,13 @@ static void walk_command(struct walk *walk, uint32_t database,
                          const struct queued_command *command) {
     const struct cluster *cluster = walk->connection->home->node->cluster;
     const struct command *row = command->command->command;
-    if (!destination_is_about_data(row)) {
+    if (!route_is_about_data(row)) {
         return;
     }
     const bool writes = (row->flags & COMMAND_WRITE) != 0;
     const bool is_swap = writes && row->keys[0].flags == 0 && row->databases.first != 0;
     const bool needs_all =
-        is_swap || (destination_is_about_database(row) && (writes || walk->pins)) ||
+        is_swap || (route_is_about_database(row) && (writes || walk->pins)) ||
         (row->reads_any_key != NULL && row->reads_any_key(command->args, command->args_count));
     walk->has_slots = false;
     if (!needs_all) {
@@ -81,11 +81,29 @@ void pin_waits_each_slot(const struct connection *connection,
         &(struct walk){.connection = connection, .pins = true, .visit = visit, .context = context});
 }
 
+struct slot_check {
+    const struct cluster *cluster;
+    struct pin_slots found;
+};
+
+static void check_slot(void *context, uint16_t slot) {
+    struct slot_check *check = context;
+    check->found.is_held |= check->cluster->holds.levels[slot] >= SLOT_HOLD_WRITES;
+    check->found.is_marked |= !slot_set_has(&check->cluster->plain, slot);
+    check->found.has_anchor |= slot == SLOT_ANCHOR;
+}
+
+struct pin_slots pin_waits_check_slots(const struct connection *connection) {
+    struct slot_check check = {.cluster = connection->home->node->cluster};
+    pin_waits_each_slot(connection, check_slot, &check);
+    return check.found;
+}
+
 /* Visits the slots of a request that runs now. */
 static void walk_request(struct walk *walk, const struct request *request) {
     const struct connection *connection = walk->connection;
     if ((request->command->command->rules & RULE_RUNS_QUEUE) == 0) {
-        const struct queued_command command = destination_command(connection, request);
+        const struct queued_command command = request_command(connection, request);
         walk_command(walk, connection->database, &command);
     } else if (connection_in_multi(connection)) {
         walk_transaction(walk);
@@ -198,7 +216,8 @@ struct bar {
 static void look_at_other_pin(void *context, uint16_t slot) {
     struct bar *bar = context;
     bar->is_barred |= pins_has(bar->node->keyspace->pins, slot) &&
-                      (bar->connection == NULL || !participant_has_slot(bar->connection, slot));
+                      (bar->connection == NULL || bar->connection->face != FACE_TUNNEL ||
+                       !bar->node->remote->step_has_slot(bar->connection, slot));
 }
 
 bool pin_waits_bar(const struct node *node, const struct connection *connection, uint32_t database,
