@@ -186,7 +186,7 @@ void participant_take_await(struct connection *connection, struct request *reque
 
 void participant_begin_part(struct connection *connection, bool uses_watches) {
     struct participant *participant = participant_of(connection);
-    if (!uses_watches && !participant_has_part(connection) && participant->aside == NULL) {
+    if (!uses_watches && !connection_has_part(connection) && participant->aside == NULL) {
         participant->aside = connection->transaction;
         connection->transaction = NULL;
     }
@@ -215,7 +215,7 @@ bool participant_take_step(struct connection *connection, struct request *reques
     if (args[0].length != 1 || !participant_knows_step((enum step)args[0].bytes[0])) {
         return false;
     }
-    if (!participant_has_part(connection) || !connection_in_multi(connection)) {
+    if (!connection_has_part(connection) || !connection_in_multi(connection)) {
         participant_begin_part(connection, false);
         connection->transaction->is_aborted = true; /* An earlier step has ended the part. */
     }
@@ -293,7 +293,7 @@ enum participant_keeping participant_keep(struct connection *connection) {
 /* ---- admission ---- */
 
 bool participant_will_pin(const struct connection *connection) {
-    return participant_has_part(connection) && connection->outlet->participant->step == STEP_PIN;
+    return connection_has_part(connection) && connection->outlet->participant->step == STEP_PIN;
 }
 
 bool participant_runs_queue(const struct connection *connection) {
@@ -313,28 +313,6 @@ bool participant_writes_records(const struct connection *connection) {
            step == STEP_ABORT || step == STEP_FORGET;
 }
 
-struct pin_check {
-    const struct cluster *cluster;
-    bool is_held;
-    bool is_marked;
-    bool has_anchor;
-};
-
-static void check_slot(void *context, uint16_t slot) {
-    struct pin_check *check = context;
-    check->is_held |= check->cluster->holds.levels[slot] >= SLOT_HOLD_WRITES;
-    check->is_marked |= !slot_set_has(&check->cluster->plain, slot);
-    check->has_anchor |= slot == SLOT_ANCHOR;
-}
-
-enum participant_admission participant_admit_pin(const struct connection *connection) {
-    struct pin_check check = {.cluster = connection->home->node->cluster};
-    pin_waits_each_slot(connection, check_slot, &check);
-    return check.is_held     ? PARTICIPANT_IS_HELD
-           : check.is_marked ? PARTICIPANT_IS_MARKED
-                             : PARTICIPANT_MAY_PIN;
-}
-
 uint64_t participant_stores(const struct connection *connection) {
     const struct node *node = connection->home->node;
     const struct participant *participant = connection->outlet->participant;
@@ -343,9 +321,7 @@ uint64_t participant_stores(const struct connection *connection) {
         return 0;
     }
     if (step == STEP_PIN) {
-        struct pin_check check = {.cluster = node->cluster};
-        pin_waits_each_slot(connection, check_slot, &check);
-        return check.has_anchor ? node_all_workers(node) : 0;
+        return pin_waits_check_slots(connection).has_anchor ? node_all_workers(node) : 0;
     }
     const bool names_record =
         (step == STEP_COMMIT || step == STEP_ABORT) && participant->second.length != 0;

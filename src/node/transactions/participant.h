@@ -61,11 +61,6 @@ struct participant {
     struct connection *connection;
 };
 
-/* Whether the connection's queue is a part, so that its EXEC is a step. */
-static inline bool participant_has_part(const struct connection *connection) {
-    return connection->transaction != NULL && UNLIKELY(connection->transaction->is_part);
-}
-
 /* ---- the words, at home ---- */
 
 void participant_begin_part(struct connection *connection, bool uses_watches);
@@ -111,9 +106,6 @@ bool participant_will_pin(const struct connection *connection);
 bool participant_runs_queue(const struct connection *connection);
 /* Whether the step may write to the log, whatever its queue has. */
 bool participant_writes_records(const struct connection *connection);
-/* For PIN, behind EXEC's own admission by the map. */
-enum participant_admission { PARTICIPANT_MAY_PIN, PARTICIPANT_IS_HELD, PARTICIPANT_IS_MARKED };
-enum participant_admission participant_admit_pin(const struct connection *connection);
 /* The stores (bits) that the step needs beside those of its queue and watched keys. */
 uint64_t participant_stores(const struct connection *connection);
 /* Runs the step, in place of EXEC. */
