@@ -23,6 +23,9 @@ static void sentinel_start(struct redis *sentinel, int primary_port) {
         _exit(127);
     }
     redis_connect(sentinel);
+    /* Sentinel waits four of these periods before it reconfigures a former primary. The default
+     * is 2 s, and that of INFO is 10 s. */
+    EXPECT(sentinel->client, "+OK", "SENTINEL DEBUG publish-period 250 info-period 1000");
 }
 
 /* Asks until the role is that, on a connection of its own each time: who changes its role at
@@ -72,7 +75,7 @@ START_TEST(sentinel_promotes_the_replica_and_takes_the_old_primary_back_as_one) 
     expect_soon(other, "value", "GET key");
     struct redis sentinel;
     sentinel_start(&sentinel, first.port);
-    /* It asks the primary for its replicas every ten seconds, and at once when it begins. */
+    /* It asks the primary for its replicas periodically, and at once when it begins. */
     char wanted[64];
     snprintf(wanted, sizeof(wanted), "127.0.0.1:%d", second.port);
     for (struct patience patience = PATIENCE;;) {
