@@ -299,9 +299,9 @@ START_TEST(a_node_that_has_stood_alone_serves_its_keys_in_a_cluster) {
     server_restart(&server, "--cluster-enabled yes --cluster-require-full-coverage no", ALONE,
                    server_worker_options[_i], NULL);
     client = server_connect(&server);
+    EXPECT_PART(client, "cluster_slots_assigned:2\r\n", "CLUSTER INFO");
     expect_soon(client, "[1 2]", "MGET a {a}b");
     EXPECT(client, "3", "GET c");
-    EXPECT_PART(client, "cluster_slots_assigned:2\r\n", "CLUSTER INFO");
     redisFree(client);
     server_stop(&server);
 }

@@ -38,13 +38,6 @@ def named_port(sentinel: Link) -> int:
     return int(sentinel.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", NAME)[1])
 
 
-def take_free_slots(node: Link) -> bool:
-    """Whether the node serves all slots now. The attempt fails if the node claims the slots of its keys meanwhile."""
-    owned = {slot for row in node.ask("CLUSTER", "SLOTS") for slot in range(row[0], row[1] + 1)}
-    node.ask_each([("CLUSTER", "ADDSLOTS", *(set(range(16384)) - owned))])
-    return "cluster_state:ok" in node.text("CLUSTER", "INFO")
-
-
 class Counter(threading.Thread):
     """Raises a counter. As a client library does, it asks the Sentinel again after an error."""
 
@@ -149,7 +142,10 @@ class SentinelMoveTest(unittest.TestCase):
                                 str(port_pick()), "--cluster-standalone-port", str(standalone_port)]
         self.tarn.start()
         own = link_to(self.tarn.port)
-        self.wait_until(lambda: take_free_slots(own))
+        self.wait_until(lambda: answers(own))   # start() has no password, so it cannot see LOADING
+        owned = {slot for row in own.ask("CLUSTER", "SLOTS") for slot in range(row[0], row[1] + 1)}
+        own.ask_each([("CLUSTER", "ADDSLOTS", *(set(range(16384)) - owned))])
+        self.wait_until(lambda: "cluster_state:ok" in own.text("CLUSTER", "INFO"))
         self.assertEqual(link_to(named_port(self.sentinel)).ask_each([("GET", "counter"), ("SELECT", 3), ("GET", "job")]),
                          [str(counter.acknowledged).encode(), b"OK", b"old"])
 

@@ -1,14 +1,19 @@
 #include "node/cluster/cluster_claims.h"
 #include "node/cluster/cluster_member.h"
 
+#include "base/io/clock.h"
 #include "base/logger.h"
 #include "base/memory.h"
 #include "core/cluster/map/placement.h"
 #include "node/cluster/cluster.h"
 #include "node/config/parts.h"
 
+#include <time.h>
+
 /* Nobody waits for the answer: tickets of questions begin with 1. */
 #define NO_TICKET 0
+/* Limits how long a failing disk delays startup. */
+#define STARTUP_CLAIM_MS_MAX 5000
 
 /* Proposes the change to the cluster. The argument is its length, followed by its bytes. */
 static void claim_run(void *owner, void *argument) {
@@ -37,8 +42,8 @@ static void propose(struct cluster_seat *seat, struct map_change *change) {
 /* ---- slots with keys that nobody owns ---- */
 
 /* Proposes to own the free slots that this node has keys of. Keys of whole databases need the
- * anchor. */
-static void claim_loaded_slots(struct cluster_seat *seat) {
+ * anchor. Returns the number of slots. */
+static uint32_t claim_loaded_slots(struct cluster_seat *seat) {
     const struct map *map = seat->face.map;
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     change->kind = MAP_SLOTS_ADD;
@@ -57,6 +62,44 @@ static void claim_loaded_slots(struct cluster_seat *seat) {
         propose(seat, change);
     }
     memory_free(change);
+    return count;
+}
+
+struct startup_claim {
+    struct cluster_seat *seat;
+    uint32_t slots_wanted; /* the number of owned slots once the claim is published */
+    bool is_pending;
+};
+
+static uint32_t count_own_slots(const struct cluster *face) {
+    return face->map->shards[face->map->nodes[face->myself].shard].slots;
+}
+
+/* Proposes the claim if this node is the whole cluster. Under a stop. */
+static void startup_claim_begin(void *context) {
+    struct startup_claim *claim = context;
+    if (claim->seat->face.map->nodes_count == 1) {
+        const uint32_t count = claim_loaded_slots(claim->seat);
+        claim->slots_wanted = count_own_slots(&claim->seat->face) + count;
+        claim->is_pending = count > 0;
+    }
+}
+
+/* Notes whether the workers see the claimed slots. Under a stop. */
+static void startup_claim_check(void *context) {
+    struct startup_claim *claim = context;
+    claim->is_pending = count_own_slots(&claim->seat->face) < claim->slots_wanted;
+}
+
+void cluster_claims_at_startup(struct cluster_seat *seat) {
+    struct node *node = &seat->server->node;
+    struct startup_claim claim = {.seat = seat};
+    stop_visit(node, startup_claim_begin, &claim);
+    const int64_t deadline_ms = clock_boot_ms() + STARTUP_CLAIM_MS_MAX;
+    while (claim.is_pending && clock_boot_ms() < deadline_ms) {
+        nanosleep(&(struct timespec){.tv_nsec = (long)NS_PER_US * US_PER_MS}, NULL);
+        stop_visit(node, startup_claim_check, &claim);
+    }
 }
 
 /* ---- a primary that was emptied ---- */

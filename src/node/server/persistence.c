@@ -13,6 +13,7 @@
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
 #include "core/oplog/settling.h"
+#include "node/cluster/cluster_claims.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
 #include "node/server/first_import.h"
@@ -740,6 +741,9 @@ int persistence_start(struct server *server) {
         return code;
     }
     stop_visit(&server->node, begin_role, server);
+    if (server->seat != NULL) {
+        cluster_claims_at_startup(server->seat);
+    }
     stop_visit(&server->node, serve, server);
     if (persistence->snapshot != NULL) {
         snapshot_reader_close(persistence->snapshot);
