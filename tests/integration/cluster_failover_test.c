@@ -218,7 +218,6 @@ START_TEST(what_is_lost_without_a_quorum_is_kept_in_a_divergence_file) {
     EXPECT(client, ":1", "WAIT 1 0");
     server_pause(&nodes[1]);
     EXPECT(client, ":1", "CLIENT KILL TYPE replica");
-    server_expect_log(&nodes[0], "a client killed it");
     EXPECT(client, "+OK", "SET lost 1");
     server_kill(&nodes[0]);
     server_resume(&nodes[1]);

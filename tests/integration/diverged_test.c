@@ -287,7 +287,6 @@ static void part_cluster(struct server nodes[3]) {
     EXPECT(first, ":1", "WAIT 1 0");
     server_pause(&nodes[1]);
     EXPECT(first, ":1", "CLIENT KILL TYPE replica");
-    server_expect_log(&nodes[0], "a client killed it");
     /* All before the first one takes the second for failed. */
     for (int i = 0; i < 30; i++) {
         char command[32];

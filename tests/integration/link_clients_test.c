@@ -59,7 +59,11 @@ START_TEST(links_are_listed_and_killed_as_clients) {
     snprintf(command, sizeof(command), "CLIENT KILL ADDR %s", value);
     EXPECT(pair.client, ":1", command);
     expect_return(&pair, 1);
-    EXPECT(pair.client, ":1", "CLIENT KILL TYPE slave");
+    /* The link is gone for the very next command. */
+    EXPECT(pair.client, "+OK", "MULTI");
+    EXPECT(pair.client, "+QUEUED", "CLIENT KILL TYPE slave");
+    EXPECT(pair.client, "+QUEUED", "CLIENT KILL TYPE slave");
+    EXPECT(pair.client, "[:1 :0]", "EXEC");
     expect_return(&pair, 2);
     line = client_ask(pair.replica, "CLIENT LIST TYPE master");
     ck_assert_msg(strstr(line.bytes, " flags=M ") != NULL, "%s", line.bytes);
@@ -75,6 +79,27 @@ START_TEST(links_are_listed_and_killed_as_clients) {
     expect_return(&pair, 4);
     EXPECT(pair.client, ":0", "CLIENT KILL TYPE master");
     EXPECT(pair.replica, ":0", "CLIENT KILL TYPE replica");
+    pair_stop(&pair);
+}
+END_TEST
+
+/* The replica receives the write during a transaction, and cannot apply it before that ends. */
+START_TEST(the_offset_of_a_replica_counts_only_writes_that_clients_can_read) {
+    struct pair pair = pair_start(server_worker_options[_i]);
+    EXPECT(pair.replica, "+OK", "MULTI");
+    EXPECT(pair.replica, "+QUEUED", "DEBUG SLEEP 0.2");
+    EXPECT(pair.replica, "+QUEUED", "ROLE");
+    EXPECT(pair.replica, "+QUEUED", "EXISTS late");
+    client_send(pair.replica, "EXEC");
+    server_sleep_ms(50);
+    EXPECT(pair.client, "+OK", "SET late 1");
+    const long long written = info(pair.client, "master_repl_offset");
+    redisReply *reply = NULL;
+    ck_assert_int_eq(redisGetReply(pair.replica, (void **)&reply), REDIS_OK);
+    const long long reported = reply->element[1]->element[4]->integer;
+    ck_assert(reported < written || reply->element[2]->integer == 1);
+    freeReplyObject(reply);
+    expect_same(pair.client, pair.replica);
     pair_stop(&pair);
 }
 END_TEST
@@ -141,6 +166,7 @@ END_TEST
 int main(void) {
     const TTest *const tests[] = {
         links_are_listed_and_killed_as_clients,
+        the_offset_of_a_replica_counts_only_writes_that_clients_can_read,
         links_are_counted_as_redis_counts_them,
         memory_of_links_is_told,
     };

@@ -339,7 +339,7 @@ START_TEST(commands_that_only_redis_servers_hand_on_are_followed) {
     EXPECT(client, "3", "GET d");
     EXPECT(client, "[[1-1 [f v]]]", "XRANGE x - +");
     EXPECT(client, ":4", "DBSIZE");
-    expect_info_soon(client, "replication", "master_link_status:up");
+    EXPECT_PART(client, "master_link_status:up", "INFO replication");
     EXPECT_PART(client, "idmp-duration :200", "XINFO STREAM x");
     server_expect_log(&server, "(CLUSTER SYNCSLOTS). The keys are taken");
     EXPECT(client, "+OK", "REPLICAOF NO ONE");

@@ -45,9 +45,8 @@ START_TEST(functions_come_to_replicas_by_copy_and_by_log) {
     wait_for_link(replica, true);
     EXPECT(replica, ":5", "FCALL f 0");
     EXPECT(client, "+OK", "FUNCTION DELETE mylib");
-    /* Digests leave out libraries, and a replica's offset counts frames that it has yet to
-     * apply. */
-    expect_soon(replica, "-ERR Function not found", "FCALL f 0");
+    expect_same(client, replica);
+    EXPECT(replica, "-ERR Function not found", "FCALL f 0");
     redisFree(replica);
     redisFree(client);
     server_stop(&second);

@@ -538,6 +538,7 @@ START_TEST(a_replica_that_is_whole_then_stale) {
     redisContext *client = server_connect(&replica);
     follow(client, primary.port);
     wait_for_link(client, true);
+    EXPECT(client, ":0", "DBSIZE");
     tell(&primary, "SET copied 1");
     expect_soon(client, "1", "GET copied");
     prove(&replica, table, (struct state){.probe = "SET k 1", .reply = "-READONLY"});

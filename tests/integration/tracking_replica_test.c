@@ -118,7 +118,6 @@ START_TEST(a_ping_after_a_write_that_the_replica_missed_follows_the_invalidation
     redisContext *writer = server_connect(&nodes[0]);
     server_pause(&nodes[1]);
     EXPECT(writer, ":1", "CLIENT KILL TYPE replica");
-    server_expect_log(&nodes[0], "a client killed it");
     EXPECT(writer, "+OK", "SET key new");
     server_pause(&nodes[0]);
     caches_send_ping(&caches);

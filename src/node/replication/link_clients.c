@@ -31,9 +31,10 @@ static void kill_arrives(void *owner, void *argument) {
     }
 }
 
-/* Passes CLIENT KILL of a link from a worker to the replicator's thread. */
+/* Stops a replica's link from sending, and asks the replicator's thread to close the link. */
 static void kill_link(void *context, uint64_t id) {
     const struct server *server = context;
+    replication_client_kill(server->replication, id);
     inbox_send(&server->replicator->inbox, kill_arrives, &id, sizeof(id));
 }
 

@@ -72,7 +72,7 @@ static void append_link(struct buffer *info, const struct replica *replica, int6
     info_signed(info, "master_last_io_seconds_ago", heard_ms < 0 ? -1 : heard_ms / 1000);
     info_bool(info, "master_sync_in_progress", is_syncing);
     info_signed(info, "slave_read_repl_offset", offset);
-    info_signed(info, "slave_repl_offset", offset);
+    info_signed(info, "slave_repl_offset", replica_visible_offset(replica, offset));
     info_text(info, "replica_full_sync_buffer_size", "0");
     info_text(info, "replica_full_sync_buffer_peak", "0");
     append_attempts(info, replica);
@@ -210,10 +210,11 @@ static void append_log(struct buffer *info, struct server *server) {
         oplog_figures_read(state->log, &figures);
     }
     int64_t offset = (int64_t)figures.end;
-    if (state->follows_redis && replica_is_on(server->replica)) {
-        /* Of the primary's stream, in which its other replicas count, too. */
+    if (replica_is_on(server->replica)) {
+        /* A redis-server's other replicas count in its stream, too. */
         mutex_lock(&server->replica->mutex);
-        offset = (int64_t)server->replica->redis_stand.offset;
+        offset = state->follows_redis ? (int64_t)server->replica->redis_stand.offset
+                                      : replica_visible_offset(server->replica, offset);
         mutex_unlock(&server->replica->mutex);
     }
     append_ids(info, server, offset);

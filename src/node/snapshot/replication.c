@@ -174,8 +174,12 @@ void replication_links_publish(struct replication *replication,
 uint32_t replication_links_read(struct replication *replication,
                                 struct replication_link links[REPLICATION_LINKS_MAX]) {
     mutex_lock(&replication->mutex);
-    uint32_t count = replication->links_count;
-    memcpy(links, replication->links, count * sizeof(links[0]));
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < replication->links_count; i++) {
+        if (!replication_link_is_killed(replication, replication->links[i].number)) {
+            links[count++] = replication->links[i];
+        }
+    }
     mutex_unlock(&replication->mutex);
     return count;
 }
@@ -185,18 +189,38 @@ void replication_client_set(struct replication *replication, uint32_t number,
     ASSERT(number < REPLICATION_LINKS_MAX);
     mutex_lock(&replication->mutex);
     replication->clients[number] = *client;
+    atomic_store(&replication->is_killed[number], false);
     mutex_unlock(&replication->mutex);
+}
+
+void replication_client_kill(struct replication *replication, uint64_t client_id) {
+    mutex_lock(&replication->mutex);
+    for (uint32_t number = 0; number < REPLICATION_LINKS_MAX; number++) {
+        if (replication->clients[number].id == client_id) {
+            atomic_store(&replication->is_killed[number], true);
+        }
+    }
+    mutex_unlock(&replication->mutex);
+}
+
+bool replication_link_is_killed(const struct replication *replication, uint32_t number) {
+    ASSERT(number < REPLICATION_LINKS_MAX);
+    return atomic_load(&replication->is_killed[number]);
 }
 
 uint32_t replication_clients_read(struct replication *replication,
                                   struct client_link clients[REPLICATION_LINKS_MAX]) {
     mutex_lock(&replication->mutex);
-    uint32_t count = replication->links_count;
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < replication->links_count; i++) {
         const struct replication_link *link = &replication->links[i];
-        clients[i] = replication->clients[link->number];
-        clients[i].heard_ms = link->waits ? link->began_ms : link->figures.heard_ms;
-        clients[i].output_bytes = link->held_bytes;
+        if (replication_link_is_killed(replication, link->number)) {
+            continue;
+        }
+        struct client_link *client = &clients[count++];
+        *client = replication->clients[link->number];
+        client->heard_ms = link->waits ? link->began_ms : link->figures.heard_ms;
+        client->output_bytes = link->held_bytes;
     }
     mutex_unlock(&replication->mutex);
     return count;

@@ -81,6 +81,8 @@ struct replication {
     struct client_link clients[REPLICATION_LINKS_MAX];        /* by their links' number */
     struct replication_absent absent[REPLICATION_ABSENT_MAX]; /* who left first comes first */
     uint32_t absent_count;
+    /* By link number: the link was killed. Written with the mutex, and also read without it. */
+    atomic_bool is_killed[REPLICATION_LINKS_MAX];
     bool has_backlog;  /* there was a replica, not too long ago */
     uint64_t needs;    /* from where on they need the log, or RETENTION_NOBODY */
     uint64_t reserved; /* the same of one that is being told whether it may go on */
@@ -155,6 +157,10 @@ uint32_t replication_links_read(struct replication *replication,
 /* The client that this link was. */
 void replication_client_set(struct replication *replication, uint32_t number,
                             const struct client_link *client);
+/* Marks the replica's link with this client id as killed, if there is one. From now on the link is
+ * not listed and sends no new data, even before the replicator has closed it. Any thread. */
+void replication_client_kill(struct replication *replication, uint64_t client_id);
+bool replication_link_is_killed(const struct replication *replication, uint32_t number);
 /* Those of all links. Answers how many. */
 uint32_t replication_clients_read(struct replication *replication,
                                   struct client_link clients[REPLICATION_LINKS_MAX]);

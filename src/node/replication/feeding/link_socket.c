@@ -74,6 +74,7 @@ void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival,
 /* ---- bytes ---- */
 
 #define HAS_LEFT "the replica has left"
+#define WAS_KILLED "a client killed it"
 
 bool link_socket_read(struct link_socket *socket, char *place, size_t size, struct span *bytes) {
     struct network_result result = stream_read(&socket->stream, place, size);
@@ -86,6 +87,11 @@ bool link_socket_read(struct link_socket *socket, char *place, size_t size, stru
 }
 
 bool link_socket_send(struct link_socket *socket) {
+    /* The output may contain writes that were made after CLIENT KILL was answered. */
+    if (replication_link_is_killed(socket->replicator->server->replication, socket->number)) {
+        socket->reason = WAS_KILLED;
+        return false;
+    }
     uint64_t sent_bytes = socket->stream.sent_bytes;
     bool is_there = stream_flush(&socket->stream);
     if (socket->stream.sent_bytes != sent_bytes) {
@@ -115,7 +121,7 @@ void link_sockets_kill(struct list *sockets, uint64_t client_id) {
     LIST_FOR_EACH(at, sockets) {
         struct link_socket *socket = LIST_ENTRY(at, struct link_socket, list);
         if (socket->client_id == client_id && socket->reason == NULL) {
-            socket->reason = "a client killed it";
+            socket->reason = WAS_KILLED;
         }
     }
 }

@@ -57,7 +57,7 @@ void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival,
 
 /* Reads up to `size` bytes to `place`. False: there are none for now, or the replica has left. */
 bool link_socket_read(struct link_socket *socket, char *place, size_t size, struct span *bytes);
-/* Sends what waits. False: the socket takes no more for now, or the replica has left. */
+/* Sends what waits. False: the socket takes no more for now, or the link has ended. */
 bool link_socket_send(struct link_socket *socket);
 
 /* The link's row for INFO and ROLE. The caller adds the figures of the feed. */

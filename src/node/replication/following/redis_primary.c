@@ -294,10 +294,13 @@ static bool fail_reading(struct redis_primary *redis, int64_t error) {
     return false;
 }
 
+/* Ends a full sync, and applies the commands that arrived with it. The link is reported as up
+ * first, because clients can read the data while those commands are applied. */
 static bool loaded(struct redis_primary *redis) {
     file_close(redis);
     redis->replica->copy.is_complete = true;
     redis->replica->copy.was_changed = true;
+    replica_mark_connected(redis->replica, redis->replicator->now_ms);
     node_set_flag(redis->node, NODE_IS_INCOMPLETE, false);
     redis->replica->full_syncs++;
     log_notice("MASTER <-> REPLICA sync: Finished with success");

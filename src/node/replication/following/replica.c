@@ -483,6 +483,31 @@ int64_t replica_offset(struct replica *replica) {
     return offset;
 }
 
+/* A primary counts as unreachable after this time: ten of its heartbeats. */
+#define UNREACHABLE_MS 1000
+
+int64_t replica_visible_offset(const struct replica *replica, int64_t received) {
+    ASSERT_HELD(&replica->mutex);
+    const struct node_state *state = node_state(&replica->server->node);
+    const int64_t silence_ms = clock_monotonic_us() / 1000 - replica->figures.heard_ms;
+    if (replica->state != REPLICA_CONNECTED || silence_ms > UNREACHABLE_MS ||
+        state->follows_redis) {
+        return received;
+    }
+    const int64_t applied = (int64_t)applying_reap(state->applying);
+    return applied < received ? applied : received;
+}
+
+void replica_mark_connected(struct replica *replica, int64_t now_ms) {
+    ASSERT_HELD(&replica->mutex);
+    if (replica->attempts.up_since_ms != 0) {
+        replica->attempts.down_ms += now_ms - replica->down_since_ms;
+    }
+    replica->attempts.up_since_ms = now_ms;
+    replica->state = REPLICA_CONNECTED;
+    node_set_flag(&replica->server->node, NODE_IS_CUT_OFF, false);
+}
+
 /* ---- the base ---- */
 
 /* Images that replaced the data on disk, too, count once a snapshot holds them. */

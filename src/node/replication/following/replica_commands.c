@@ -112,7 +112,7 @@ static void reply_as_replica(struct reply *reply, struct replica *replica) {
     reply_bulk_string(reply, replica->host);
     reply_integer(reply, replica->port);
     reply_bulk_string(reply, states[replica->state]);
-    reply_integer(reply, offset);
+    reply_integer(reply, replica_visible_offset(replica, offset));
     mutex_unlock(&replica->mutex);
 }
 

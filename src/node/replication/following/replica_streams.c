@@ -119,17 +119,6 @@ static bool check_applied(struct primary_link *link) {
     return !has_failed;
 }
 
-/* The link is up: the replica serves its clients again. */
-static void mark_connected(struct primary_link *link) {
-    struct replica *replica = link->replica;
-    if (replica->attempts.up_since_ms != 0) {
-        replica->attempts.down_ms += link->replicator->now_ms - replica->down_since_ms;
-    }
-    replica->attempts.up_since_ms = link->replicator->now_ms;
-    replica->state = REPLICA_CONNECTED;
-    node_set_flag(&link->replicator->server->node, NODE_IS_CUT_OFF, false);
-}
-
 static void note_stage(struct primary_link *link) {
     struct replica *replica = link->replica;
     enum follower_stage stage = follower_stage(link->follower);
@@ -146,7 +135,7 @@ static void note_stage(struct primary_link *link) {
     /* Who reads of a link that is up may ask for data at once. */
     const struct following_room room = room_of(link);
     if (replica->state == REPLICA_SYNCING && following_step_is_up(&room)) {
-        mark_connected(link);
+        replica_mark_connected(replica, link->replicator->now_ms);
     }
 }
 
@@ -243,11 +232,15 @@ static bool redis_receive_some(struct primary_link *link) {
     return true;
 }
 
+/* Reports the link as up once it streams commands. A full sync has already done that. */
 static void redis_note_stage(struct primary_link *link) {
     struct replica *replica = link->replica;
-    if (replica->state == REPLICA_SYNCING && redis_primary_is_in_stream(link->redis)) {
-        following_step_succeeded(&link->step);
-        mark_connected(link);
+    if (!redis_primary_is_in_stream(link->redis)) {
+        return;
+    }
+    following_step_succeeded(&link->step);
+    if (replica->state == REPLICA_SYNCING) {
+        replica_mark_connected(replica, link->replicator->now_ms);
     }
 }
 

@@ -33,7 +33,7 @@ struct client_links {
     void *context;
     /* Answers how many there are. */
     uint32_t (*read)(void *context, struct client_link links[CLIENT_LINKS_MAX]);
-    /* Ends that one, some time soon, if it is still there. */
+    /* Closes the link soon, if it still exists. A replica's link sends no later write. */
     void (*kill)(void *context, uint64_t id);
 };
 
