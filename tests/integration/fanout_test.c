@@ -368,7 +368,7 @@ static void check_failover(const struct server *nodes) {
     EXPECT(confirmed, ":1", "WAIT 1 0");
     ck_assert(scan_on(confirmed, &scan) && scan_on(confirmed, &scan));
 
-    node_expect_soon(&nodes[4], "+OK", "CLUSTER FAILOVER");
+    ck_assert_str_eq(node_ask(&nodes[4], "CLUSTER FAILOVER").bytes, "+OK");
     node_expect_soon(&nodes[1], "master_link_status:up", "INFO replication");
     EXPECT(confirmed, ":1", "WAIT 1 0");
     finish_scan(confirmed, &scan, 2);

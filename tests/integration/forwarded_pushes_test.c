@@ -455,7 +455,7 @@ static void check_planned_failover(const struct server *nodes) {
     for (size_t i = 0; i < UNIT_COUNT(fronts); i++) {
         listeners[i] = listeners_of(&nodes[fronts[i]], "b");
     }
-    node_expect_soon(&nodes[REPLICA_OF_0], "+OK", "CLUSTER FAILOVER");
+    ck_assert_str_eq(node_ask(&nodes[REPLICA_OF_0], "CLUSTER FAILOVER").bytes, "+OK");
     for (size_t i = 0; i < UNIT_COUNT(fronts); i++) {
         EXPECT_NEXT(listeners[i].broadcast, DROP_ALL);
     }

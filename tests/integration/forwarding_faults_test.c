@@ -19,12 +19,8 @@ static void expect_owner(const struct server *node, const struct server *owner) 
 
 /* Makes the replica the primary of its shard, by a planned failover. */
 static void hand_over(const struct server *replica) {
-    node_expect_soon(replica, "master_link_status:up", "INFO replication");
-    for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);
-         strstr(node_ask(replica, "ROLE").bytes, "[master") == NULL;) {
-        node_ask(replica, "CLUSTER FAILOVER");
-        patience_wait(&patience, "port %d does not become a primary", replica->port);
-    }
+    node_do(replica, "CLUSTER FAILOVER");
+    node_expect_soon(replica, "[master", "ROLE");
 }
 
 /* Moves the slot of "b" to the target as a whole. */

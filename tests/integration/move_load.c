@@ -3,11 +3,7 @@
 struct reply_text move_begin(const struct server *target, const char *range) {
     char command[64];
     snprintf(command, sizeof(command), "CLUSTER MIGRATION IMPORT %s", range);
-    struct reply_text id = node_ask(target, command);
-    for (struct patience patience = PATIENCE; strstr(id.bytes, "already the owner") != NULL;) {
-        patience_wait(&patience, "%s: %s", command, id.bytes);
-        id = node_ask(target, command);
-    }
+    const struct reply_text id = node_ask(target, command);
     ck_assert_msg(id.length == 40, "%s: %s", command, id.bytes);
     return id;
 }

@@ -19,8 +19,7 @@
 #define MOVE_SLOT "15891"
 #define MOVE_LOAD_FIELDS 64
 
-/* Asks the target for these slots: "FIRST LAST". Returns the move's id.
- * The source of the last move may learn of that move's end later than the test. */
+/* Asks the target for these slots: "FIRST LAST". Returns the move's id. */
 struct reply_text move_begin(const struct server *target, const char *range);
 
 /* Waits until the move has ended, which must be in this state. Returns what STATUS says of it. */

@@ -251,7 +251,7 @@ START_TEST(a_move_goes_on_with_the_replica_that_takes_over_from_the_target) {
     EXPECT(replica, "+OK", command);
     open_slot(&move);
     migrate(&move, "{t}a", "+OK");
-    expect_soon(replica, "+OK", "CLUSTER FAILOVER");
+    EXPECT(replica, "+OK", "CLUSTER FAILOVER");
     snprintf(command, sizeof(command), ASK, move.nodes[2].port);
     expect_soon(move.source, command, "SET {t}a 3");
     EXPECT(replica, "+OK", "ASKING");

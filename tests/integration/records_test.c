@@ -104,7 +104,7 @@ START_TEST(replicas_get_the_records_of_their_shard_and_no_others) {
     ck_assert_str_eq(ask_about(&nodes[2], "CLUSTER REPLICATE", &nodes[0]).bytes, "+OK");
     node_expect_soon(&nodes[2], RECORDS, "DEBUG RECORD");
 
-    node_expect_soon(&nodes[1], "+OK", "CLUSTER FAILOVER");
+    ck_assert_str_eq(node_ask(&nodes[1], "CLUSTER FAILOVER").bytes, "+OK");
     node_expect_soon(&nodes[1], PINNED, "CLUSTER DELSLOTS " SLOT_B);
     node_expect_soon(&nodes[1], "+OK", "DEBUG RECORD " SLOT_B " p1");
     node_expect_soon(&nodes[0], "[[:7365 d1 shards]]", "DEBUG RECORD");

@@ -112,7 +112,7 @@ static void check_changes_of_the_map(const struct server *nodes, redisContext *c
     char command[128];
     int round = 0;
     server_expect_log(&nodes[0], "joins the in-sync set");
-    node_expect_soon(&nodes[SHARDS], "+OK", "CLUSTER FAILOVER");
+    ck_assert_str_eq(node_ask(&nodes[SHARDS], "CLUSTER FAILOVER").bytes, "+OK");
     while (round < ROUNDS) {
         count_up(client, &round);
     }

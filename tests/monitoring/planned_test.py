@@ -6,7 +6,6 @@ Cluster also moves over and back, which takes long.
 """
 
 import io
-import itertools
 import json
 import os
 import shutil
@@ -270,15 +269,9 @@ class Cluster(Watched):
 
     def change_roles(self) -> None:
         """A failover, a replica for another shard, and the restarts of an upgrade."""
-        polls = itertools.count()
-
-        def has_taken_over() -> bool:
-            # On a slow machine, a failover may be refused or time out.
-            if next(polls) % 100 == 0:
-                self.nodes[4].ask_each([("CLUSTER", "FAILOVER")])
-            return self.nodes[4].is_primary() and not self.nodes[3].is_primary()
         with self.planned("CLUSTER FAILOVER"):
-            wait_until("the replica takes over", has_taken_over)
+            self.nodes[4].ask("CLUSTER", "FAILOVER")
+            wait_until("the replica takes over", lambda: self.nodes[4].is_primary() and not self.nodes[3].is_primary())
         with self.planned("CLUSTER REPLICATE"):
             spare = next(node for node in self.nodes[1:3] if not node.is_primary())
             spare.ask("CLUSTER", "REPLICATE", own_row(self.nodes[4]).id)

@@ -7,10 +7,12 @@ redis-cli beside each program of LATER_SERVERS.
 import binascii
 import itertools
 import os
+import signal
 import subprocess
 import unittest
 
 from compat.cluster import SLOTS, Cluster, Node, cluster_cli, owner_of, serves, wait_until
+from compat.resp import Connection, command_encode
 from compat.smoke import tool_run
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -115,6 +117,23 @@ class Tools(unittest.TestCase):
                     slot.mark(slot.second, "STABLE")
                 ask_ok(slot.owner, "CLUSTER", "DELSLOTS", slot.number)
                 self.fix(tool, slot)
+
+    def test_a_lagging_node_accepts_the_next_step_of_fix(self) -> None:
+        """The tool assigns a slot at one node, and immediately sends DELSLOTS for it to another node."""
+        wait_until("all nodes vote", lambda: all(
+            b"tarn_cluster_voters:3" in node.ask("INFO", "cluster") for node in self.cluster.nodes))
+        late, other = [node for node in self.cluster.nodes
+                       if f"tarn_cluster_leader:{node.id}".encode() not in node.ask("INFO", "cluster")]
+        first = next(slot for slot in range(0, SLOTS, 2000) if serves(late, slot))
+        connection = Connection(late.port)
+        self.addCleanup(connection.close)
+        for slot in range(first, first + 5):
+            ask_ok(late, "CLUSTER", "DELSLOTS", slot)
+            late.signal(signal.SIGSTOP)
+            ask_ok(other, "CLUSTER", "ADDSLOTS", slot)
+            connection.send(command_encode([b"CLUSTER", b"DELSLOTS", b"%d" % slot]))
+            late.signal(signal.SIGCONT)
+            self.assertEqual(connection.read().payload, b"OK")
 
     def test_fix_takes_the_slots_of_a_dead_primary_only_if_told_to(self) -> None:
         first, second, lost = self.cluster.nodes

@@ -117,11 +117,8 @@ class Restoring(Tools):
             second.ask("CLUSTER", "MIGRATION", "IMPORT", slots[0], slots[-1])
             wait_until("the slots have moved", lambda: set(slots) <= set(own_row(second).slots))
             self.settle()
-
-            def has_taken_over() -> bool:
-                heir.ask_each([("CLUSTER", "FAILOVER")])
-                return heir.info("role") == "master"
-            wait_until("the replica has taken over", has_taken_over)
+            heir.ask("CLUSTER", "FAILOVER")
+            wait_until("the replica has taken over", lambda: heir.info("role") == "master")
             self.settle()
         with before_the_first_batch(move_and_fail_over):
             self.assertRegex(self.restore(rdb_file(MANY)), "6,000 keys restored.*\nWarning: .* was replaced")

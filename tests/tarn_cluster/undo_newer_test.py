@@ -7,7 +7,7 @@ import os
 import unittest
 
 from compat.cluster import wait_until
-from tarn_cluster.node import are_all_online, own_row
+from tarn_cluster.node import own_row
 from tarn_cluster.restore import slot_of
 from tarn_cluster.undo_marks import GAP_MS_MAX, Cover, uncovered
 from undo_test import DATA, IN_CLUSTER, Node, Tools
@@ -30,15 +30,8 @@ class Operations(Tools):
                    lambda: node.info("master_link_status") == "up" and node.info("tarn_undo_earliest_ms") != "-1")
 
     def promote(self, node: Node) -> None:
-        """On a slow machine a failover may time out, so it is asked for again."""
-        wait_until("the replica is in sync", lambda: are_all_online(node.ask("CLUSTER", "SHARDS")))
-        polls = itertools.count()
-
-        def has_taken_over() -> bool:
-            if next(polls) % 100 == 0:
-                node.ask_each([("CLUSTER", "FAILOVER")])
-            return node.info("role") == "master"
-        wait_until("the replica has taken over", has_taken_over)
+        node.ask("CLUSTER", "FAILOVER")
+        wait_until("the replica has taken over", lambda: node.info("role") == "master")
         self.settle()
 
     def drain(self, node: Node) -> None:

@@ -2,7 +2,6 @@
 and each test takes its servers through several cases: both save time."""
 
 import io
-import itertools
 import json
 import os
 import re
@@ -198,14 +197,8 @@ class Undo(Tools):
         self.flush()
 
         def fail_over(_jobs: UndoJobs) -> None:
-            polls = itertools.count()
-
-            def has_taken_over() -> bool:
-                # On a slow machine, a failover may time out.
-                if next(polls) % 200 == 0:
-                    new.ask_each([("CLUSTER", "FAILOVER")])
-                return self.primaries() == [new]
-            wait_until("the replica has taken over", has_taken_over)
+            new.ask("CLUSTER", "FAILOVER")
+            wait_until("the replica is the only primary", lambda: self.primaries() == [new])
         with self.at_apply(old, fail_over):
             self.assertIn("another attempt", self.tool("undo", "--before", "FLUSHALL", "--yes"))
         self.assertEqual(new.data(), DATA)

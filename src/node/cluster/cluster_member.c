@@ -507,6 +507,11 @@ void cluster_member_propose(struct cluster_member *part, struct span entry, uint
     settle(part);
 }
 
+void cluster_member_refresh(struct cluster_member *part, uint64_t ticket) {
+    member_refresh(part->member, ticket, now_ms(part));
+    settle(part);
+}
+
 void cluster_member_meet(struct cluster_member *part, const struct cluster_wish *wish,
                          uint64_t ticket) {
     const char *refusal = cluster_links_refusal(part->links, wish->ip);

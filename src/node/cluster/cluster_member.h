@@ -31,6 +31,8 @@ void cluster_member_configure(struct cluster_member *part, const struct cluster_
 /* Changes of the map, as map_change_write() writes them. They are answered when the map that this
  * node's workers see has them. */
 void cluster_member_propose(struct cluster_member *part, struct span entry, uint64_t ticket);
+/* Brings this node's topology up to date: see member_refresh(). */
+void cluster_member_refresh(struct cluster_member *part, uint64_t ticket);
 void cluster_member_meet(struct cluster_member *part, const struct cluster_wish *wish,
                          uint64_t ticket);
 void cluster_member_fail_over(struct cluster_member *part, enum member_failover how,

@@ -20,6 +20,9 @@ struct step {
     bool is_refused_for_keys;
 };
 
+/* A question refreshes the topology at most once: see needs_refresh(). */
+enum refresh_state { REFRESH_NOT_STARTED, REFRESH_RUNNING, REFRESH_DONE };
+
 /* A CLUSTER command, or those of one EXEC, waiting for the cluster. The seat has a reference until
  * the answer is there. The connection has one until it has its reply or is closed. */
 struct cluster_question {
@@ -29,6 +32,8 @@ struct cluster_question {
     uint64_t ticket;
     struct worker *worker; /* to be woken by the answer */
     struct visit visit;    /* under which it is planned */
+    enum refresh_state refresh;
+    uint64_t planned_index; /* of the topology that the plan is based on */
     bool is_begun;
     bool has_outcome;   /* the steps have it ... */
     uint64_t published; /* ... and it is told once the workers see this map */
@@ -52,6 +57,10 @@ static void planned(void *owner, void *argument) {
     mutex_unlock(&seat->mutex);
     uint64_t ticket = question->ticket;
     (void)argument;
+    if (question->refresh == REFRESH_RUNNING) {
+        cluster_member_refresh(seat->member, ticket);
+        return;
+    }
     switch (question->wish.kind) {
     case CLUSTER_WISH_MEET:
         cluster_member_meet(seat->member, &question->wish, ticket);
@@ -86,15 +95,18 @@ static void step_apply(struct step *step, struct map **map, struct buffer *entry
     *map = next;
 }
 
-/* Under a stop. A question that needs no change of the map is answered at once. */
-static void planning_run(void *context) {
-    struct cluster_seat *seat = context;
-    struct cluster_question *question = seat->current;
+/* Plans all steps against the published topology, replacing any earlier plan. Under a stop. */
+static void question_plan(struct cluster_seat *seat, struct cluster_question *question) {
     const struct cluster *face = &seat->face;
     struct map *map = map_borrow(face->map);
     struct slot_set disowned = {.bits = {0}};
+    question->planned_index = map->index;
+    question->wish = (struct cluster_wish){.kind = CLUSTER_WISH_NOTHING};
+    buffer_clear(&question->entry);
     for (uint32_t i = 0; i < question->count; i++) {
         struct step *step = &question->steps[i];
+        buffer_clear(&step->error);
+        buffer_clear(&step->status);
         struct cluster_plan plan = {
             .server = seat->server,
             .map = map,
@@ -122,7 +134,38 @@ static void planning_run(void *context) {
         }
     }
     map_return(map);
-    if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
+}
+
+/* Whether a stale topology could make the plan wrong. Proposed changes are validated again when
+ * they are applied, but refusals and empty plans are not. A planned failover must address the
+ * current primary. The other wishes, such as a forced failover, must not wait for a leader. */
+static bool needs_refresh(const struct cluster_question *question) {
+    const struct cluster_wish *wish = &question->wish;
+    if (wish->kind != CLUSTER_WISH_NOTHING) {
+        return wish->kind == CLUSTER_WISH_STEP_DOWN ||
+               (wish->kind == CLUSTER_WISH_FAILOVER && wish->failover == MEMBER_HAND_OVER);
+    }
+    for (uint32_t i = 0; i < question->count; i++) {
+        if (question->steps[i].error.length > 0) {
+            return true;
+        }
+    }
+    return question->count > 0 && question->entry.length == 0;
+}
+
+/* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
+ * stop, and a second time after a refresh. */
+static void planning_run(void *context) {
+    struct cluster_seat *seat = context;
+    struct cluster_question *question = seat->current;
+    const bool is_first = question->refresh == REFRESH_NOT_STARTED;
+    if (is_first || question->planned_index != seat->face.map->index ||
+        question->entry.length > 0) { /* Changes also depend on keys and slot locks. */
+        question_plan(seat, question);
+    }
+    if (is_first && needs_refresh(question)) {
+        question->refresh = REFRESH_RUNNING;
+    } else if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
         cluster_answer(seat, question->ticket, NULL);
         return;
     }
@@ -308,12 +351,28 @@ static void question_end(struct cluster_seat *seat, struct cluster_question *que
     loop_wake(worker->loop);
 }
 
+/* Queues the current question for planning again after its refresh. The question keeps its place,
+ * so it runs next. The caller holds the mutex. */
+static void question_requeue(struct cluster_seat *seat, struct cluster_question *question) {
+    ASSERT_HELD(&seat->mutex);
+    ASSERT(question == seat->current);
+    question->refresh = REFRESH_DONE;
+    question->has_outcome = false;
+    question->is_begun = false;
+    seat->current = NULL;
+}
+
 void cluster_published(struct cluster_seat *seat) {
     mutex_lock(&seat->mutex);
     for (struct list *link = seat->questions.next; link != &seat->questions;) {
         struct cluster_question *question = LIST_ENTRY(link, struct cluster_question, link);
         link = link->next;
-        if (question->has_outcome && question->published <= seat->publication.shown) {
+        if (!question->has_outcome || question->published > seat->publication.shown) {
+            continue;
+        }
+        if (question->refresh == REFRESH_RUNNING) {
+            question_requeue(seat, question);
+        } else {
             question_end(seat, question);
         }
     }

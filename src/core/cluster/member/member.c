@@ -200,6 +200,7 @@ void member_settle(struct member *member) {
         member_detector_beat(member);
         member_lease_settle(member);
     }
+    member_refresh_settle(member);
     member_targets_settle(member);
 }
 
@@ -369,6 +370,7 @@ uint64_t member_tick_ms(const struct member *member) {
     uint64_t tick_ms = raft_ms < member->beat_ms ? raft_ms : member->beat_ms;
     tick_ms = earlier(tick_ms, member->settle_ms);
     tick_ms = earlier(tick_ms, member->voters_ask_ms);
+    tick_ms = earlier(tick_ms, member->refresh.is_active ? member->refresh.deadline_ms : 0);
     return earlier(tick_ms, member->map_due_ms);
 }
 

@@ -276,6 +276,11 @@ void member_forget_address(struct member *member);
  * here. */
 void member_propose(struct member *member, uint64_t ticket, struct span changes, uint64_t now_ms);
 
+/* Answered once this node has published every topology change committed before the call. If no
+ * leader confirms that within a second, the topology may be stale. The answer is never an error.
+ * Only one refresh may be active. */
+void member_refresh(struct member *member, uint64_t ticket, uint64_t now_ms);
+
 struct member_meeting {
     const char *ip;
     uint16_t bus_port;

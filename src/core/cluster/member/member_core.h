@@ -86,7 +86,9 @@ struct member_node {
     /* As the primary of any shard, while this node is one. */
     uint64_t orphan_ms;  /* since then its shard lacks a replica; 0: it does not */
     uint64_t trouble_ms; /* its disk took no writes, last; 0: it always did */
-    uint64_t stops_ms;   /* its process is about to end, or has by now, since then; 0: not so */
+    /* When its CLUSTER FAILOVER stops waiting for a replication link; 0: it is not waiting. */
+    uint64_t reconnect_due_ms;
+    uint64_t stops_ms; /* its process is about to end, or has by now, since then; 0: not so */
     /* While this node leads. */
     uint64_t missing_epoch; /* its shard, of that epoch, is without this primary ... */
     uint64_t missing_ms;    /* ... since then */
@@ -239,6 +241,7 @@ struct member {
     struct member_wish reset;
     bool is_reset_hard;
     struct member_wish override;
+    struct member_wish refresh;
     uint64_t unknown_messages;
     uint64_t targets_hash;
     struct member_addresses addresses; /* of voters, as another node told them */
@@ -326,6 +329,16 @@ bool member_has_caught_up(struct member *member);
 bool member_leads(const struct member *member);
 struct raft_id member_leader(const struct member *member);
 void member_raft_received(struct member *member, struct span bytes);
+
+/* ---- member_refresh.c ---- */
+
+/* Set in the id of a Raft read for member_refresh(). The ids of lease reads are timestamps. */
+#define MEMBER_READ_REFRESH (UINT64_C(1) << 63)
+
+/* Notes that a Raft read has succeeded or failed. Ignores the read of an earlier refresh. */
+void member_refresh_read_done(struct member *member, uint64_t read_id);
+/* Answers the refresh if it has finished or timed out. */
+void member_refresh_settle(struct member *member);
 
 /* ---- member_proposals.c ---- */
 

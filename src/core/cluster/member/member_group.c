@@ -77,8 +77,11 @@ static void machine_flush(void *context) {
     }
 }
 
+/* Passes the result of a Raft read to the refresh or the lease that requested it. */
 static void machine_read(void *context, uint64_t id, bool is_confirmed) {
-    if (is_confirmed) {
+    if ((id & MEMBER_READ_REFRESH) != 0) {
+        member_refresh_read_done(context, id);
+    } else if (is_confirmed) {
         member_lease_confirmed(context, id);
     }
 }

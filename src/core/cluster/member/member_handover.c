@@ -2,8 +2,11 @@
 #include "core/cluster/member/member_core.h"
 
 #define ASK_MS 100
-/* A hand-over fails if the successor's replication link has not worked for this time. */
+/* Writes resume if the successor's replication link has not worked for this time. */
 #define UNLINKED_MS 1000
+/* CLUSTER FAILOVER waits this long for a replication link: twice the longest reconnect delay. */
+#define RECONNECT_MS 4000
+#define NO_LINK "ERR The replica has no replication link to its primary"
 /* Shorter troubles of a disk pass: room that is set aside is given up, or a snapshot lets the log
  * go. */
 #define RELIEF_MS 2000
@@ -52,13 +55,19 @@ static void make_way_answer(struct member *member, const struct raft_id *to, uin
     member_send(member, to, &answer);
 }
 
-/* Gives the hand-over up, and tells the nodes that wait for it why. */
-static void hand_end(struct member *member, const char *error) {
+/* Resumes writes after a temporary failure. A replica that runs CLUSTER FAILOVER gets no error, so
+ * it keeps asking. SENTINEL FAILOVER fails with the error. */
+static void hand_interrupt(struct member *member, const char *error) {
     member->hand.is_active = false;
-    make_way_answer(member, &member->hand_to, member->epoch, error);
     if (!raft_id_is_none(&member->hand_asker)) {
         member_step_down_refuse(member, &member->hand_asker, error);
     }
+}
+
+/* Aborts the planned failover, and sends the error to all nodes that wait for it. */
+static void hand_end(struct member *member, const char *error) {
+    make_way_answer(member, &member->hand_to, member->epoch, error);
+    hand_interrupt(member, error);
 }
 
 static void hand_done(struct member *member, uint64_t ticket, const char *error) {
@@ -96,7 +105,7 @@ static bool hand_settle(struct member *member) {
         return true;
     }
     if (!map_of(member)->nodes[place].is_in_sync) {
-        hand_end(member, "ERR The replica has left the in-sync set. Try again");
+        hand_interrupt(member, "ERR The replica has left the in-sync set. Try again");
         return true;
     }
     const struct member_node *to = member_node_find(member, &member->hand_to);
@@ -116,7 +125,7 @@ static bool hand_settle(struct member *member) {
     if (to == NULL || !member_lacks_data_link(member, to)) {
         member->hand_linked_ms = member->now_ms;
     } else if (member->now_ms - member->hand_linked_ms >= UNLINKED_MS) {
-        hand_end(member, "ERR The replica has no replication link to its primary");
+        hand_interrupt(member, NO_LINK);
         return true;
     }
     if (member->now_ms >= member->hand.deadline_ms) {
@@ -126,12 +135,27 @@ static bool hand_settle(struct member *member) {
     return false;
 }
 
-/* Whether the replica has yet to join the in-sync set, to load its data or to get its copy. No
- * replica joins the set during a hand-over. A broken link is left for hand_settle() to report. */
-static bool is_catching_up(struct member *member, uint16_t place) {
-    const struct member_node *node = member_node_at(member, place);
-    return !map_of(member)->nodes[place].is_in_sync ||
-           (!node->is_follower && !member_lacks_data_link(member, node));
+/* Begins the requested failover if the replica is in sync and connected. No replica joins the
+ * in-sync set while writes are paused, so the pause must not begin earlier. This primary may not
+ * even have applied the replica's CLUSTER REPLICATE yet. Only a link that stays down is an error. */
+static void hand_begin_if_ready(struct member *member, uint16_t place) {
+    struct member_node *node = member_node_at(member, place);
+    if (!member_is_mate(member, place) || !map_of(member)->nodes[place].is_in_sync) {
+        return;
+    }
+    if (!member_lacks_data_link(member, node)) {
+        node->reconnect_due_ms = 0;
+        if (node->is_follower) {
+            hand_begin(member, &node->id);
+        }
+    } else if (node->reconnect_due_ms == 0 ||
+               member->now_ms >= node->reconnect_due_ms + RECONNECT_MS) {
+        /* A deadline that passed long ago belongs to an earlier command. */
+        node->reconnect_due_ms = member->now_ms + RECONNECT_MS;
+    } else if (member->now_ms >= node->reconnect_due_ms) {
+        node->reconnect_due_ms = 0;
+        make_way_answer(member, &node->id, member->epoch, NO_LINK);
+    }
 }
 
 /* Handles a replica's request for a hand-over, or the primary's refusal. While the replica catches
@@ -150,12 +174,10 @@ void member_make_way_received(struct member *member, struct member_node *node,
         return; /* One of the two is behind. The replica asks again, or hears who took over. */
     }
     uint16_t place = place_of(member, &node->id);
-    if (member->role != MEMBER_PRIMARY || place == MAP_NOBODY || !member_is_mate(member, place)) {
+    if (member->role != MEMBER_PRIMARY || place == MAP_NOBODY) {
         make_way_answer(member, &node->id, epoch, "ERR The node is not the primary any more");
     } else if (!member->hand.is_active) {
-        if (!is_catching_up(member, place)) {
-            hand_begin(member, &node->id);
-        }
+        hand_begin_if_ready(member, place);
     } else if (!raft_id_equal(&member->hand_to, &node->id)) {
         make_way_answer(member, &node->id, epoch, "ERR Another replica takes over just now");
     }

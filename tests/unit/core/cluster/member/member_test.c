@@ -291,6 +291,108 @@ START_TEST(writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync) {
 }
 END_TEST
 
+static void request_failover(struct node *replica) {
+    member_fail_over(replica->member, TICKET, MEMBER_HAND_OVER, world_clock(replica));
+}
+
+/* Forms a shard and starts a planned failover to node 1, which cannot catch up. Returns node 1. */
+static struct node *pause_writes_for_lagging_replica(void) {
+    form_shard(3, 1);
+    struct node *replica = &world->nodes[1];
+    replica->server.lags_until = UINT64_MAX;
+    AWAIT(replica->server.copy.count < world->nodes[0].server.copy.count);
+    request_failover(replica);
+    AWAIT(world->nodes[0].server.holds_writes);
+    return replica;
+}
+
+/* Forms a cluster of three primaries. Returns node 1, which no longer hears the leader, node 0. */
+static struct node *form_with_lagging_node(void) {
+    begin(3, 1);
+    ck_assert_str_eq(give_slot(&world->nodes[0], 0), "");
+    meet_all();
+    AWAIT(world_status(&world->nodes[0]).voters == 3);
+    ck_assert_str_eq(give_slot(&world->nodes[1], 1), "");
+    ck_assert_ptr_eq(world_leader(world), &world->nodes[0]);
+    world->network.is_cut[0][1] = true;
+    return &world->nodes[1];
+}
+
+START_TEST(a_planned_failover_waits_for_a_replica_that_reconnects) {
+    struct node *replica = pause_writes_for_lagging_replica();
+    world->is_data_cut[0][1] = true;
+    replica->server.lags_until = 0;
+    pass_ms(2000);
+    for (int i = 0; i < 100; i++) {
+        pass_ms(WORLD_TURN_MS);
+        ck_assert(!world->nodes[0].server.holds_writes);
+    }
+    world->is_data_cut[0][1] = false;
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_may_serve(&world->nodes[1]));
+    end();
+}
+END_TEST
+
+START_TEST(a_planned_failover_reports_a_link_that_stays_down) {
+    form_shard(3, 1);
+    world->is_data_cut[0][1] = true;
+    pass_ms(1000);
+    request_failover(&world->nodes[1]);
+    ck_assert_str_eq(await(), "ERR The replica has no replication link to its primary");
+    ck_assert(!world->nodes[0].server.holds_writes);
+    end();
+}
+END_TEST
+
+START_TEST(a_planned_failover_outlasts_the_removal_of_its_replica_from_the_in_sync_set) {
+    struct node *replica = pause_writes_for_lagging_replica();
+    struct map_change removal = {.kind = MAP_IN_SYNC, .epoch = replica->epoch};
+    memcpy(removal.node, replica->id.bytes, MAP_ID_BYTES);
+    world_propose(&world->nodes[0], &removal, 1, WORLD_ANSWERS_MAX);
+    AWAIT(!in_sync(replica, replica) && !world->nodes[0].server.holds_writes);
+    replica->server.lags_until = 0;
+    ck_assert_str_eq(await(), "");
+    end();
+}
+END_TEST
+
+START_TEST(a_planned_failover_waits_until_the_primary_knows_its_new_replica) {
+    struct node *primary = form_with_lagging_node();
+    replicate(&world->nodes[2], primary);
+    request_failover(&world->nodes[2]);
+    pass_ms(50);
+    world->network.is_cut[0][primary->number] = false;
+    ck_assert_str_eq(await(), "");
+    end();
+}
+END_TEST
+
+START_TEST(a_refresh_waits_for_changes_that_another_node_has_acknowledged) {
+    struct node *late = form_with_lagging_node();
+    ck_assert_str_eq(give_slot(&world->nodes[0], 7), "");
+    world->network.is_cut[0][late->number] = false;
+    ck_assert_uint_eq(map_slot_owner(late->map, 7), MAP_NOBODY);
+    member_refresh(late->member, TICKET, world_clock(late));
+    ck_assert_str_eq(await(), "");
+    ck_assert_uint_ne(map_slot_owner(late->map, 7), MAP_NOBODY);
+    end();
+}
+END_TEST
+
+START_TEST(a_refresh_ends_without_a_leader) {
+    struct node *late = form_with_lagging_node();
+    world_stop(&world->nodes[0], false);
+    world_stop(&world->nodes[2], false);
+    member_refresh(late->member, TICKET, world_clock(late));
+    ck_assert_str_eq(await(), "");
+    AWAIT(world_status(late).lacks_leader);
+    member_refresh(late->member, TICKET, world_clock(late));
+    ck_assert(world->answers[TICKET].is_there);
+    end();
+}
+END_TEST
+
 START_TEST(a_primary_waits_for_no_replica_that_has_left_its_shard) {
     form_shard_of(NODES, 3, 1);
     struct node *primary = &world->nodes[0];
@@ -1336,6 +1438,12 @@ int main(void) {
         a_primary_that_made_way_names_its_successor_once_that_knows_of_it,
         a_replica_that_is_told_to_takes_over_and_the_primary_follows,
         writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync,
+        a_planned_failover_waits_for_a_replica_that_reconnects,
+        a_planned_failover_reports_a_link_that_stays_down,
+        a_planned_failover_outlasts_the_removal_of_its_replica_from_the_in_sync_set,
+        a_planned_failover_waits_until_the_primary_knows_its_new_replica,
+        a_refresh_waits_for_changes_that_another_node_has_acknowledged,
+        a_refresh_ends_without_a_leader,
         a_primary_waits_for_no_replica_that_has_left_its_shard,
         a_replica_that_hears_late_that_it_took_over_answers_no_error,
         a_new_primary_gets_its_lease_before_the_next_heartbeat,

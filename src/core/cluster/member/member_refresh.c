@@ -1,0 +1,35 @@
+/* A read barrier for the cluster topology, using Raft's ReadIndex (Ongaro's thesis, section 6.4).
+ *
+ * A change is acknowledged once the proposing node has applied it. Other nodes may apply it later.
+ * After a refresh, this node has applied every change that was acknowledged before the refresh.
+ */
+#include "core/cluster/member/member_core.h"
+
+/* Limits how long an unresponsive leader delays the caller. */
+#define REFRESH_MS_MAX 1000
+
+void member_refresh(struct member *member, uint64_t ticket, uint64_t now_ms) {
+    ASSERT(!member->refresh.is_active);
+    member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
+    member_wish_begin(member, &member->refresh, ticket, REFRESH_MS_MAX);
+    if (member->log == NULL ||
+        raft_member_read(member->log, MEMBER_READ_REFRESH | ticket) != RAFT_ACCEPTED) {
+        member->refresh.is_done = true;
+    }
+    member_settle(member);
+}
+
+void member_refresh_read_done(struct member *member, uint64_t read_id) {
+    if (read_id == (MEMBER_READ_REFRESH | member->refresh.ticket)) {
+        member->refresh.is_done = true;
+    }
+}
+
+void member_refresh_settle(struct member *member) {
+    struct member_wish *refresh = &member->refresh;
+    /* A former primary delays publishing the topology until its successor has applied it. */
+    const bool is_published = refresh->is_done && member->map_due_ms == 0;
+    if (refresh->is_active && (is_published || member->now_ms >= refresh->deadline_ms)) {
+        member_answer(member, refresh, NULL);
+    }
+}
