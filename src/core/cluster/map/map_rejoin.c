@@ -11,6 +11,15 @@ struct rejoin {
     struct buffer entry; /* changes of the old map */
 };
 
+void map_override(struct map *map, const unsigned char group[MAP_ID_BYTES]) {
+    memcpy(map->group, group, MAP_ID_BYTES);
+    map->index = 1;
+    map_moves_abandon(map, "CLUSTER OVERRIDE has founded the cluster anew");
+    for (uint16_t i = 0; i < map->shards_count; i++) {
+        map->shards[i].epoch = 1;
+    }
+}
+
 static bool is_served(const struct map *map, uint16_t shard) {
     return !map->nodes[map->shards[shard].primary].has_failed;
 }

@@ -12,6 +12,10 @@
 
 #include "core/cluster/map/map.h"
 
+/* Turns an unpublished map into the first map of the group that CLUSTER OVERRIDE creates. The index
+ * and all epochs restart at 1, and slot migrations are abandoned. */
+void map_override(struct map *map, const unsigned char group[MAP_ID_BYTES]);
+
 /* The old cluster's map without the nodes and slots that stay as the new one has them: what
  * map_merge() is to bring in. The caller's. NULL: the report has the error. */
 struct map *map_rejoin(const struct map *map, const struct map *old, struct buffer *report);

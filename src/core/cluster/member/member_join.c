@@ -1,6 +1,6 @@
 #include "base/hash/hash.h"
 #include "base/memory.h"
-#include "core/cluster/map/map_moves.h"
+#include "core/cluster/map/map_rejoin.h"
 #include "core/cluster/member/member_core.h"
 
 #include <stdio.h>
@@ -671,12 +671,9 @@ static void found_survivors(struct member *member) {
     ASSERT(is_read);
     state.merge = (struct member_merge){.number = 0};
     member_state_override(&state, &member->file.group);
-    member->plan.outlet.draw(member->plan.outlet.context, state.map->group, MAP_ID_BYTES);
-    state.map->index = 1;
-    map_moves_abandon(state.map, "CLUSTER OVERRIDE has founded the cluster anew");
-    for (uint16_t i = 0; i < state.map->nodes_count; i++) {
-        state.map->shards[i].epoch = state.map->shards[i].epoch == 0 ? 0 : 1;
-    }
+    unsigned char group[MAP_ID_BYTES];
+    member->plan.outlet.draw(member->plan.outlet.context, group, MAP_ID_BYTES);
+    map_override(state.map, group);
     buffer_clear(&bytes);
     member_state_write(&state, &bytes);
     member_state_free(&state);
