@@ -123,6 +123,11 @@ bool coordinator_next(struct coordinator *coordinator, uint32_t *part,
     return false;
 }
 
+bool coordinator_needs_keep(enum coordinator_step step) {
+    const bool prepares = step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE;
+    return prepares || step == COORDINATOR_DECIDE;
+}
+
 void coordinator_take(struct coordinator *coordinator, uint32_t part,
                       enum coordinator_event event) {
     struct coordinator_part *taken = &coordinator->parts[part];

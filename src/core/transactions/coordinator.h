@@ -94,6 +94,8 @@ void coordinator_begin(struct coordinator *coordinator, enum coordinator_way way
 /* True: the caller sends this step to this part. False: nothing is to be sent now; `phase` tells
  * whether the caller waits, plans, or ends the try. */
 bool coordinator_next(struct coordinator *coordinator, uint32_t *part, enum coordinator_step *step);
+/* Whether the caller must send `keep` after the step. */
+bool coordinator_needs_keep(enum coordinator_step step);
 void coordinator_take(struct coordinator *coordinator, uint32_t part, enum coordinator_event event);
 /* In PLANNING: goes on with a LOOK at the parts that are marked, or with the votes if none is. */
 void coordinator_plan(struct coordinator *coordinator);

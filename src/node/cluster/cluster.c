@@ -5,11 +5,13 @@
 #include "base/io/thread.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "base/units.h"
 #include "core/cluster/member/member_file.h"
 #include "core/store/hidden_slots.h"
 #include "core/store/slot_memory.h"
 #include "core/store/spread_keys.h"
+#include "core/transactions/participation.h"
 #include "node/cluster/cluster_answers.h"
 #include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_member.h"
@@ -727,6 +729,7 @@ int cluster_open(struct server *server) {
         store_count_slots(server->node.keyspace->stores[i]);
     }
     keyspace_use_pins(server->node.keyspace);
+    atomic_store(&seat->face.pin_waits.last_holder, participation_first_holder(random_seed_draw()));
     server->node.keyspace->whole_slots = &seat->face.whole;
     char text[MAP_ID_TEXT_BYTES];
     log_notice("Node in a cluster, I'm %s", map_id_format(text, seat->id));

@@ -231,8 +231,7 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
     if (step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE) {
         step_add(inlet, STEP_PREPARE, id, none);
     }
-    if (step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE ||
-        step == COORDINATOR_DECIDE) {
+    if (coordinator_needs_keep(step)) {
         step_add_keep(inlet);
     }
     if (!crossing->parts[index].writes) {

@@ -1,4 +1,4 @@
-/* The participant's words and pins. participant_steps.c has what each step does. */
+/* The participant's words and pins. participant_steps.c runs the steps. */
 #include "node/transactions/participant.h"
 
 #include "base/bytes.h"
@@ -51,21 +51,14 @@ static struct participant *participant_of(struct connection *connection) {
     return outlet->participant;
 }
 
-void participant_release(const struct node *node, struct participant *participant) {
-    struct pins *pins = node->keyspace->pins;
-    if (participant->holder == 0) {
-        return;
+/* Releases the tunnel's slot locks, if any, and wakes the requests that wait for them. */
+static void release(const struct node *node, struct participant *participant) {
+    const enum participation_state before =
+        participation_release(&participant->core, node->keyspace->pins);
+    if (before != PARTICIPATION_IDLE) {
+        pin_waits_wake(node);
     }
-    for (size_t at = 0; at < participant->slots.length; at += sizeof(uint16_t)) {
-        uint_least64_t holder = participant->holder;
-        atomic_compare_exchange_strong(
-            &pins->holders[bytes_load_u16(participant->slots.bytes + at)], &holder, 0);
-    }
-    atomic_fetch_sub(&pins->count, 1);
-    participant->holder = 0;
-    pin_waits_wake(node);
-    if (participant->is_prepared) {
-        participant->is_prepared = false;
+    if (before == PARTICIPATION_PREPARED) {
         resolver_wake(node); /* The record has no tunnel any more. */
     }
 }
@@ -99,8 +92,7 @@ void participant_finish(struct worker *worker, struct connection *connection) {
         participant->aside = NULL;
     }
     participant->uses_watches = false;
-    participant->has_decided = false;
-    participant_release(worker->node, participant);
+    release(worker->node, participant);
     give_up_places(participant, false);
 }
 
@@ -119,7 +111,7 @@ void participant_free(struct connection *connection) {
     list_remove(&participant->link);
     buffer_free(&participant->first);
     buffer_free(&participant->second);
-    buffer_free(&participant->slots);
+    participation_free(&participant->core);
     memory_free(participant);
     connection->outlet->participant = NULL;
 }
@@ -147,10 +139,11 @@ void participants_cron(struct forwarding *forwarding) {
         if (now_ms - participant->woken_ms > PARTICIPANT_PLACES_MS) {
             give_up_places(participant, true);
         }
-        /* The front is not to blame while the shard itself is slow to keep a record. */
-        if (!participant->is_keeping &&
-            (is_silent || now_ms - participant->stepped_ms > node->cluster->pin_timeout_ms)) {
-            participant_release(node, participant);
+        const struct participation_wait wait = {.idle_ms = now_ms - participant->stepped_ms,
+                                                .timeout_ms = node->cluster->pin_timeout_ms,
+                                                .has_silent_coordinator = is_silent};
+        if (participation_has_expired(&participant->core, wait)) {
+            release(node, participant);
         }
     }
 }
@@ -212,7 +205,7 @@ void participant_queue(struct connection *connection, const struct request *requ
 bool participant_take_step(struct connection *connection, struct request *request) {
     const struct span *args = request_args(connection, request) + 2;
     struct forwarding *forwarding = connection->home->forwarding;
-    if (args[0].length != 1 || !participant_knows_step((enum step)args[0].bytes[0])) {
+    if (args[0].length != 1 || !participation_knows_step((enum step)args[0].bytes[0])) {
         return false;
     }
     if (!connection_has_part(connection) || !connection_in_multi(connection)) {
@@ -247,12 +240,15 @@ static bool is_kept(struct node *node, uint64_t position) {
     if (log == NULL) {
         return at_heirs == UINT64_MAX;
     }
-    if (at_heirs == UINT64_MAX && has_disk && oplog_synced_position(log) < position) {
+    const struct participation_wal wal = {.at_heirs = at_heirs,
+                                          .has_disk = has_disk,
+                                          .synced = oplog_synced_position(log),
+                                          .safe = oplog_safe_position(log)};
+    const enum participation_durability durability = participation_durability(&wal, position);
+    if (durability == DURABILITY_NEEDS_SYNC) {
         oplog_sync_soon(log);
-        return false;
     }
-    return at_heirs >= position && (!has_disk || oplog_safe_position(log) >= position) &&
-           read_leases_have(node, position);
+    return durability == DURABILITY_KEPT && read_leases_have(node, position);
 }
 
 enum participant_keeping participant_keep(struct connection *connection) {
@@ -267,27 +263,29 @@ enum participant_keeping participant_keep(struct connection *connection) {
         participant->awaits_reports = true;
         gate_await_begin(node);
     }
-    if (!participant->is_keeping || participant->kept_log != state->log) {
+    if (!participant->core.is_keeping || participant->kept_log != state->log) {
         gate_add(worker);
         gate_follow(worker);
-        participant->is_keeping = true;
         participant->kept_log = state->log;
         participant->kept_position = worker->appended;
     }
     atomic_store(&worker->awaits_quorum, true);
     atomic_store(&worker->awaits_log, true);
-    const bool is_primary =
-        forwarding_is_fit(worker) && participant_shard(node)->epoch == participant->epoch;
-    if (is_primary && !is_kept(node, participant->kept_position)) {
+    const bool is_fit = forwarding_is_fit(worker);
+    const struct tenure tenure =
+        tenure_of(node->cluster->map->group, participant_shard(node)->epoch);
+    const enum participation_result result =
+        participation_keep(&participant->core, is_fit ? &tenure : NULL,
+                           is_fit && is_kept(node, participant->kept_position));
+    if (participant->core.is_keeping) {
         deadlines_add(worker, deadline_us_in(KEEP_LOOK_MS));
         return PARTICIPANT_WAITS;
     }
-    participant->is_keeping = false;
     participant->stepped_ms = clock_monotonic_us() / US_PER_MS;
-    if (participant->has_decided) {
+    if (result != PARTICIPATION_CONTINUES) {
         participant_finish(worker, connection);
     }
-    return is_primary ? PARTICIPANT_KEPT : PARTICIPANT_NOT_PRIMARY;
+    return result == PARTICIPATION_REFUSED ? PARTICIPANT_NOT_PRIMARY : PARTICIPANT_KEPT;
 }
 
 /* ---- admission ---- */
@@ -297,20 +295,15 @@ bool participant_will_pin(const struct connection *connection) {
 }
 
 bool participant_runs_queue(const struct connection *connection) {
-    const enum step step = connection->outlet->participant->step;
-    return step == STEP_READ || step == STEP_LOOK || step == STEP_RUN || step == STEP_DECIDE ||
-           step == STEP_COMMIT;
+    return step_runs_queue(connection->outlet->participant->step);
 }
 
 bool participant_needs_admission(const struct connection *connection) {
-    const enum step step = connection->outlet->participant->step;
-    return step == STEP_PIN || step == STEP_READ || step == STEP_CHECK;
+    return step_needs_admission(connection->outlet->participant->step);
 }
 
 bool participant_writes_records(const struct connection *connection) {
-    const enum step step = connection->outlet->participant->step;
-    return step == STEP_PREPARE || step == STEP_DECIDE || step == STEP_COMMIT ||
-           step == STEP_ABORT || step == STEP_FORGET;
+    return step_writes_records(connection->outlet->participant->step);
 }
 
 uint64_t participant_stores(const struct connection *connection) {
@@ -329,8 +322,8 @@ uint64_t participant_stores(const struct connection *connection) {
         return node_all_workers(node);
     }
     uint64_t stores = 0;
-    for (size_t at = 0; at < participant->slots.length; at += sizeof(uint16_t)) {
-        stores |= node_store_bit(node, bytes_load_u16(participant->slots.bytes + at));
+    for (size_t at = 0; at < participant->core.slots.length; at += sizeof(uint16_t)) {
+        stores |= node_store_bit(node, bytes_load_u16(participant->core.slots.bytes + at));
     }
     return stores;
 }
@@ -354,10 +347,11 @@ bool participant_has_slot(const struct connection *connection, uint16_t slot) {
     size_t low = 0;
     size_t high = participant == NULL || !participant->is_running
                       ? 0
-                      : participant->slots.length / sizeof(uint16_t);
+                      : participant->core.slots.length / sizeof(uint16_t);
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
-        const uint16_t found = bytes_load_u16(participant->slots.bytes + middle * sizeof(uint16_t));
+        const uint16_t found =
+            bytes_load_u16(participant->core.slots.bytes + middle * sizeof(uint16_t));
         if (found == slot) {
             return true;
         }

@@ -1,5 +1,6 @@
 /* Participant: a shard's side of transactions over shards, in one tunnel. It runs the steps of
  * step_words.h. Each step is an EXEC, so it has the locks of its stores and passes the gates.
+ * core/transactions/participation.h makes the decisions.
  *
  *   pin -> [look ...] -> run
  *                     -> decide -> keep
@@ -19,6 +20,7 @@
 #ifndef TARN_TRANSACTIONS_PARTICIPANT_H
 #define TARN_TRANSACTIONS_PARTICIPANT_H
 
+#include "core/transactions/participation.h"
 #include "node/forwarding/forwarding.h"
 #include "node/transactions/step_words.h"
 
@@ -35,13 +37,7 @@ struct participant {
     struct buffer first;       /* its arguments */
     struct buffer second;
 
-    uint64_t holder;     /* of the pin; 0: there is none */
-    struct buffer slots; /* of the pin or the part: core/transactions/promise.h */
-    uint64_t epoch;      /* of the shard, at the last step */
-    uint64_t pin_epoch;  /* likewise, at the pin */
-    int64_t time_ms;     /* of the pin, since the epoch */
-    bool is_prepared;
-    bool has_decided;
+    struct participation core;
     int64_t stepped_ms; /* monotonic: the last step */
     /* Home writes this, also while PIN waits on another worker. */
     atomic_bool has_silent_front;
@@ -53,7 +49,6 @@ struct participant {
     int64_t woken_ms;     /* monotonic */
 
     /* Of `keep`. */
-    bool is_keeping;
     bool awaits_reports; /* replicas have been asked to report at once, for the tunnel's life */
     const struct oplog *kept_log;
     uint64_t kept_position;
@@ -84,12 +79,11 @@ void participants_cron(struct forwarding *forwarding);
 
 /* ---- for the steps ---- */
 
-bool participant_knows_step(enum step step);
 /* `unpin`. Ends the transaction in this tunnel: its queue, its watched keys, its pin, and the
  * places that were kept for it. */
 void participant_finish(struct worker *worker, struct connection *connection);
-/* Ends the pin, if there is one. */
-void participant_release(const struct node *node, struct participant *participant);
+/* Returns the map as the pure steps see it. The result points into the map. */
+struct step_topology participant_topology(const struct map *map);
 
 static inline const struct map_shard *participant_shard(const struct node *node) {
     const struct cluster *cluster = node->cluster;

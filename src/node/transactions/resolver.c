@@ -1,68 +1,32 @@
 #include "node/transactions/resolver.h"
 
-#include "base/bytes.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "core/transactions/resolution.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/tunnel_words.h"
+#include "node/transactions/participant.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/login.h"
 
-#include <stdlib.h>
-
 enum stage { STAGE_IDLE, STAGE_LISTING, STAGE_ASKING, STAGE_SETTLING };
-
-/* A record of this shard. */
-struct item {
-    enum record_kind kind;
-    struct promise_id id;
-    struct span id_bytes; /* this and the next two point into resolver.listed */
-    struct span slot;
-    struct span value;
-    size_t place; /* of a part: among the ids that its decider is asked for */
-};
-
-/* What another shard is asked, and has answered. */
-struct question {
-    bool is_wanted;
-    bool is_answered; /* and the answer is kept */
-    uint32_t inlet;
-    uint32_t replies;
-    struct buffer ids;
-    struct buffer answer; /* a verdict for each of the ids, then the ids of the shard's parts */
-};
 
 struct resolver {
     struct connection *connection;
     enum stage stage;
     uint32_t flights_count; /* under way */
     struct buffer listed;
-    struct buffer items;
-    size_t next_item;           /* the first one that is not settled yet */
-    struct map *map;            /* borrowed for the questions */
-    struct question *questions; /* by shard of that map */
+    struct resolution round;
+    uint32_t *inlets; /* by question: the number of its inlet, or 0 */
 };
 
 /* ---- lifecycle ---- */
 
-static size_t items_count(const struct resolver *resolver) {
-    return resolver->items.length / sizeof(struct item);
-}
-
-static struct item *item_at(const struct resolver *resolver, size_t index) {
-    return (struct item *)(void *)resolver->items.bytes + index;
-}
-
 /* Frees what a round has collected. */
 static void end_round(struct resolver *resolver) {
-    for (uint16_t i = 0; resolver->map != NULL && i < resolver->map->shards_count; i++) {
-        buffer_free(&resolver->questions[i].ids);
-        buffer_free(&resolver->questions[i].answer);
-    }
-    memory_free(resolver->questions);
-    map_return(resolver->map);
+    resolution_end(&resolver->round);
+    memory_free(resolver->inlets);
     buffer_free(&resolver->listed);
-    buffer_free(&resolver->items);
     *resolver = (struct resolver){.connection = resolver->connection};
 }
 
@@ -124,17 +88,15 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
     if (resolver->stage == STAGE_LISTING && !is_prelude) {
         buffer_append_span(&resolver->listed, step_bytes_of(reply));
     }
-    for (uint16_t i = 0; resolver->stage == STAGE_ASKING && i < resolver->map->shards_count; i++) {
-        struct question *question = &resolver->questions[i];
-        const char type = reply->buffer.bytes[0];
-        if (question->inlet != inlet->number || is_prelude) {
+    for (size_t i = 0; resolver->stage == STAGE_ASKING && i < resolver->round.questions_count;
+         i++) {
+        if (resolver->inlets[i] != inlet->number || is_prelude) {
             continue;
         }
-        if (question->replies == 0 && type == '$') {
-            buffer_append_span(&question->answer, step_bytes_of(reply));
-            question->replies++;
-        } else {
-            question->is_answered = question->replies == 1 && type == '+';
+        if (reply->buffer.bytes[0] == '$') {
+            resolution_take_answer(&resolver->round, i, step_bytes_of(reply));
+        } else if (reply->buffer.bytes[0] == '+') {
+            resolution_take_kept(&resolver->round, i);
         }
     }
 }
@@ -174,184 +136,86 @@ static void add_step(struct inlet *inlet, enum step step, struct span first, str
     step_add(inlet, step, first, second);
 }
 
-/* ---- asking ---- */
+/* ---- rounds ---- */
 
-/* Reads the entries of the list. */
-static void read_items(struct resolver *resolver) {
-    struct span rest = buffer_span(&resolver->listed);
-    while (rest.length >= STEP_ENTRY_BYTES) {
-        const char *slot = rest.bytes + PROMISE_NAME_BYTES;
-        const uint64_t length = bytes_load_u64(slot + sizeof(uint16_t));
-        ASSERT(length <= rest.length - STEP_ENTRY_BYTES);
-        struct item item = {.id_bytes = span_of(rest.bytes + 1, PROMISE_ID_BYTES),
-                            .slot = span_of(slot, sizeof(uint16_t)),
-                            .value = span_of(rest.bytes + STEP_ENTRY_BYTES, length)};
-        if (promise_name_read(span_of(rest.bytes, PROMISE_NAME_BYTES), &item.kind, &item.id)) {
-            buffer_append(&resolver->items, &item, sizeof(item));
-        }
-        rest = span_of(item.value.bytes + length, rest.length - STEP_ENTRY_BYTES - length);
-    }
-}
-
-/* The question for the shard with this id, or NULL if the map has no such shard. */
-static struct question *question_of(const struct resolver *resolver, const void *id) {
-    const uint16_t shard = map_find_shard(resolver->map, id);
-    return shard == MAP_NOBODY ? NULL : &resolver->questions[shard];
-}
-
-/* Notes which shards an item needs to hear from. */
-static void want_answers(const struct resolver *resolver, struct item *item) {
-    struct promise_decision decision = {.shards = span_of("", 0)};
-    struct question *question =
-        item->kind == RECORD_PART ? question_of(resolver, item->id.shard) : NULL;
-    if (question != NULL) {
-        question->is_wanted = true;
-        item->place = question->ids.length / PROMISE_ID_BYTES;
-        buffer_append_span(&question->ids, item->id_bytes);
-    } else if (item->kind == RECORD_DECISION && promise_decision_read(item->value, &decision)) {
-        for (size_t at = 0; at < decision.shards.length; at += PROMISE_SHARD_BYTES) {
-            if ((question = question_of(resolver, decision.shards.bytes + at)) != NULL) {
-                question->is_wanted = true;
-            }
-        }
-    }
-}
-
-/* Sends one question to each shard that a record concerns. */
+/* Sends one question to each shard that a listed record names. */
 static void ask(struct resolver *resolver) {
-    const struct map *map = resolver->map = map_borrow(resolver->connection->home->forwarding->map);
-    resolver->questions = memory_alloc_zeroed(map->shards_count * sizeof(*resolver->questions));
-    read_items(resolver);
-    for (size_t i = 0; i < items_count(resolver); i++) {
-        want_answers(resolver, item_at(resolver, i));
-    }
-    for (uint16_t shard = 0; shard < map->shards_count; shard++) {
-        struct question *question = &resolver->questions[shard];
-        struct inlet *inlet =
-            question->is_wanted ? begin_flight(resolver, map->shards[shard].primary) : NULL;
+    const struct map *map = resolver->connection->home->forwarding->map;
+    const struct step_topology topology = participant_topology(map);
+    struct resolution *round = &resolver->round;
+    resolution_begin(round, buffer_span(&resolver->listed), &topology);
+    resolver->inlets = memory_alloc_zeroed((round->questions_count + 1) * sizeof(uint32_t));
+    for (size_t i = 0; i < round->questions_count; i++) {
+        const void *id = round->questions[i].shard;
+        const uint16_t shard = map_find_shard(map, id);
+        ASSERT(shard != MAP_NOBODY);
+        struct inlet *inlet = begin_flight(resolver, map->shards[shard].primary);
         if (inlet != NULL) {
-            question->inlet = inlet->number;
-            const void *id = map->shards[shard].id;
-            add_step(inlet, STEP_ASK, buffer_span(&question->ids), span_of(id, MAP_ID_BYTES));
+            resolver->inlets[i] = inlet->number;
+            add_step(inlet, STEP_ASK, buffer_span(&round->questions[i].request),
+                     span_of(id, MAP_ID_BYTES));
             step_add_keep(inlet);
             inlet_send(inlet);
         }
     }
 }
 
-/* ---- settling ---- */
-
-static int compare_ids(const void *one, const void *other) {
-    return memcmp(one, other, PROMISE_ID_BYTES);
-}
-
-/* The ids of the shard's parts in an answer. */
-static struct span open_parts_of(const struct question *question) {
-    const size_t verdicts = question->ids.length / PROMISE_ID_BYTES;
-    return span_of(question->answer.bytes + verdicts, question->answer.length - verdicts);
-}
-
-/* Sorts the ids in each answer. An answer of the wrong length counts as none. */
-static void sort_answers(const struct resolver *resolver) {
-    for (uint16_t i = 0; i < resolver->map->shards_count; i++) {
-        struct question *question = &resolver->questions[i];
-        question->is_answered &= question->answer.length >= question->ids.length / PROMISE_ID_BYTES;
-        if (question->is_answered && open_parts_of(question).length != 0) {
-            const struct span ids = open_parts_of(question);
-            qsort((void *)(uintptr_t)ids.bytes, ids.length / PROMISE_ID_BYTES, PROMISE_ID_BYTES,
-                  compare_ids);
-        }
-    }
-}
-
-/* What the decider has said of a part. A decider that has left the map has decided nothing. */
-static enum verdict verdict_of(const struct resolver *resolver, const struct item *item) {
-    const struct question *question = question_of(resolver, item->id.shard);
-    if (question == NULL) {
-        return resolver->map->index >= item->id.epoch ? VERDICT_ABORT : VERDICT_NONE;
-    }
-    return question->is_answered ? (enum verdict)question->answer.bytes[item->place] : VERDICT_NONE;
-}
-
-/* Whether no shard has a part of the decided transaction any more. */
-static bool is_needless(const struct resolver *resolver, const struct item *item) {
-    struct promise_decision decision;
-    bool is_done = promise_decision_read(item->value, &decision);
-    for (size_t at = 0; is_done && at < decision.shards.length; at += PROMISE_SHARD_BYTES) {
-        const struct question *question = question_of(resolver, decision.shards.bytes + at);
-        const struct span ids =
-            question != NULL && question->is_answered ? open_parts_of(question) : span_of("", 0);
-        is_done = question == NULL ||
-                  (question->is_answered &&
-                   (ids.length == 0 ||
-                    bsearch(item->id_bytes.bytes, ids.bytes, ids.length / PROMISE_ID_BYTES,
-                            PROMISE_ID_BYTES, compare_ids) == NULL));
-    }
-    return is_done;
-}
-
-/* Adds the step that ends a part, if its decider has spoken. */
-static void add_verdict(const struct resolver *resolver, struct inlet *inlet,
-                        const struct item *item) {
-    const enum verdict verdict = verdict_of(resolver, item);
-    struct promise_part part;
-    if ((verdict != VERDICT_COMMIT && verdict != VERDICT_ABORT) ||
-        !promise_part_read(item->value, &part)) {
-        return;
-    }
+/* Adds the step that commits or aborts a part. */
+static void add_verdict(struct inlet *inlet, const struct resolution_action *action) {
+    struct promise_id id;
+    const bool is_id = promise_id_read(action->id, &id);
+    ASSERT(is_id);
     struct buffer name = BUFFER_EMPTY;
-    promise_id_format(&item->id, &name);
+    promise_id_format(&id, &name);
     log_verbose("The transaction %.*s has lost its front, and is %s here", (int)name.length,
-                name.bytes, verdict == VERDICT_COMMIT ? "committed" : "aborted");
+                name.bytes, action->step == STEP_COMMIT ? "committed" : "aborted");
     buffer_free(&name);
     struct reply *commands = step_begin_part(inlet, false);
-    if (verdict == VERDICT_COMMIT) {
+    if (action->step == STEP_COMMIT) {
         /* An earlier part may have named its own user. */
         reply_bulk_string(inlet_add_word(inlet, TUNNEL_AS, 1), TUNNEL_SUPERUSER);
         reply_array(commands, 2);
         reply_bulk_string(commands, "select");
-        reply_bulk_integer(commands, part.database);
-        buffer_append_span(&commands->buffer, part.commands);
+        reply_bulk_integer(commands, action->part.database);
+        buffer_append_span(&commands->buffer, action->part.commands);
     }
-    step_add(inlet, verdict == VERDICT_COMMIT ? STEP_COMMIT : STEP_ABORT, item->id_bytes,
-             item->slot);
+    step_add(inlet, action->step, action->id, action->slot);
 }
 
-/* Sends the next flight of steps that end parts and decisions. */
-static void settle(struct resolver *resolver) {
-    struct inlet *inlet = begin_own_flight(resolver);
-    struct buffer needless = BUFFER_EMPTY;
+/* Sends the next flight of steps that end parts and decisions. Returns false if no step is left, or
+ * if the link is full. */
+static bool settle(struct resolver *resolver) {
+    struct resolution_action action;
+    struct inlet *inlet =
+        resolution_next(&resolver->round, &action) ? begin_own_flight(resolver) : NULL;
     if (inlet == NULL) {
-        resolver->next_item = items_count(resolver);
-        return;
+        return false;
     }
-    while (resolver->next_item < items_count(resolver) &&
-           inlet->flight.requests < FLIGHT_REQUESTS_MAX - 1) {
-        const struct item *item = item_at(resolver, resolver->next_item++);
-        if (item->kind == RECORD_PART) {
-            add_verdict(resolver, inlet, item);
-        } else if (is_needless(resolver, item)) {
-            buffer_append_span(&needless, item->id_bytes);
+    struct buffer needless = BUFFER_EMPTY;
+    do {
+        if (action.step == STEP_FORGET) {
+            buffer_append_span(&needless, action.id);
+        } else {
+            add_verdict(inlet, &action);
         }
-    }
+    } while (inlet->flight.requests < FLIGHT_REQUESTS_MAX - 1 &&
+             resolution_next(&resolver->round, &action));
     add_step(inlet, STEP_FORGET, buffer_span(&needless), span_of("", 0));
     buffer_free(&needless);
     inlet_send(inlet);
+    return true;
 }
 
-/* ---- rounds ---- */
-
-/* Goes on with the next stage, when no flight is under way. */
+/* Continues with the next stage of the round. */
 static void advance(struct resolver *resolver) {
+    ASSERT(resolver->flights_count == 0);
     if (resolver->stage == STAGE_LISTING) {
         resolver->stage = STAGE_ASKING;
         ask(resolver);
-    } else if (resolver->stage == STAGE_ASKING) {
-        resolver->stage = STAGE_SETTLING;
-        sort_answers(resolver);
-    } else if (resolver->next_item < items_count(resolver)) {
-        settle(resolver);
-    } else {
+        return;
+    }
+    resolver->stage = STAGE_SETTLING;
+    if (!settle(resolver)) {
         end_round(resolver);
     }
 }

@@ -3,13 +3,7 @@
  *
  *   list this shard's records -> ask the other shards -> commit or abort parts, forget decisions
  *
- * Invariants
- *  1. A part without a tunnel ends as its decider says. The decider's answer is kept before it
- *     counts, so no transaction gets both answers.
- *  2. A decision is deleted only when each of its shards has listed its parts after the decision
- *     was made, and without this one. That list is kept, too. So a decision outlives all its parts.
- *  3. A shard that has left the map has no records, since it could not give its last slot away with
- *     any.
+ * core/transactions/resolution.h makes the decisions of a round.
  *
  * The resolver is a client like a front: it has a connection without a socket, and reaches its own
  * node by a tunnel, too. So its steps have the locks and gates of any other.

@@ -31,8 +31,10 @@
  *   forget   ids     -       +OK                deletes decisions
  *
  * `slot` is that of the record, in 2 bytes. The tunnel that has prepared a part need not name it.
- * `decide` answers nil if the map lacks one of the shards, and `ask` if the node is in another
- * shard. A reply that is not the queue's, +OK or nil is one bulk string. An entry of `list`:
+ * `prepare` answers nil unless the map has the id's shard and epoch, `decide` if the map lacks one
+ * of the shards, and `ask` if the node is in another shard. The ids of `ask` may be followed by the
+ * shard's tenure (core/transactions/step.h). A reply that is not the queue's, +OK or nil is one
+ * bulk string. An entry of `list`:
  *
  *   OFFSET  SIZE  MEANING
  *   0       39    name of the record (core/transactions/promise.h)
@@ -42,7 +44,7 @@
 #ifndef TARN_TRANSACTIONS_STEP_WORDS_H
 #define TARN_TRANSACTIONS_STEP_WORDS_H
 
-#include "core/transactions/promise.h"
+#include "core/transactions/step.h"
 
 #define TUNNEL_PART "part"
 #define TUNNEL_AS "as"
@@ -51,29 +53,5 @@
 #define TUNNEL_UNPIN "unpin"
 
 #define STEP_ARGS 3 /* of `exec` */
-#define STEP_PIN_BYTES (PROMISE_ID_BYTES + sizeof(uint16_t))
-#define STEP_ENTRY_BYTES (PROMISE_NAME_BYTES + sizeof(uint16_t) + sizeof(uint64_t))
-
-/* A step travels as this one byte. */
-enum step {
-    STEP_READ = 'r',
-    STEP_CHECK = 'k',
-    STEP_PIN = 'p',
-    STEP_LOOK = 'l',
-    STEP_RUN = 'u',
-    STEP_PREPARE = 'P',
-    STEP_DECIDE = 'D',
-    STEP_COMMIT = 'C',
-    STEP_ABORT = 'A',
-    STEP_LIST = 'L',
-    STEP_ASK = '?',
-    STEP_FORGET = 'F',
-};
-
-enum verdict {
-    VERDICT_COMMIT = 'c',
-    VERDICT_ABORT = 'a',
-    VERDICT_NONE = '?', /* the node is not that shard's primary, or its map is too old to tell */
-};
 
 #endif

@@ -1,0 +1,93 @@
+/* Prepared transactions are resolved after CLUSTER OVERRIDE has renumbered the epochs. DEBUG RECORD
+ * writes the records that a coordinator leaves when it dies, so no timing is involved. */
+#include "core/cluster/map/map.h"
+#include "core/store/slot.h"
+#include "core/transactions/promise.h"
+#include "tests/integration/tunnels.h"
+
+#define OPTIONS "--enable-debug-command yes --appendonly yes"
+/* The epoch of a long-lived cluster. The test's own changes never reach it. */
+#define OLD_EPOCH 100000
+
+enum { WRITER, DECIDER, VOTER, NODES };
+
+/* Returns the id of a transaction that the node's shard decides. */
+static struct promise_id id_at(const struct server *node, uint64_t holder) {
+    struct promise_id id = {.epoch = OLD_EPOCH, .holder = holder, .slot = SLOTS - 1};
+    ck_assert(map_id_parse(span_of_string(node_ask(node, "CLUSTER MYSHARDID").bytes), id.shard));
+    return id;
+}
+
+/* Writes a record, and frees the value. */
+static void put_record(const struct server *node, int slot, struct span name,
+                       struct buffer *value) {
+    redisContext *client = server_connect(node);
+    redisReply *reply = redisCommand(client, "DEBUG RECORD %d %b %b", slot, name.bytes, name.length,
+                                     value->bytes, value->length);
+    ck_assert_ptr_nonnull(reply);
+    ck_assert_str_eq(reply->str, "OK");
+    freeReplyObject(reply);
+    redisFree(client);
+    buffer_free(value);
+}
+
+/* Prepares a part that increments the key. */
+static void put_part(const struct server *node, const struct promise_id *id, const char *key) {
+    const uint16_t slot = slot_of_key(span_of_string(key));
+    char slots[sizeof(slot)];
+    char name[PROMISE_NAME_BYTES];
+    struct buffer value = BUFFER_EMPTY;
+    bytes_store_u16(slots, slot);
+    promise_part_write(&(struct promise_part){.slots = span_of(slots, sizeof(slots))}, &value);
+    buffer_format(&value, "*2\r\n$4\r\nincr\r\n$%zu\r\n%s\r\n", strlen(key), key);
+    put_record(node, slot, promise_name(RECORD_PART, id, name), &value);
+}
+
+static void put_decision(const struct server *node, const struct promise_id *id,
+                         const void *writer) {
+    char name[PROMISE_NAME_BYTES];
+    struct buffer value = BUFFER_EMPTY;
+    promise_decision_write(
+        &(struct promise_decision){.shards = span_of(writer, PROMISE_SHARD_BYTES)}, &value);
+    put_record(node, id->slot, promise_name(RECORD_DECISION, id, name), &value);
+}
+
+START_TEST(parts_from_before_an_override_end_as_they_were_decided) {
+    struct server nodes[NODES];
+    faces_start(nodes, NODES, OPTIONS);
+    nodes_meet(nodes, NODES);
+    node_expect_soon(&nodes[WRITER], "+OK", "CLUSTER ADDSLOTSRANGE 0 8191");
+    node_expect_soon(&nodes[DECIDER], "+OK", "CLUSTER ADDSLOTSRANGE 8192 16383");
+    nodes_expect_voters(nodes, NODES);
+    const struct server entry = standalone_of(&nodes[WRITER]);
+    node_expect_soon(&entry, "+OK", "MSET a 0 b 0 c 0 f 0");
+    const struct promise_id committed = id_at(&nodes[DECIDER], 1);
+    const struct promise_id undecided = id_at(&nodes[DECIDER], 2);
+    const struct promise_id of_writer = id_at(&nodes[WRITER], 3);
+    const struct promise_id of_lost_shard = {.epoch = OLD_EPOCH, .holder = 4};
+
+    /* Only one node runs at a time, so no resolver gets an answer before the override. */
+    server_pause(&nodes[WRITER]);
+    server_kill(&nodes[VOTER]);
+    put_decision(&nodes[DECIDER], &committed, of_writer.shard);
+    server_kill(&nodes[DECIDER]);
+    server_resume(&nodes[WRITER]);
+    put_part(&nodes[WRITER], &committed, "b");
+    put_part(&nodes[WRITER], &undecided, "c");
+    node_expect_soon(&nodes[WRITER], "+OK", "CLUSTER OVERRIDE");
+    put_part(&nodes[WRITER], &of_lost_shard, "f");
+    node_restart(&nodes[DECIDER], OPTIONS);
+
+    node_expect_soon(&nodes[WRITER], "[]", "DEBUG RECORD");
+    node_expect_soon(&entry, "[0 1 0 0]", "MGET a b c f");
+    node_expect_soon(&nodes[DECIDER], "[]", "DEBUG RECORD");
+    node_expect_soon(&entry, "+OK", "MSET a 2 b 2 c 2 f 2");
+    node_restart(&nodes[VOTER], OPTIONS);
+    nodes_stop(nodes, NODES);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {parts_from_before_an_override_end_as_they_were_decided};
+    return unit_run(unit_suite("transaction_recovery", tests, UNIT_COUNT(tests)));
+}
