@@ -125,25 +125,54 @@ static void plan(struct world *world, struct client *client) {
 
 /* ---- steps ---- */
 
+/* Notes the try's transaction id, and checks that no other try has had the same. */
+static void note_id(struct world *world, struct try *try, const struct promise_id *id) {
+    for (uint32_t i = 1; try->id.holder == 0 && i < world->tries_count; i++) {
+        const struct promise_id *other = &world->tries[i].id;
+        expect(world,
+               other->holder != id->holder || other->epoch != id->epoch ||
+                   other->slot != id->slot ||
+                   memcmp(other->shard, id->shard, PROMISE_SHARD_BYTES) != 0,
+               "two transactions have the same id");
+    }
+    try->id = *id;
+}
+
+/* Writes the step's arguments: the transaction's id, and for DECIDE the other shards that write. */
+static void put_arguments(struct world *world, const struct client *client, struct tunnel *tunnel) {
+    const struct coordinator *coordinator = &client->coordinator;
+    const enum step step = tunnel->flight.steps[tunnel->flight.count - 1];
+    buffer_clear(&tunnel->first);
+    buffer_clear(&tunnel->second);
+    if (step_writes_records(step)) {
+        const struct promise_id *id = &client->ids[client->shard_of[coordinator->decider]];
+        note_id(world, &world->tries[client->try], id);
+        promise_id_write(id, buffer_reserve(&tunnel->first, PROMISE_ID_BYTES));
+        buffer_commit(&tunnel->first, PROMISE_ID_BYTES);
+    }
+    for (uint32_t i = coordinator->decider + 1; step == STEP_DECIDE && i < coordinator->count;
+         i++) {
+        if (client->parts[i].writes) {
+            buffer_append(&tunnel->second, client->ids[client->shard_of[i]].shard,
+                          PROMISE_SHARD_BYTES);
+        }
+    }
+}
+
 static void send_step(struct world *world, struct client *client, uint32_t part,
                       enum coordinator_step step) {
     static const struct flight flights[] = {
-        [COORDINATOR_READ] = {.words = {WORD_READ}, .count = 1},
-        [COORDINATOR_CHECK] = {.words = {WORD_CHECK}, .count = 1},
-        [COORDINATOR_PIN] = {.words = {WORD_PIN}, .count = 1},
-        [COORDINATOR_PIN_AND_PREPARE] = {.words = {WORD_PIN, WORD_PREPARE, WORD_KEEP}, .count = 3},
-        [COORDINATOR_LOOK] = {.words = {WORD_LOOK}, .count = 1},
-        [COORDINATOR_PREPARE] = {.words = {WORD_PREPARE, WORD_KEEP}, .count = 2},
-        [COORDINATOR_RUN] = {.words = {WORD_RUN}, .count = 1},
-        [COORDINATOR_DECIDE] = {.words = {WORD_DECIDE, WORD_KEEP}, .count = 2},
-        [COORDINATOR_COMMIT] = {.words = {WORD_COMMIT}, .count = 1},
+        [COORDINATOR_READ] = {.steps = {STEP_READ}, .count = 1},
+        [COORDINATOR_CHECK] = {.steps = {STEP_CHECK}, .count = 1},
+        [COORDINATOR_PIN] = {.steps = {STEP_PIN}, .count = 1},
+        [COORDINATOR_PIN_AND_PREPARE] = {.steps = {STEP_PIN, STEP_PREPARE}, .count = 2},
+        [COORDINATOR_LOOK] = {.steps = {STEP_LOOK}, .count = 1},
+        [COORDINATOR_PREPARE] = {.steps = {STEP_PREPARE}, .count = 1},
+        [COORDINATOR_RUN] = {.steps = {STEP_RUN}, .count = 1},
+        [COORDINATOR_DECIDE] = {.steps = {STEP_DECIDE}, .count = 1},
+        [COORDINATOR_COMMIT] = {.steps = {STEP_COMMIT}, .count = 1},
     };
-    struct coordinator *coordinator = &client->coordinator;
     struct try *try = &world->tries[client->try];
-    if (step == COORDINATOR_CHECK && world->weakness == WEAKNESS_NO_SECOND_ROUND) {
-        coordinator_take(coordinator, part, COORDINATOR_IS_DONE);
-        return;
-    }
     const uint32_t shard = client->shard_of[part];
     if (client->tunnels[shard] == NULL) {
         client->tunnels[shard] = tunnel_open(world, shard);
@@ -154,18 +183,9 @@ static void send_step(struct world *world, struct client *client, uint32_t part,
                                    .slots = client->slots_of[part],
                                    .writes = client->slots_of[part] & try->writes};
     *flight = flights[step];
-    if (coordinator->decider < coordinator->count) {
-        flight->id = client->ids[client->shard_of[coordinator->decider]];
-    }
-    for (uint32_t i = part + 1; i < coordinator->count; i++) {
-        flight->other_writers |= (unsigned)client->parts[i].writes << client->shard_of[i];
-    }
+    flight->keeps = coordinator_needs_keep(step);
+    put_arguments(world, client, tunnel);
     try->has_decision |= step == COORDINATOR_DECIDE;
-    if (flight->count > 1 &&
-        world->weakness == (step == COORDINATOR_DECIDE ? WEAKNESS_DECISION_IS_NOT_KEPT
-                                                       : WEAKNESS_PREPARE_IS_NOT_KEPT)) {
-        flight->count--;
-    }
     tunnel_send(world, tunnel);
     if (tunnel->front_loses != NEVER) {
         flight->arrives = NEVER;
@@ -188,12 +208,9 @@ static void note_reads(struct world *world, struct try *try, const struct flight
 static void take_replies(struct world *world, struct client *client, uint32_t part) {
     struct tunnel *tunnel = client->tunnels[client->shard_of[part]];
     struct flight *flight = &tunnel->flight;
-    const enum coordinator_event loss = world->weakness == WEAKNESS_LOST_STEP_COUNTS_AS_FAILED
-                                            ? COORDINATOR_HAS_FAILED
-                                            : COORDINATOR_IS_LOST;
     if (tunnel->front_loses != NEVER) {
         if (world->now >= tunnel->front_loses) {
-            coordinator_take(&client->coordinator, part, loss);
+            coordinator_take(&client->coordinator, part, COORDINATOR_IS_LOST);
         }
         return;
     }
@@ -207,14 +224,16 @@ static void take_replies(struct world *world, struct client *client, uint32_t pa
     flight->count = 0;
     if (flight->has_failed) {
         coordinator_take(&client->coordinator, part,
-                         flight->next == 0 ? COORDINATOR_HAS_FAILED : loss);
+                         flight->next == 0 ? COORDINATOR_HAS_FAILED : COORDINATOR_IS_LOST);
         return;
     }
-    if (flight->words[0] == WORD_PIN) {
-        client->ids[tunnel->shard] = flight->given_id;
+    if (flight->steps[0] == STEP_PIN) {
+        ASSERT(tunnel->answer.length == STEP_PIN_BYTES);
+        promise_id_read(span_of(tunnel->answer.bytes, PROMISE_ID_BYTES),
+                        &client->ids[tunnel->shard]);
     }
     note_reads(world, &world->tries[client->try], flight);
-    if (flight->words[0] != WORD_LOOK) {
+    if (flight->steps[0] != STEP_LOOK) {
         world->tries[client->try].answered |= flight->reads;
     }
     coordinator_take(&client->coordinator, part, COORDINATOR_IS_DONE);

@@ -32,17 +32,18 @@ static void check_tries(struct world *world, const struct vertex *vertices) {
     for (uint32_t i = 1; i < world->tries_count; i++) {
         const struct try *try = &world->tries[i];
         const bool has_written = vertices[i].written != 0;
-        expect(world, !has_written || vertices[i].written == try->writes, "a transaction is split");
+        expect(world, !has_written || vertices[i].written == try->writes || try->may_split,
+               "a transaction is split");
         expect(world, !has_written || !has_run[try->request], "a request has run twice");
         expect(world, !has_written || !try->has_failed, "a try that has failed has written");
-        expect(world, has_written || !try->has_decision || try->end == NEVER,
+        expect(world, has_written || !try->has_decision || try->end == NEVER || try->may_split,
                "an answered transaction is lost");
         has_run[try->request] |= has_written;
         for (uint32_t slot = 0; try->end != NEVER && slot < USED_SLOTS; slot++) {
             const struct try *seen = &world->tries[try->seen[slot]];
             expect(world,
                    !has_bit(try->reads, slot) || !seen->has_decision || seen->is_shown_early ||
-                       vertices[try->seen[slot]].written != 0,
+                       seen->may_split || vertices[try->seen[slot]].written != 0,
                    "a client has seen a part of an aborted transaction");
         }
     }

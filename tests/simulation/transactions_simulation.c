@@ -1,19 +1,21 @@
 /* Clients send writes, reads in two rounds, WATCH with EXEC, and requests that look first, over any
  * shards. Primaries fail over or restart, and lose what is not kept. Tunnels break or are slow,
- * fronts die or stop until their pins time out, a shard joins, and slots move.
+ * fronts die or stop until their pins time out, and slots move. Operators run CLUSTER OVERRIDE and
+ * TAKEOVER, merge clusters, replace lost shards, and upgrade nodes.
  *
- * The coordinator and the forms of ids and records are the server's. The rest is a model:
- * transactions_world.h.
+ * The decisions of the coordinator, the participant and the resolver are the server's. Keys, logs,
+ * tunnels and admission are a model: transactions_world.h.
  *
  * Checks
  *  1. At rest, a transaction is in all lists that it writes, or in none. An answered one that
- *     writes several shards is never lost. A failed try has written nothing.
+ *     writes several shards is never lost. A failed try has written nothing. Only a transaction
+ *     whose own record an operator has given up may be split or lost.
  *  2. No request runs twice, and no part writes a slot that has moved.
  *  3. The transactions have a serial order that agrees with all replies and with real time.
  *  4. When the faults end, no pin times out and no request starves. No pin or record stays.
  *
- * The program first runs each enum weakness, and fails if the checks do not notice one. It also
- * fails unless each fault has met each phase.
+ * The program also runs each enum weakness, and fails if the checks do not notice one. It fails
+ * unless each fault has met each phase. The script `safeguards` weakens the server's code.
  */
 #include "tests/simulation/seeds.h"
 #include "tests/simulation/transactions_world.h"
@@ -32,7 +34,7 @@ static void check_rest(struct world *world) {
         expect(world, world->clients[i].request == 0, "a request does not end");
     }
     for (struct shard *shard = world->shards; shard < world->shards + SHARDS; shard++) {
-        expect(world, shard_pinned(world, shard) == 0, "a pin stays");
+        expect(world, shard_pinned(shard) == 0, "a pin stays");
         expect(world, state_of(shard)->records_count == 0, "a record stays");
     }
     history_check(world);
@@ -53,6 +55,18 @@ static void world_step(struct world *world) {
     }
 }
 
+static void world_free(struct world *world) {
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        resolver_reset(world, &world->shards[i].resolver);
+    }
+    for (uint32_t i = 0; i < world->tunnels_count; i++) {
+        shard_drop(world, &world->tunnels[i]);
+        tunnel_free(&world->tunnels[i]);
+    }
+    topology_end(world);
+    free(world);
+}
+
 /* Runs one world. Returns its failure, or NULL. */
 static const char *run_world(uint64_t seed, struct totals *totals, enum weakness weakness) {
     struct world *world = calloc(1, sizeof(*world));
@@ -69,14 +83,15 @@ static const char *run_world(uint64_t seed, struct totals *totals, enum weakness
         check_rest(world);
     }
     const char *failure = world->failure;
-    free(world);
+    world_free(world);
     return failure;
 }
 
 static bool run(uint64_t seed, void *totals) {
     const char *failure = run_world(seed, totals, WEAKNESS_NONE);
     if (failure != NULL) {
-        printf("%s\n", failure);
+        printf("seed %" PRIu64 ": %s\n", seed, failure);
+        fflush(stdout); /* `safeguards` stops at the first failure. */
     }
     return failure == NULL;
 }
@@ -117,7 +132,9 @@ static void print(const void *context) {
                                                "planning", "looking",    "voting",
                                                "deciding", "committing", "resolving"};
     const struct totals *totals = context;
-    printf("%-10s  failover  switch restart  tunnel   delay    move   front timeout\n", "");
+    printf("%-10s  failover  switch restart takeovr replace overrid   merge"
+           "  tunnel   delay    move   front timeout\n",
+           "");
     for (int phase = 0; phase < PHASES; phase++) {
         if (phase != COORDINATOR_PLANNING) {
             printf("%-12s", phases[phase]);
