@@ -381,6 +381,49 @@ START_TEST(force_and_takeover_do_not_ask_a_primary_that_is_silent) {
 }
 END_TEST
 
+/* Whether both nodes report the node with this index as the Raft leader. */
+static bool is_agreed_leader(const struct server nodes[2], size_t index) {
+    char line[96];
+    snprintf(line, sizeof(line), "tarn_cluster_leader:%.40s", node_id(&nodes[index]).bytes);
+    return strstr(node_ask(&nodes[0], "INFO cluster").bytes, line) != NULL &&
+           strstr(node_ask(&nodes[1], "INFO cluster").bytes, line) != NULL;
+}
+
+static long long raft_messages_sent(redisContext *client) {
+    redisReply *reply = redisCommand(client, "CLUSTER INFO");
+    const long long count = info_field(reply, "cluster_stats_messages_update_sent");
+    freeReplyObject(reply);
+    return count;
+}
+
+/* Each Raft read delays all later CLUSTER commands, including a forced failover, by a second. */
+START_TEST(queued_refusals_share_their_wait_for_an_unreachable_leader) {
+    enum { CLIENTS = 16 };
+    struct server nodes[2];
+    redisContext *clients[CLIENTS];
+    nodes_start_with(nodes, 2, "--cluster-node-timeout 30000");
+    nodes_meet(nodes, 2);
+    eventually(is_agreed_leader(nodes, 0) || is_agreed_leader(nodes, 1));
+    const size_t leader = is_agreed_leader(nodes, 0) ? 0 : 1;
+    redisContext *observer = server_connect(&nodes[1 - leader]);
+    server_pause(&nodes[leader]);
+    const long long sent_before = raft_messages_sent(observer);
+    for (size_t i = 0; i < CLIENTS; i++) {
+        clients[i] = server_connect(&nodes[1 - leader]);
+        client_send(clients[i], "CLUSTER DELSLOTS 1");
+    }
+    redisFree(clients[0]); /* This client disconnects while its command waits. */
+    for (size_t i = 1; i < CLIENTS; i++) {
+        ck_assert_str_eq(client_read(clients[i]).bytes, "-ERR Slot 1 is already unassigned");
+        redisFree(clients[i]);
+    }
+    ck_assert_int_lt(raft_messages_sent(observer) - sent_before, CLIENTS / 2);
+    redisFree(observer);
+    server_resume(&nodes[leader]);
+    nodes_stop(nodes, 2);
+}
+END_TEST
+
 START_TEST(a_replica_serves_reads_to_those_who_want_them) {
     struct server nodes[SHARD_NODES];
     shard_start(nodes, 1, NULL);
@@ -534,6 +577,10 @@ int main(void) {
     tcase_add_test(coming,
                    a_primary_that_is_to_end_waits_for_a_replica_that_is_about_to_be_in_sync);
     suite_add_tcase(suite, coming);
+    TCase *refresh = tcase_create("refresh");
+    tcase_set_timeout(refresh, UNIT_TIMEOUT_SECONDS);
+    tcase_add_test(refresh, queued_refusals_share_their_wait_for_an_unreachable_leader);
+    suite_add_tcase(suite, refresh);
     TCase *damaged = tcase_create("damaged");
     tcase_set_timeout(damaged, UNIT_TIMEOUT_SECONDS);
     tcase_add_test(damaged, a_node_that_cannot_read_its_log_is_not_chosen);

@@ -185,6 +185,8 @@ struct cluster_seat {
     struct mutex mutex;    /* of what follows */
     struct list questions; /* that are not answered yet, oldest first */
     uint64_t tickets;
+    /* The last ticket that was issued before the latest topology refresh began. */
+    uint64_t refreshed_ticket;
     struct map_peer *peers; /* of the published map's nodes */
     const struct map *peers_map;
     struct cluster_figures figures;

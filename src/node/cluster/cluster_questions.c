@@ -153,17 +153,30 @@ static bool needs_refresh(const struct cluster_question *question) {
     return question->count > 0 && question->entry.length == 0;
 }
 
+/* Returns whether the current question must run its own refresh. A refresh covers all questions
+ * that are queued when it begins. So an unreachable leader delays the whole queue only once. */
+static bool claim_refresh(struct cluster_seat *seat, const struct cluster_question *question) {
+    mutex_lock(&seat->mutex);
+    const bool is_covered = question->ticket <= seat->refreshed_ticket;
+    if (!is_covered) {
+        seat->refreshed_ticket = seat->tickets;
+    }
+    mutex_unlock(&seat->mutex);
+    return !is_covered;
+}
+
 /* Plans the current question, and answers it or passes it to the cluster's thread. Runs under a
  * stop, and a second time after a refresh. */
 static void planning_run(void *context) {
     struct cluster_seat *seat = context;
     struct cluster_question *question = seat->current;
-    const bool is_first = question->refresh == REFRESH_NOT_STARTED;
-    if (is_first || question->planned_index != seat->face.map->index ||
-        question->entry.length > 0) { /* Changes also depend on keys and slot locks. */
+    /* Planners may write to the server log, so a plan that is still valid is kept. Proposed changes
+     * are always planned again, because they also depend on keys and slot locks. */
+    if (question->refresh == REFRESH_NOT_STARTED ||
+        question->planned_index != seat->face.map->index || question->entry.length > 0) {
         question_plan(seat, question);
     }
-    if (is_first && needs_refresh(question)) {
+    if (needs_refresh(question) && claim_refresh(seat, question)) {
         question->refresh = REFRESH_RUNNING;
     } else if (question->wish.kind == CLUSTER_WISH_NOTHING && question->entry.length == 0) {
         cluster_answer(seat, question->ticket, NULL);
