@@ -112,8 +112,7 @@ START_TEST(links_are_counted_as_redis_counts_them) {
     EXPECT(pair.client, "+OK", "CONFIG RESETSTAT");
     EXPECT(pair.client, "+OK", "DEBUG POPULATE 1000 key 1000");
     expect_same(pair.client, pair.replica);
-    /* The primary counts bytes after it has sent them. */
-    eventually_int(info(pair.client, "total_net_repl_output_bytes"), >, 1000 * 1000);
+    ck_assert_int_gt(info(pair.client, "total_net_repl_output_bytes"), 1000 * 1000);
     ck_assert_int_gt(info(pair.client, "total_net_output_bytes"), 1000 * 1000);
     ck_assert_int_eq(info(pair.client, "total_net_repl_input_bytes"), 0);
     ck_assert_int_gt(info(pair.replica, "total_net_repl_input_bytes"), 1000 * 1000);

@@ -61,6 +61,7 @@ void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival,
     struct replicator *replicator = arrival->replicator;
     socket->replicator = replicator;
     socket->number = number;
+    socket->counted_bytes = 0;
     socket->client_id = arrival->client.id;
     memcpy(socket->address, arrival->address, sizeof(socket->address));
     socket->port = arrival->port;
@@ -86,18 +87,29 @@ bool link_socket_read(struct link_socket *socket, char *place, size_t size, stru
     return true;
 }
 
+/* Adds new output to the node's counter before it is sent, so that INFO never shows fewer bytes
+ * than a replica has received. Bytes that a full socket does not take are counted only once. */
+static void count_output(struct link_socket *socket) {
+    const struct stream *stream = &socket->stream;
+    const uint64_t total_bytes = stream->sent_bytes + (stream->out.length - stream->sent);
+    if (total_bytes > socket->counted_bytes) {
+        atomic_fetch_add(&socket->replicator->server->node.counters.link_written_bytes,
+                         total_bytes - socket->counted_bytes);
+        socket->counted_bytes = total_bytes;
+    }
+}
+
 bool link_socket_send(struct link_socket *socket) {
     /* The output may contain writes that were made after CLIENT KILL was answered. */
     if (replication_link_is_killed(socket->replicator->server->replication, socket->number)) {
         socket->reason = WAS_KILLED;
         return false;
     }
+    count_output(socket);
     uint64_t sent_bytes = socket->stream.sent_bytes;
     bool is_there = stream_flush(&socket->stream);
     if (socket->stream.sent_bytes != sent_bytes) {
         socket->moved_ms = socket->replicator->now_ms;
-        atomic_fetch_add_explicit(&socket->replicator->server->node.counters.link_written_bytes,
-                                  socket->stream.sent_bytes - sent_bytes, memory_order_relaxed);
     }
     socket->reason = is_there ? socket->reason : HAS_LEFT;
     return is_there && stream_waiting_bytes(&socket->stream) == 0;

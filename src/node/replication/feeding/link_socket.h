@@ -44,6 +44,7 @@ struct link_socket {
     uint32_t number; /* among REPLICATION_LINKS_MAX */
     uint64_t client_id;
     struct stream stream;
+    uint64_t counted_bytes; /* output that has been added to the node's link_written_bytes */
     /* The replica's address for clients: from its REPLCONF, or else that of the connection. */
     char address[NETWORK_HOST_BYTES];
     uint16_t port;
