@@ -108,8 +108,9 @@ def await_in_sync(primary: Node) -> None:
 def failover(scene: Scene) -> None:
     """CLUSTER FAILOVER"""
     primary, replica, other = scene.nodes
-    await_in_sync(primary)
-    wait_until("the replica accepts the failover", lambda: replica.ask("CLUSTER", "FAILOVER") == b"OK")
+    answer = replica.ask("CLUSTER", "FAILOVER")
+    if answer != b"OK":
+        raise SmokeError("CLUSTER FAILOVER: %r" % answer)
     scene.nodes = [replica, primary, other]
     scene.expect_owner(KEPT_SLOT, replica)
 

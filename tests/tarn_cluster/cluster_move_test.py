@@ -262,7 +262,10 @@ class Faults(TwoClusters):
     def fail_over(self, nodes: List[Node], *options: str) -> None:
         """Promotes the cluster's replica."""
         replica = next(node for node in nodes if ask(node, "ROLE")[0] == b"slave")
-        wait_until("the failover begins", lambda: ask(replica, "CLUSTER", "FAILOVER", *options) == b"OK")
+        if nodes is self.tarn:
+            self.assertEqual(ask(replica, "CLUSTER", "FAILOVER", *options), b"OK")
+        else:  # Redis refuses while the replica has no bus link to its primary.
+            wait_until("the failover begins", lambda: ask(replica, "CLUSTER", "FAILOVER", *options) == b"OK")
         wait_until("the replica is a primary", lambda: ask(replica, "ROLE")[0] == b"master")
         self.settle(nodes)
 
