@@ -211,7 +211,7 @@ static void append_log(struct buffer *info, struct server *server) {
     }
     int64_t offset = (int64_t)figures.end;
     if (replica_is_on(server->replica)) {
-        /* A redis-server's other replicas count in its stream, too. */
+        /* A replica of a redis-server reports its offset in that server's replication stream. */
         mutex_lock(&server->replica->mutex);
         offset = state->follows_redis ? (int64_t)server->replica->redis_stand.offset
                                       : replica_visible_offset(server->replica, offset);

@@ -160,6 +160,7 @@ void replication_client_set(struct replication *replication, uint32_t number,
 /* Marks the replica's link with this client id as killed, if there is one. From now on the link is
  * not listed and sends no new data, even before the replicator has closed it. Any thread. */
 void replication_client_kill(struct replication *replication, uint64_t client_id);
+/* Whether the link with this number was killed. Does not take the mutex. */
 bool replication_link_is_killed(const struct replication *replication, uint32_t number);
 /* Those of all links. Answers how many. */
 uint32_t replication_clients_read(struct replication *replication,

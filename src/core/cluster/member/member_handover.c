@@ -136,8 +136,9 @@ static bool hand_settle(struct member *member) {
 }
 
 /* Begins the requested failover if the replica is in sync and connected. No replica joins the
- * in-sync set while writes are paused, so the pause must not begin earlier. This primary may not
- * even have applied the replica's CLUSTER REPLICATE yet. Only a link that stays down is an error. */
+ * in-sync set while writes are paused, so the pause must not begin earlier. Until then the request
+ * is ignored and the replica repeats it, also if this primary has not yet applied the replica's
+ * CLUSTER REPLICATE. Only a link that stays down is an error. */
 static void hand_begin_if_ready(struct member *member, uint16_t place) {
     struct member_node *node = member_node_at(member, place);
     if (!member_is_mate(member, place) || !map_of(member)->nodes[place].is_in_sync) {
