@@ -120,10 +120,12 @@ print-compiler-flags:
 
 # Each tests/fuzz/<name>.c is a fuzzer. Linked with replay.c it runs its corpus and mutations of it;
 # utils/fuzz links clang's libFuzzer instead: FUZZ_MAIN=-fsanitize=fuzzer. FUZZERS: their names.
-FUZZ_MAIN = $(top_srcdir)/tests/fuzz/replay.c
+FUZZ_MAIN = tests/fuzz/replay.o
 FUZZERS = $$(cd $(top_srcdir)/tests/fuzz && ls *.c | grep -vx replay.c | sed 's/\.c$$//')
-fuzzers: $(LAYERS)
-	@$(MKDIR_P) tests/fuzz
+tests/fuzz/replay.o: tests/fuzz/replay.c
+	@$(MKDIR_P) $(@D)
+	$(AM_V_CC)$(COMPILE) -c -o $@ $<
+fuzzers: $(LAYERS) tests/fuzz/replay.o
 	@printf '%s\n' $(FUZZERS) | xargs -P $${JOBS:-$$(nproc)} -I '{}' sh -c 'echo "  FUZZER   {}" && \
 		$(CC) $(DEFS) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) \
 			-o tests/fuzz/{} $(top_srcdir)/tests/fuzz/{}.c $(FUZZ_MAIN) $(LAYERS) $(SYSTEM_LIBS) \
@@ -210,6 +212,7 @@ nobase_dist_doc_DATA = \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
+	tests/integration/README.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \

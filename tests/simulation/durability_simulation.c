@@ -11,7 +11,7 @@
  *   - from there on, frame by frame of the log, the data is what it was at the frame's end.
  *
  * durability_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that
- * failed and how to repeat it. The last line is one that tests/run-programs adds up.
+ * failed and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "base/assertion.h"
 #include "base/memory.h"

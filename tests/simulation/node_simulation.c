@@ -10,7 +10,7 @@
  *   - When faults stop, all nodes hold the same, and save it.
  *
  * node_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that failed
- * and how to repeat it. The last line is one that tests/run-programs adds up.
+ * and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "tests/simulation/node_world.h"
 

@@ -16,7 +16,7 @@
  * When a disk that failed works again, the log goes on by itself and has lost nothing.
  *
  * oplog_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that
- * failed and how to repeat it. The last line is one that tests/run-programs adds up.
+ * failed and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "base/assertion.h"
 #include "base/hash/hash.h"

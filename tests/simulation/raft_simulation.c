@@ -9,7 +9,7 @@
  *     it.
  *
  * raft_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that failed
- * and how to repeat it. The last line is one that tests/run-programs adds up.
+ * and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "base/assertion.h"
 #include "base/bytes.h"

@@ -13,7 +13,7 @@
  *     healed; a slot in which none did is never said to differ.
  *
  * replication_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that
- * failed and how to repeat it. The last line is one that tests/run-programs adds up.
+ * failed and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"

@@ -2,7 +2,7 @@
  * for the properties. Here: when faults stop, all nodes become one history, within a bound.
  *
  * shard_simulation [--seed N] [--seeds COUNT]: seeds N to N + COUNT - 1. Prints the seed that
- * failed and how to repeat it. The last line is one that tests/run-programs adds up.
+ * failed and how to repeat it. The last line is one that utils/test adds up.
  */
 #include "tests/simulation/seeds.h"
 #include "tests/simulation/shard.h"

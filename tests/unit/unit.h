@@ -48,7 +48,7 @@ static inline Suite *unit_suite(const char *name, const TTest *const *tests, siz
 }
 
 /* The test leaves because the machine lacks something. It then counts as skipped, not as passed:
- * tests/run-programs looks for this line. */
+ * utils/test looks for this line. */
 static inline void unit_skip(const char *why) {
     printf("  skipped: %s\n", why);
     fflush(stdout);
