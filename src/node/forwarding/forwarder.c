@@ -525,7 +525,7 @@ void forwarder_depart(struct connection *connection) {
         return;
     }
     if (UNLIKELY(destination.kind == DESTINATION_SHARDS || connection_is_relaxed(connection)) &&
-        worker->forwarding->cross_shard->begin(connection, &destination)) {
+        worker->node->cross_shard->begin(connection, &destination)) {
         return;
     }
     if (UNLIKELY(destination.kind != DESTINATION_SHARD)) {

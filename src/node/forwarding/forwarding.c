@@ -16,7 +16,6 @@ struct forwarding *forwarding_of(struct worker *worker) {
     }
     struct forwarding *forwarding = memory_alloc_zeroed(sizeof(*forwarding));
     forwarding->worker = worker;
-    forwarding->cross_shard = worker->node->cross_shard;
     list_init(&forwarding->links);
     list_init(&forwarding->departing);
     list_init(&forwarding->gated);
@@ -41,7 +40,7 @@ void forwarding_free(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     forward_links_free(forwarding);
     loop_timer_stop(worker->loop, &forwarding->pause_timer);
-    forwarding->cross_shard->release(forwarding);
+    worker->node->cross_shard->release(forwarding);
     reply_free(&forwarding->requests);
     memory_free(forwarding->input);
     memory_free(forwarding);
@@ -135,7 +134,7 @@ void forwarding_receive(struct worker *worker) {
 void forwarding_depart(struct worker *worker) {
     struct forwarding *forwarding = worker->forwarding;
     standings_step(forwarding);
-    forwarding->cross_shard->depart(forwarding);
+    worker->node->cross_shard->depart(forwarding);
     if (list_is_empty(&forwarding->departing)) {
         return;
     }
@@ -167,7 +166,7 @@ void forwarding_flush(struct worker *worker) {
 void forwarding_cron(struct worker *worker) {
     forward_links_cron(worker->forwarding);
     standings_cron(worker->forwarding);
-    worker->forwarding->cross_shard->cron(worker->forwarding);
+    worker->node->cross_shard->cron(worker->forwarding);
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
         struct connection *connection = connection_at(link);

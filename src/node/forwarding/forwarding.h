@@ -30,8 +30,7 @@ struct forwarding_figures {
 /* A worker's state. It is made when the worker first needs it. */
 struct forwarding {
     struct worker *worker;
-    const struct cross_shard_functions *cross_shard; /* the node's */
-    struct list links;                               /* dialled and accepted ones */
+    struct list links;             /* dialled and accepted ones */
     struct map *map;               /* borrowed: the map that `by_node` belongs to */
     struct forward_link **by_node; /* the dialled link to each node of the map, or NULL */
     struct outage of_nobody;       /* for slots that have no owner */

@@ -65,8 +65,10 @@ struct remote_client {
 
     /* In a tunnel. These fields travel with the connection. */
     bool only_counts;            /* PUBLISH counts subscribers, but delivers nothing */
-    bool has_lost_lease;         /* set by the worker, which closes the tunnel for this reason */
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
+
+    /* Set by the home worker when it closes the connection because the node's lease has expired. */
+    bool has_lost_lease;
 };
 
 /* Attaches an operation to a connection that has none. */
@@ -105,7 +107,7 @@ enum remote_event_kind {
     REMOTE_OPTIONS_CHANGED, /* CLIENT TRACKING, MONITOR or RESET has run */
     REMOTE_TOPIC_CHANGED,   /* a subscription begins or ends: `topic` */
     REMOTE_DEMOTED,         /* the node is a replica now, and forgets connection.last_change */
-    /* Only in a tunnel. */
+    /* Only in a tunnel. remote_notify() relies on these being last. */
     REMOTE_BLOCKED,  /* the request has blocked */
     REMOTE_ANSWERED, /* admission or the end of a wait has replied, maybe with a redirect: `mark` */
     REMOTE_WOKEN,    /* the receiver takes over a `waiter` that keeps its places in the queues */
@@ -161,7 +163,7 @@ struct remote_functions {
 
 /* ---- for the worker ---- */
 
-/* Reports an event, unless the connection does not see one server. */
+/* Reports an event of a tunnel or a client of the standalone port. Ignores other connections. */
 void remote_notify(struct connection *connection, const struct remote_event *event);
 /* Reports REMOTE_ANSWERED. A separate function keeps the event off the stack of dispatch. */
 void remote_notify_answer(struct connection *connection, struct reply_mark mark);

@@ -42,7 +42,8 @@ static const struct {
 
     /* DEPARTING: several shards answer a cross-shard request in one tick. */
     FROM(DEPARTING, TO(SENDING) | TO(DEPARTING) | ON_ANSWER),
-    /* DEPARTING: a transaction step cannot be sent. A closed client remains in SENDING. */
+    /* DEPARTING: a transaction step cannot be sent. A closed client remains in SENDING until it is
+     * freed, unless a link fails first. */
     FROM(SENDING, TO(RUNNABLE) | TO(HELD) | TO(DEPARTING) | TO(REMOTE_GATED) | TO(REMOTE_WAITING) |
                       TO(REMOTE_PAUSED) | TO(REMOTE_BLOCKED)),
     FROM(REMOTE_GATED, TO(RUNNABLE) | ON_ANSWER),

@@ -47,7 +47,7 @@ struct pin_waits {
 void pin_waits_each_slot(const struct connection *connection,
                          void (*visit)(void *context, uint16_t slot), void *context);
 
-/* What holds for at least one of these slots. */
+/* Each field is true if it applies to any slot that pin_waits_each_slot() visits. */
 struct pin_slots {
     bool is_held;    /* a slot migration holds its writes */
     bool is_marked;  /* CLUSTER SETSLOT has marked it */
