@@ -402,8 +402,8 @@ static bool is_needed(const struct member *member) {
     return member_votes_with(member) > 0 && !is_spared;
 }
 
-/* In a cluster of two nodes the one that stays is to vote alone. True: that, another leader, or its
- * leave is to be waited for. */
+/* Passes this node's leadership and vote on before shutdown. In a cluster of two nodes, the other
+ * node becomes the only voter. Returns true while the shutdown must wait for such a change. */
 static bool leave_vote(struct member *member) {
     if (!member_leads(member)) {
         return is_needed(member);
@@ -419,6 +419,9 @@ static bool leave_vote(struct member *member) {
     if (member_can_retire(member, &member->file.id)) {
         member_retire(member, &member->file.id);
         member->leave.is_done = true;
+    } else if (member_votes_with(member) == 1) {
+        /* No node is left that could take the only vote, so waiting cannot help. */
+        member->leave.is_done = false;
     }
     return member->leave.is_done;
 }

@@ -252,6 +252,21 @@ START_TEST(two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_d
 }
 END_TEST
 
+/* After a restart, the voter begins to retire before it detects that the other node is down. */
+START_TEST(the_only_voter_does_not_wait_for_a_node_that_has_exited) {
+    form_shard_of(2, 1, 1);
+    pass_ms(1000);
+    struct node *voter = world_leader(world);
+    world_stop(other_node(false, NULL), false);
+    world_stop(voter, false);
+    world_start(voter);
+    leave(voter);
+    end_process(voter);
+    ck_assert_str_eq(world->answers[TICKET + voter->number].error, "");
+    end();
+}
+END_TEST
+
 /* Node 1 has started again, and has missed so much that it is not in sync. */
 static void restart_replica_out_of_sync(void) {
     form_shard_of(NODES, 2, 1);
@@ -331,6 +346,7 @@ int main(void) {
     tcase_add_test(tcase, nodes_that_all_stop_keep_their_votes_however_long_one_saves);
     tcase_add_test(tcase,
                    two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide);
+    tcase_add_test(tcase, the_only_voter_does_not_wait_for_a_node_that_has_exited);
     tcase_add_loop_test(tcase, a_primary_serves_until_its_replica_is_in_sync_and_hands_over, 0, 2);
     tcase_add_test(tcase, a_primary_keeps_time_for_its_vote_if_its_replica_is_too_slow);
     tcase_add_loop_test(tcase, a_primary_does_not_wait_long_for_a_replica_that_cannot_come, 0, 4);
