@@ -321,7 +321,7 @@ static void append_part_id(void *answer, const struct record *record) {
 }
 
 /* Answers another shard's resolver with a verdict for each id, and with the ids of this shard's
- * parts. Refused if the question is meant for a shard that this node has left.
+ * parts. Refused if the question is meant for another shard.
  *
  * After the ids, the resolver names this shard's tenure in its own topology, which is no older than
  * the ids (invariant 3). Resolvers of earlier versions name none. */
@@ -386,6 +386,7 @@ enum participation_result participation_step(struct participation *participation
     ASSERT((participation->state == PARTICIPATION_IDLE) == (participation->holder == 0));
     const struct step_row *row = &steps[input->step];
     struct stepping step = {.self = participation, .input = input};
+    participation->last_step = input->step;
     participation->tenure = tenure_of(input->topology.group, input->epoch);
     if (input->has_invalid_queue || (row->needs_locks && !holds_locks(&step)) || !row->run(&step)) {
         return PARTICIPATION_REFUSED;
@@ -411,6 +412,7 @@ enum participation_result participation_keep(struct participation *participation
     if (!is_primary) {
         return PARTICIPATION_REFUSED;
     }
-    const bool ends = is_kept && participation->state == PARTICIPATION_DECIDED;
+    /* No step follows DECIDE, so the transaction must end here even if its locks have expired. */
+    const bool ends = is_kept && participation->last_step == STEP_DECIDE;
     return ends ? PARTICIPATION_ENDS : PARTICIPATION_CONTINUES;
 }

@@ -36,6 +36,7 @@ enum participation_state {
 
 struct participation {
     enum participation_state state;
+    enum step last_step;
     uint64_t holder;          /* of the slot locks; 0 while idle */
     struct buffer slots;      /* of the last PIN, or of the part that is ended: promise.h */
     int64_t time_ms;          /* the wall-clock time at which the part runs: that of its PIN */
@@ -70,7 +71,7 @@ struct participation_host {
 /* One step, and the state of the primary that runs it. */
 struct participation_input {
     enum step step;
-    struct span first; /* the step's arguments, which are validated */
+    struct span first; /* the step's arguments, as received; the step validates them */
     struct span second;
     uint32_t database; /* of the first queued command */
     bool has_invalid_queue;

@@ -41,7 +41,7 @@ static struct resolution_question *want_answer(struct resolution *resolution, co
     return question;
 }
 
-/* Removes the first entry from the list. Returns false if it is no valid part or decision. */
+/* Removes the first entry from the list. Returns false if it is not a valid part or decision. */
 static bool take_item(struct span *listed, struct item *item) {
     const struct span name = span_of(listed->bytes, PROMISE_NAME_BYTES);
     const struct span slot = span_of(name.bytes + name.length, sizeof(uint16_t));

@@ -49,7 +49,8 @@ struct resolution_action {
 };
 
 /* Makes the questions for a reply to LIST, which must outlive the round. The topology must be at
- * least as recent as that reply. Records that cannot be read are ignored. */
+ * least as recent as that reply. Records that cannot be read are ignored. The reply must come from
+ * this process, because its framing is only asserted. */
 void resolution_begin(struct resolution *resolution, struct span listed,
                       const struct step_topology *topology);
 /* Takes the reply to the question with this index. A malformed or repeated reply is ignored. */

@@ -256,6 +256,17 @@ START_TEST(locks_expire_except_while_a_record_is_being_kept) {
 }
 END_TEST
 
+START_TEST(keep_ends_a_decided_transaction_whose_locks_have_expired) {
+    struct scene *scene = scene_new();
+    const struct tenure tenure = tenure_of(GROUP, EPOCH);
+    pin(scene);
+    ck_assert(decide(scene));
+    participation_release(&scene->tunnel, &scene->pins);
+    ck_assert_int_eq(participation_keep(&scene->tunnel, &tenure, true), PARTICIPATION_ENDS);
+    scene_free(scene);
+}
+END_TEST
+
 START_TEST(the_wal_is_kept_by_all_heirs_or_else_by_the_disk) {
     static const struct {
         struct participation_wal wal;
@@ -285,6 +296,7 @@ int main(void) {
         no_decision_follows_the_verdict_abort,
         a_higher_epoch_gets_a_verdict_only_in_a_confirmed_tenure,
         locks_expire_except_while_a_record_is_being_kept,
+        keep_ends_a_decided_transaction_whose_locks_have_expired,
         the_wal_is_kept_by_all_heirs_or_else_by_the_disk,
     };
     return unit_run(unit_suite("participation", tests, UNIT_COUNT(tests)));
