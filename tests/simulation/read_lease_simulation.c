@@ -253,7 +253,7 @@ static void step_primary(struct world *world, struct node *node) {
     if (node == world->primary && !world->is_deposed) {
         node->leads_until_ms = world->now_ms + PRIMARY_LEASE_MS;
     }
-    node->grantor.map_index = node->map_index;
+    lease_grantor_follow_map(&node->grantor, node->map_index);
     lease_grantor_lead(&node->grantor, leads(world, node) ? now_ms + 1 : 0, node->epoch, now_ms);
     for (uint32_t i = 0; i < NODES; i++) {
         if (world->nodes[i].primary == node) {

@@ -45,6 +45,23 @@ void lease_grantor_void(struct lease_grantor *grantor, uint64_t now_ms) {
     grantor->former.watermark = 0;
 }
 
+void lease_grantor_follow_map(struct lease_grantor *grantor, uint64_t map_index) {
+    if (map_index < grantor->map_index) {
+        grantor->former.map_index = 0;
+        for (uint32_t i = 0; i < QUORUM_MEMBERS_MAX; i++) {
+            grantor->links[i].limits.map_index = 0;
+        }
+    }
+    grantor->map_index = map_index;
+    grantor->highest_index = higher(grantor->highest_index, map_index);
+}
+
+/* Returns the index of the replica's map, or 0 if it may date from before the indexes restarted. */
+static uint64_t trusted_index(const struct lease_grantor *grantor, const struct message_ask *ask) {
+    const bool has_restarted = grantor->map_index < grantor->highest_index;
+    return has_restarted && ask->map_index > grantor->map_index ? 0 : ask->map_index;
+}
+
 /* A holder's map may lag a little, since its lease keeps slots from leaving. Without a lease, slots
  * may have left already: then the replica needs the primary's map. */
 static bool may_grant(const struct lease_grantor *grantor, const struct lease_link *link,
@@ -52,14 +69,14 @@ static bool may_grant(const struct lease_grantor *grantor, const struct lease_li
     const bool is_held = now_ms < link->limits.until_ms;
     return now_ms < grantor->leads_until_ms && link->mark_ms != 0 &&
            news->applied >= link->mark_position &&
-           news->ask.map_index >= (is_held ? link->mark_index : grantor->map_index);
+           link->limits.map_index >= (is_held ? link->mark_index : grantor->map_index);
 }
 
 void lease_grantor_hear(struct lease_grantor *grantor, uint32_t link, const struct lease_news *news,
                         uint64_t now_ms) {
     struct lease_link *its = &grantor->links[link];
     its->limits.watermark = higher(its->limits.watermark, news->applied + 1);
-    its->limits.map_index = news->ask.map_index;
+    its->limits.map_index = trusted_index(grantor, &news->ask);
     if (news->ask.time_ms == its->ask.time_ms) {
         return;
     }

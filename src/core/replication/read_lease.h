@@ -62,7 +62,8 @@ struct lease_link {
 struct lease_grantor {
     struct lease_link links[QUORUM_MEMBERS_MAX];
     struct lease_limits former; /* of leases whose links or whose grantor have gone */
-    uint64_t map_index;         /* of the primary's map; the owner sets it */
+    uint64_t map_index;         /* of the primary's map */
+    uint64_t highest_index;     /* above map_index only after the indexes have restarted */
     uint64_t leads_until_ms;    /* the primary's own lease */
     uint64_t led_number;        /* of the last such lease that was valid, plus 1 */
 };
@@ -71,6 +72,10 @@ struct lease_grantor {
  * that lease. */
 void lease_grantor_lead(struct lease_grantor *grantor, uint64_t until_ms, uint64_t number,
                         uint64_t now_ms);
+/* Notes the index of the primary's map. CLUSTER OVERRIDE or a merge may lower the index, and an ask
+ * does not say which numbering it uses. Until the index has regained its former value, a replica
+ * that reports a higher index than the primary's is assumed to have an outdated map. */
+void lease_grantor_follow_map(struct lease_grantor *grantor, uint64_t map_index);
 /* The log is another one, so positions of holders mean nothing. The watermark is 0 until their
  * leases have ended. */
 void lease_grantor_void(struct lease_grantor *grantor, uint64_t now_ms);

@@ -279,6 +279,7 @@ bool forward_links_follow_map(struct forwarding *forwarding) {
     }
     map_return(forwarding->map);
     forwarding->map = map_borrow(map);
+    forwarding->map_version = cluster->map_version;
     forwarding->of_nobody.since_ms = 0;
     memory_free(forwarding->by_node);
     forwarding->by_node = memory_alloc_zeroed(map->nodes_count * sizeof(struct forward_link *));

@@ -32,6 +32,7 @@ struct forwarding {
     struct worker *worker;
     struct list links;             /* dialled and accepted ones */
     struct map *map;               /* borrowed: the map that `by_node` belongs to */
+    uint64_t map_version;          /* of that map: cluster.map_version */
     struct forward_link **by_node; /* the dialled link to each node of the map, or NULL */
     struct outage of_nobody;       /* for slots that have no owner */
 
@@ -46,7 +47,7 @@ struct forwarding {
     /* Clients that track, listen to events or monitor: standing.h. */
     struct list standings;
     struct list standings_due;
-    uint64_t standings_index; /* of the map that they have followed */
+    uint64_t standings_version; /* of the map that they have followed */
 
     /* Transactions over shards: node/transactions/. */
     struct list participants;

@@ -55,9 +55,9 @@ struct inlet {
     const struct inlet_listener *listener;
     struct outbox outbox;
     struct reply_reader reader;
-    int64_t used_ms;        /* steady_ms of the last landing */
-    uint64_t written_index; /* of the map under which a write was noted: written_shards.h */
-    int64_t sent_us;        /* of a flight that is timed, else 0 */
+    int64_t used_ms;          /* steady_ms of the last landing */
+    uint64_t written_version; /* of the map under which a write was noted: written_shards.h */
+    int64_t sent_us;          /* of a flight that is timed, else 0 */
 
     /* What the owner has been told. */
     uint32_t settings_number; /* the connection's */

@@ -15,7 +15,7 @@ static struct standing *standing_make(struct connection *connection) {
         struct standing *standing = memory_alloc_zeroed(sizeof(*standing));
         standing->connection = connection;
         standing->was_primary = connection->home->node->cluster->is_primary;
-        standing->map_index = connection->home->node->cluster->map->index;
+        standing->map_version = connection->home->node->cluster->map_version;
         list_init(&standing->link);
         list_init(&standing->due_link);
         list_push_back(&forwarding_of(connection->home)->standings, &standing->link);
@@ -229,14 +229,14 @@ static bool review_cache(struct standing *standing, const struct map *map) {
 /* Lets all clients with wishes follow a new map. */
 static void follow_map(struct forwarding *forwarding) {
     forward_links_follow_map(forwarding);
-    if (LIKELY(forwarding->standings_index == forwarding->map->index)) {
+    if (LIKELY(forwarding->standings_version == forwarding->map_version)) {
         return;
     }
-    forwarding->standings_index = forwarding->map->index;
+    forwarding->standings_version = forwarding->map_version;
     LIST_FOR_EACH(at, &forwarding->standings) {
         struct standing *standing = LIST_ENTRY(at, struct standing, link);
         /* A standing that is younger than the map has nothing to lose by it. */
-        if (standing->map_index != forwarding->map->index &&
+        if (standing->map_version != forwarding->map_version &&
             review_cache(standing, forwarding->map)) {
             invalidation_relay_all(standing->connection);
         }

@@ -37,7 +37,7 @@ struct standing {
     uint32_t topics_count;  /* subscriptions that may match events */
     bool needs_round;       /* the primaries are still to be asked for a confirmation */
     bool was_primary;       /* this node, by the last map */
-    uint64_t map_index;     /* of the map when the first wish came */
+    uint64_t map_version;   /* of the map when the first wish came */
     int64_t holds_until_ms; /* steady_ms; 0: the output is not held */
     int64_t retries_at_ms;  /* steady_ms of the next look for a node that is missing; 0: none is */
 };

@@ -38,8 +38,9 @@ static void note(struct written_shards *written, const struct map *map, uint16_t
 
 void written_shards_note(struct inlet *inlet) {
     const struct map *map = inlet->to->forwarding->map;
-    if (UNLIKELY(inlet->written_index != map->index) && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
-        inlet->written_index = map->index;
+    const uint64_t version = inlet->to->forwarding->map_version;
+    if (UNLIKELY(inlet->written_version != version) && (inlet->mode & TUNNEL_ANY_NODE) == 0) {
+        inlet->written_version = version;
         note(&inlet->connection->forwarder->written, map, map_find(map, inlet->to->node));
     }
 }
@@ -67,12 +68,15 @@ void written_shards_note_demotion(struct connection *connection) {
 }
 
 void written_shards_follow(struct written_shards *written, const struct map *map) {
+    const bool is_new_group = memcmp(written->group, map->group, MAP_ID_BYTES) != 0;
+    memcpy(written->group, map->group, MAP_ID_BYTES);
     uint16_t kept = 0;
     for (uint16_t i = 0; i < written->count; i++) {
         struct written_shard entry = written->items[i];
         const uint16_t shard = map_find_shard(map, entry.id);
         if (shard != MAP_NOBODY) {
-            written->may_be_lost |= !entry.is_confirmed && entry.epoch != map->shards[shard].epoch;
+            written->may_be_lost |=
+                !entry.is_confirmed && (is_new_group || entry.epoch != map->shards[shard].epoch);
             entry.epoch = map->shards[shard].epoch;
             written->items[kept++] = entry;
         }
@@ -86,7 +90,7 @@ void written_shards_confirm(struct connection *connection, const unsigned char i
         entry->is_confirmed = true;
     }
     LIST_FOR_EACH(link, &connection->forwarder->inlets) {
-        LIST_ENTRY(link, struct inlet, link)->written_index = 0;
+        LIST_ENTRY(link, struct inlet, link)->written_version = 0;
     }
 }
 

@@ -26,6 +26,7 @@ struct written_shard {
 
 struct written_shards {
     struct written_shard *items;
+    unsigned char group[MAP_ID_BYTES]; /* the consensus group of the items' epochs */
     uint16_t count;
     bool may_be_lost;     /* an unconfirmed write has been through a failover */
     uint64_t last_change; /* the connection's, when that was noted */
@@ -37,7 +38,8 @@ void written_shards_note(struct inlet *inlet);
 void written_shards_note_front(struct connection *connection);
 /* The front has become a replica, and forgets the positions of the client's writes. In a stop. */
 void written_shards_note_demotion(struct connection *connection);
-/* Notes failovers since the writes, and forgets shards that have left the map. */
+/* Notes failovers since the writes, and forgets shards that have left the map. A change of
+ * the group counts as a failover, because it renumbers the epochs and may hide one. */
 void written_shards_follow(struct written_shards *written, const struct map *map);
 /* A replica has the client's writes in the shard with this id. */
 void written_shards_confirm(struct connection *connection, const unsigned char id[MAP_ID_BYTES]);

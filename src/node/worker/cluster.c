@@ -20,6 +20,7 @@
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
     struct map *before = cluster->map;
     cluster->map = map_borrow(map);
+    cluster->map_version += map != before;
     cluster->myself = myself;
     cluster->spread_databases = map->spread_databases;
     if (before == NULL) {

@@ -39,6 +39,8 @@ struct cluster {
     bool holds_pins_back;    /* a hand-over waits for the end of all pins, so PIN waits */
     struct slot_set staying; /* whole slots that no move takes away: read leases are for them */
     struct read_leases *read_leases; /* hot/read_leases.h */
+    /* Counts this process's maps from 1. map.index may repeat after CLUSTER OVERRIDE or a merge. */
+    uint64_t map_version;
     struct redirect_state state;
     enum map_endpoint endpoint; /* cluster-preferred-endpoint-type */
     bool allows_cross_slot;     /* cluster-allow-cross-slot */

@@ -73,7 +73,7 @@ void read_leases_follow_map(const struct cluster *cluster, bool is_on) {
     const unsigned char *id = cluster->map->nodes[primary].id;
     const uint64_t now_ms = lock(leases);
     const bool was_on = atomic_exchange(&leases->is_on, is_on);
-    leases->grantor.map_index = cluster->map->index;
+    lease_grantor_follow_map(&leases->grantor, cluster->map->index);
     if (memcmp(leases->primary_id, id, MAP_ID_BYTES) != 0) {
         memcpy(leases->primary_id, id, MAP_ID_BYTES);
         end_term(leases);

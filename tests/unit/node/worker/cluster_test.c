@@ -1,6 +1,8 @@
 #include "node/worker/cluster.h"
 
 #include "base/io/clock.h"
+#include "core/cluster/map/map_rejoin.h"
+#include "node/forwarding/written_shards.h"
 #include "node/worker/admission.h"
 #include "node/worker/blocking.h"
 #include "node/worker/hot/read_leases.h"
@@ -384,6 +386,65 @@ START_TEST(a_held_read_is_redirected_when_its_watermark_cannot_come) {
 }
 END_TEST
 
+/* ---- restarted indexes and epochs ---- */
+
+/* Gives the node the map that CLUSTER OVERRIDE makes, in a group whose id begins with this byte. */
+static void override(unsigned char group) {
+    struct map *map = map_copy(cluster.map);
+    map_override(map, (unsigned char[MAP_ID_BYTES]){group});
+    cluster_set_map(&cluster, map, cluster.myself);
+    map_return(map);
+}
+
+START_TEST(a_map_with_a_repeated_index_has_a_new_version) {
+    begin(1, 'a');
+    override(1);
+    const uint64_t version = cluster.map_version;
+    override(2);
+    ck_assert_uint_gt(cluster.map_version, version);
+    end();
+}
+END_TEST
+
+START_TEST(a_write_may_be_lost_in_the_same_epoch_of_another_group) {
+    begin(1, 'a');
+    override(1);
+    struct written_shard shard = {.epoch = 1};
+    struct written_shards written = {.items = &shard};
+    memcpy(shard.id, cluster.map->shards[0].id, MAP_ID_BYTES);
+    written_shards_follow(&written, cluster.map);
+    written.count = 1;
+    written_shards_follow(&written, cluster.map);
+    ck_assert(!written.may_be_lost);
+    override(2);
+    written_shards_follow(&written, cluster.map);
+    ck_assert(written.may_be_lost);
+    end();
+}
+END_TEST
+
+/* Asks for a read lease at the next renewal time. Returns whether the lease is granted. */
+static bool renew(struct lease_grantor *grantor, uint64_t map_index) {
+    const uint64_t now_ms = grantor->links[0].ask.time_ms + READ_LEASE_RENEWAL_MS;
+    const struct lease_news news = {.ask = {.time_ms = now_ms, .map_index = map_index}};
+    lease_grantor_hear(grantor, 0, &news, now_ms);
+    return lease_grantor_grant(grantor, 0, 0).time_ms == now_ms;
+}
+
+START_TEST(a_map_from_before_an_override_gets_no_read_lease) {
+    enum { OLD_INDEX = 100, NEW_INDEX = 2 };
+    struct lease_grantor grantor = {.leads_until_ms = UINT64_MAX};
+    lease_grantor_follow_map(&grantor, OLD_INDEX);
+    renew(&grantor, OLD_INDEX);
+    ck_assert(renew(&grantor, OLD_INDEX + 1));
+    lease_grantor_follow_map(&grantor, NEW_INDEX);
+    ck_assert_uint_lt(lease_grantor_limits(&grantor, 0).map_index, NEW_INDEX);
+    ck_assert(!renew(&grantor, OLD_INDEX + 1));
+    ck_assert_uint_lt(lease_grantor_limits(&grantor, 0).map_index, NEW_INDEX);
+    ck_assert(renew(&grantor, NEW_INDEX));
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         requests_for_slots_of_others_are_moved,
@@ -404,6 +465,9 @@ int main(void) {
         a_blocked_read_that_ends_with_nil_waits_for_the_watermark,
         a_command_without_keys_does_not_wait_for_the_watermark,
         a_held_read_is_redirected_when_its_watermark_cannot_come,
+        a_map_with_a_repeated_index_has_a_new_version,
+        a_write_may_be_lost_in_the_same_epoch_of_another_group,
+        a_map_from_before_an_override_gets_no_read_lease,
     };
     return unit_run(unit_suite("cluster", tests, UNIT_COUNT(tests)));
 }
