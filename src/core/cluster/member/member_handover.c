@@ -538,9 +538,25 @@ void member_stay(struct member *member, uint64_t now_ms) {
     }
 }
 
+/* Ends the requests of a node that is joining a group, whose map may never arrive. Only a primary
+ * or a voter delays its shutdown for the map. Returns true if a request was answered. */
+static bool settle_without_map(struct member *member) {
+    static const char error[] = "ERR Timed out waiting for the cluster topology";
+    const bool has_duties = member->role == MEMBER_PRIMARY || member_votes_with(member) > 0;
+    if (member->leave.is_active && (!has_duties || member->now_ms >= member->leave.deadline_ms)) {
+        member_answer(member, &member->leave, has_duties ? error : NULL);
+        return true;
+    }
+    if (member->fail_over.is_active && member->now_ms >= member->fail_over.deadline_ms) {
+        member_answer(member, &member->fail_over, error);
+        return true;
+    }
+    return false;
+}
+
 bool member_handover_settle(struct member *member) {
     if (member->state.map == NULL || member_me(member) == MAP_NOBODY) {
-        return false;
+        return settle_without_map(member);
     }
     bool has_fail_over = fail_over_settle(member);
     bool has_leave = leave_settle(member);

@@ -1,5 +1,6 @@
 /* Nodes that are told to stop, one soon after the other, in a cluster without other faults
  * (tests/simulation/cluster_world.h). */
+#include "core/cluster/member/member_core.h"
 #include "tests/simulation/seeds.h"
 #include "tests/unit/core/cluster/member/members.h"
 
@@ -267,6 +268,20 @@ START_TEST(the_only_voter_does_not_wait_for_a_node_that_has_exited) {
 }
 END_TEST
 
+/* The primary (0) or its replica (1) joins a group whose nodes have all exited. */
+START_TEST(a_node_that_waits_for_its_map_can_shut_down) {
+    form_shard_of(2, 2, 1);
+    struct node *node = &world->nodes[_i];
+    world_stop(&world->nodes[1 - _i], false);
+    member_group_join(node->member, &(struct raft_id){.bytes = {1}});
+    leave(node);
+    ck_assert_ptr_null(node->member->state.map);
+    ck_assert(world->answers[TICKET + node->number].is_there == (_i == 1));
+    end_process(node);
+    end();
+}
+END_TEST
+
 /* Node 1 has started again, and has missed so much that it is not in sync. */
 static void restart_replica_out_of_sync(void) {
     form_shard_of(NODES, 2, 1);
@@ -346,6 +361,7 @@ int main(void) {
     tcase_add_test(tcase, nodes_that_all_stop_keep_their_votes_however_long_one_saves);
     tcase_add_test(tcase,
                    two_that_stop_one_by_one_leave_a_leader_of_an_older_version_able_to_decide);
+    tcase_add_loop_test(tcase, a_node_that_waits_for_its_map_can_shut_down, 0, 2);
     tcase_add_test(tcase, the_only_voter_does_not_wait_for_a_node_that_has_exited);
     tcase_add_loop_test(tcase, a_primary_serves_until_its_replica_is_in_sync_and_hands_over, 0, 2);
     tcase_add_test(tcase, a_primary_keeps_time_for_its_vote_if_its_replica_is_too_slow);
