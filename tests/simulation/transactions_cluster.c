@@ -114,7 +114,8 @@ static void kill_primary(struct world *world, uint32_t index) {
     start_process(world, &shard->processes[shard->primary]);
 }
 
-/* Drops kept entries that the replica lacks at a TAKEOVER, and leaves the former primary running. */
+/* Drops kept entries that the replica lacks at a TAKEOVER, and leaves the former primary
+ * running. */
 static void depose(struct world *world, struct shard *shard) {
     for (uint32_t lost = below(world, 2) * below(world, LOST_ENTRIES_MAX + 1);
          lost > 0 && shard->end > shard->oldest; lost--) {
@@ -260,8 +261,8 @@ static void switch_and_return(struct world *world, uint32_t index, int32_t time)
     shard->overrides = shard->view.epochs[index] == 1 ? time - 1 : 0;
 }
 
-/* Whether the tunnel's next step is a COMMIT that a resolver with an outdated topology would have to
- * repeat. */
+/* Whether the tunnel's next step is a COMMIT that a resolver with an outdated topology would have
+ * to repeat. */
 static bool is_risky_commit(const struct world *world, const struct tunnel *tunnel) {
     const struct promise_id *id = &world->tries[tunnel->queue.try].id;
     const struct shard *writer = &world->shards[tunnel->shard];

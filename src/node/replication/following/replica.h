@@ -175,9 +175,9 @@ bool replica_is_whole(struct replica *replica);
  * is here, so it must not be taken for more than nothing. */
 int64_t replica_offset(struct replica *replica);
 /* Limits a received offset to what this replica's clients can read, because applications compare
- * offsets before they read from a replica. While the primary is unreachable the offset is returned unchanged:
- * Sentinel then uses it to choose a successor, and a promotion applies the whole WAL. The caller
- * holds the mutex. */
+ * offsets before they read from a replica. While the primary is unreachable the offset is returned
+ * unchanged: Sentinel then uses it to choose a successor, and a promotion applies the whole WAL.
+ * The caller holds the mutex. */
 int64_t replica_visible_offset(const struct replica *replica, int64_t received);
 /* Records that the link to the primary is up. The caller holds the mutex. */
 void replica_mark_connected(struct replica *replica, int64_t now_ms);

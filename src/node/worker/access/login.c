@@ -61,7 +61,8 @@ static bool is_channel_denied(const void *user, enum pubsub_kind kind, struct sp
     return !permit_subscription(user, name, kind == PUBSUB_PATTERN);
 }
 
-/* Whether the client's own ACL DELUSER is in progress, and will close the client after its reply. */
+/* Whether the client's own ACL DELUSER is in progress, and will close the client after its
+ * reply. */
 static bool deletes_own_user(const struct connection *connection) {
     const struct remote_operation *operation = connection->remote.operation;
     return operation != NULL && operation->kind->deletes_user != NULL &&
