@@ -123,6 +123,8 @@ class Plan:
                 build = "test"
             job.needs.append(self.programs(build, row.program))
             job.directory = f"build/{build}"
+        elif row.stage == "safeguards":
+            job.needs.append(self.programs(run.build, "tests/simulation/transactions_simulation"))
         elif row.stage == "upgrade":
             commit = row.command[1]
             if has_commit(commit):

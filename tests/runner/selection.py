@@ -80,7 +80,7 @@ def of_change(rows: list[Row], affected: list[str], seconds: float) -> tuple[lis
     runs = [plain(row) for row in rows if row.stage in ("layers", "links", "format")]
     runs += [plain(replace(row, command=(*row.command, "--changed"))) for row in rows if row.program == "tests/lint"]
     for index, name in enumerate(affected):
-        if index > 0 and seconds <= 0:
+        if seconds <= 0:
             return runs, affected[index:]
         chosen = of_stage(rows, name) or of_name(rows, name)
         seconds -= sum(run.row.cost.seconds + 1 for run in chosen)  # Building a program takes about a second.
