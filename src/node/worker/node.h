@@ -166,9 +166,9 @@ struct node_counters {
     atomic_uint_least64_t quorum_messages_lost; /* pushes left out for want of a quorum */
     atomic_uint_least64_t link_read_bytes;      /* from the primary, and ... */
     atomic_uint_least64_t link_written_bytes;   /* ... to replicas */
-    /* Replicas that read the log and report nothing, so that no quorum counts them: those that said
-     * SYNC, such as redis-cli --replica. */
-    atomic_uint_least32_t silent_replicas;
+    /* Replicas that are being sent the log. The quorum counts a replica only after its first
+     * acknowledgment, and never counts one that used SYNC, such as redis-cli --replica. */
+    atomic_uint_least32_t streaming_replicas;
     /* Of node_measure_memory(). The stores' heaps are not part of these bytes. */
     atomic_uint_least64_t memory_other_bytes;    /* in use */
     atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */

@@ -72,6 +72,13 @@ void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival,
                  &(struct stream_plan){.loop = replicator->loop, .transport = &arrival->transport});
 }
 
+void link_socket_mark_streaming(struct link_socket *socket) {
+    if (!socket->is_streaming) {
+        socket->is_streaming = true;
+        atomic_fetch_add(&socket->replicator->server->node.counters.streaming_replicas, 1);
+    }
+}
+
 /* ---- bytes ---- */
 
 #define HAS_LEFT "the replica has left"
@@ -162,6 +169,9 @@ void link_socket_close(struct link_socket *socket) {
     struct replicator *replicator = socket->replicator;
     quorum_report(&replicator->server->node.quorum, socket->number,
                   &(struct quorum_member){.is_connected = false});
+    if (socket->is_streaming) {
+        atomic_fetch_sub(&replicator->server->node.counters.streaming_replicas, 1);
+    }
     stream_end(&socket->stream);
     list_remove(&socket->list);
     replica_links_return_number(replicator->replica_links, socket->number);

@@ -50,11 +50,16 @@ struct link_socket {
     uint16_t port;
     int64_t moved_ms; /* when the socket last took bytes */
     int64_t began_ms;
+    bool is_streaming;  /* see link_socket_mark_streaming() */
     const char *reason; /* why the link is to be closed; "": the feed knows why; NULL: it goes on */
 };
 
 void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival, uint32_t number,
                        struct list *sockets);
+
+/* Notes that the link carries the log from now on, so that PUBLISH writes its messages there. This
+ * cannot wait for an acknowledgment: the replica reports its link as up before it sends one. */
+void link_socket_mark_streaming(struct link_socket *socket);
 
 /* Reads up to `size` bytes to `place`. False: there are none for now, or the replica has left. */
 bool link_socket_read(struct link_socket *socket, char *place, size_t size, struct span *bytes);

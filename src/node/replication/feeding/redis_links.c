@@ -41,7 +41,6 @@ struct link {
     struct question question; /* that is under way; number 0: none is */
     uint64_t answered;        /* the last one that it has answered */
     int64_t behind_ms;        /* since when it has not acknowledged all of the log; 0: it has */
-    bool was_in_stream;
 };
 
 struct redis_links {
@@ -219,6 +218,7 @@ static void report(const struct link *link, const struct quorum_member *member) 
     quorum_report(&link->links->server->node.quorum, link->socket.number, member);
 }
 
+/* Logs why the link ends, and frees it. */
 static void link_close(struct link_socket *socket) {
     struct link *link = LIST_ENTRY(socket, struct link, socket);
     struct redis_links *links = link->links;
@@ -228,9 +228,6 @@ static void link_close(struct link_socket *socket) {
     }
     log_notice("The link to replica %s:%u ends: %s", link->socket.address, link->socket.port,
                reason[0] == '\0' ? "it has what it asked for" : reason);
-    if (link->is_old && link->was_in_stream) {
-        atomic_fetch_sub(&links->server->node.counters.silent_replicas, 1);
-    }
     redis_feed_free(link->feed);
     redis_stream_free(link->own_stream);
     link_socket_close(socket);
@@ -305,7 +302,7 @@ static void heard(struct link *link) {
     redis_feed_figures_read(link->feed, &figures);
     note_answers(link, figures.acknowledged);
     report(link, &(struct quorum_member){
-                     .is_connected = link->was_in_stream && !link->is_old,
+                     .is_connected = link->socket.is_streaming && !link->is_old,
                      .written = figures.heard.position,
                      .synced = figures.synced.position,
                      .applied = figures.heard.position,
@@ -422,11 +419,8 @@ static void link_check(struct link *link) {
     lag_note(&link->lag, log_end(link), links->replicator->now_ms);
     link->behind_ms = lag_since(&link->lag, figures.heard.position);
     bool is_in_stream = redis_feed_stage(link->feed) == REDIS_FEED_STREAM;
-    if (is_in_stream && !link->was_in_stream) {
-        link->was_in_stream = true;
-        if (link->is_old) {
-            atomic_fetch_add(&links->server->node.counters.silent_replicas, 1);
-        }
+    if (is_in_stream && !link->socket.is_streaming) {
+        link_socket_mark_streaming(&link->socket);
         link->socket.began_ms = links->replicator->now_ms;
         log_notice("Synchronization with replica %s:%u succeeded", link->socket.address,
                    link->socket.port);
@@ -596,10 +590,10 @@ static struct replication_link published_of(const struct link *link) {
     if (link->feed != NULL) {
         struct redis_feed_figures figures;
         redis_feed_figures_read(link->feed, &figures);
-        published.stage = link->was_in_stream ? FEED_LOG : FEED_IMAGES;
+        published.stage = link->socket.is_streaming ? FEED_LOG : FEED_IMAGES;
         published.figures = (struct feed_figures){
             .mode = figures.is_whole ? PLAN_RESET : PLAN_GO_ON,
-            .follows = link->was_in_stream,
+            .follows = link->socket.is_streaming,
             .sent = figures.sent.position,
             .written = figures.heard.position,
             .synced = figures.synced.position,

@@ -426,6 +426,9 @@ static bool link_write(struct link *link) {
             const char *reason = feeding_step_lacks_log(&view);
             link->socket.reason = reason == NULL ? "" : reason;
         }
+        if (feed_stage(link->feed) == FEED_LOG) {
+            link_socket_mark_streaming(&link->socket);
+        }
         if (link->socket.stream.out.length == 0) {
             return false;
         }

@@ -474,8 +474,7 @@ static bool log_has_room(const struct node *node) {
 void pubsub_tell_replicas(struct worker *worker, enum pubsub_kind kind, struct span channel,
                           struct span text) {
     const struct node *node = worker->node;
-    bool has_replicas =
-        quorum_connected(&node->quorum) != 0 || atomic_load(&node->counters.silent_replicas) != 0;
+    bool has_replicas = atomic_load(&node->counters.streaming_replicas) != 0;
     if (node_state(node)->log == NULL || !has_replicas || !log_has_room(node)) {
         return;
     }
