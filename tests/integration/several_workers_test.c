@@ -157,6 +157,35 @@ START_TEST(a_replica_tells_keyspace_events_in_the_order_of_the_writes) {
 }
 END_TEST
 
+/* A replica applies a batch that contains PUBLISH under a stop, as it does when a store is busy. */
+START_TEST(events_and_messages_keep_their_order_when_a_replica_stops_its_workers) {
+    struct couple couple = couple_start();
+    EXPECT(couple.reader, "+OK", "CONFIG SET notify-keyspace-events E$");
+    redisContext *listeners[4]; /* one for each worker */
+    for (size_t i = 0; i < UNIT_COUNT(listeners); i++) {
+        listeners[i] = server_connect(&couple.replica);
+        freeReplyObject(redisCommand(listeners[i], "SUBSCRIBE __keyevent@0__:incrby news"));
+        skip_replies(listeners[i], 1);
+    }
+    redisAppendCommand(couple.writer, "MULTI");
+    for (int i = 0; i < WRITES_AT_ONCE; i++) {
+        redisAppendCommand(couple.writer, i == WRITES_AT_ONCE / 2 ? "PUBLISH news %d" : "INCR %d",
+                           i);
+    }
+    redisAppendCommand(couple.writer, "EXEC");
+    skip_replies(couple.writer, WRITES_AT_ONCE + 2);
+    for (size_t i = 0; i < UNIT_COUNT(listeners); i++) {
+        for (int wanted = 0; wanted < WRITES_AT_ONCE; wanted++) {
+            redisReply *event = next_reply(listeners[i]);
+            ck_assert_int_eq(number_of(event->element[2]), wanted);
+            freeReplyObject(event);
+        }
+        redisFree(listeners[i]);
+    }
+    couple_stop(&couple);
+}
+END_TEST
+
 START_TEST(a_blocked_xread_at_a_replica_gets_the_earlier_entry_first) {
     struct couple couple = couple_start();
     redisContext *observer = server_connect(&couple.replica);
@@ -318,6 +347,7 @@ END_TEST
 int main(void) {
     const TTest *tests[] = {
         a_replica_tells_keyspace_events_in_the_order_of_the_writes,
+        events_and_messages_keep_their_order_when_a_replica_stops_its_workers,
         a_blocked_xread_at_a_replica_gets_the_earlier_entry_first,
         scripts_that_write_or_run_long_work_on_a_replica,
         a_client_that_has_seen_a_write_gets_earlier_invalidations_before_a_pong,

@@ -79,6 +79,7 @@ static enum effect_replay_status apply(struct replay *replay, const struct effec
 /* The replays that a frame goes to: one, or with `owners` one for each store. */
 struct targets {
     struct replay *const *replays;
+    uint32_t count;
     const uint8_t *owners;
 };
 
@@ -117,7 +118,8 @@ static void look_ahead(struct targets targets, struct span content) {
     table_prefetch(prospects, look_at_effects(targets, content, prospects), LOOK_AHEAD_ENTRY_BYTES);
 }
 
-/* Applies each effect of the content to the replay of its slot. */
+/* Applies each effect of the content to the replay of its slot. An effect of node scope goes to
+ * all replays. */
 static bool apply_frame(struct targets targets, uint64_t position, struct span content,
                         struct buffer *report) {
     const char *start = content.bytes;
@@ -129,6 +131,10 @@ static bool apply_frame(struct targets targets, uint64_t position, struct span c
     for (uint32_t i = 1; (status = effect_read(&content, &record)) == EFFECT_READ_DONE; i++) {
         struct replay *replay = target_of(targets, record.slot);
         enum effect_replay_status replayed = apply(replay, &record, position);
+        const uint32_t stores = record.slot == EFFECT_NODE_SLOT ? targets.count : 1;
+        for (uint32_t j = 1; j < stores && replayed == EFFECT_REPLAY_DONE; j++) {
+            replayed = apply(targets.replays[j], &record, position);
+        }
         if (replayed != EFFECT_REPLAY_DONE) {
             found = effect_replay_reason(replayed);
             break;
@@ -151,10 +157,10 @@ static bool apply_frame(struct targets targets, uint64_t position, struct span c
 
 bool replay_frame(struct replay *replay, uint64_t position, struct span content,
                   struct buffer *report) {
-    return apply_frame((struct targets){.replays = &replay}, position, content, report);
+    return apply_frame((struct targets){.replays = &replay, .count = 1}, position, content, report);
 }
 
-bool replay_frame_to_stores(struct replay *const *replays, const uint8_t *owners, uint64_t position,
-                            struct span content, struct buffer *report) {
-    return apply_frame((struct targets){replays, owners}, position, content, report);
+bool replay_frame_to_stores(struct replay *const *replays, uint32_t count, const uint8_t *owners,
+                            uint64_t position, struct span content, struct buffer *report) {
+    return apply_frame((struct targets){replays, count, owners}, position, content, report);
 }

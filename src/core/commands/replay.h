@@ -36,8 +36,8 @@ struct replay {
 bool replay_frame(struct replay *replay, uint64_t position, struct span content,
                   struct buffer *report);
 /* The same for all stores of a keyspace, in one pass: owners[slot] is the index of a slot's replay.
- * The frame has no effect of node scope. */
-bool replay_frame_to_stores(struct replay *const *replays, const uint8_t *owners, uint64_t position,
-                            struct span content, struct buffer *report);
+ * An effect of node scope is applied to each of the `count` replays, in order. */
+bool replay_frame_to_stores(struct replay *const *replays, uint32_t count, const uint8_t *owners,
+                            uint64_t position, struct span content, struct buffer *report);
 
 #endif

@@ -104,6 +104,9 @@ static void effect_applied(void *context, const struct effect_record *record) {
         return;
     }
     if (record->effect.kind == EFFECT_MESSAGE) {
+        if (worker->index == 0 && lane->taker->has_leaving) {
+            notices_exchange(node); /* The message must not overtake earlier keyspace events. */
+        }
         pubsub_deliver(worker, record->effect.number == 0 ? PUBSUB_CHANNEL : PUBSUB_SHARD_CHANNEL,
                        record->effect.field, record->effect.value);
         return;
@@ -530,7 +533,7 @@ static void take_frames(struct applying *applying, struct lane *lanes, uint32_t 
         for (uint32_t i = 0; i < count; i++) {
             lanes[i].end = position + OPLOG_FRAME_HEADER_BYTES + content.length;
         }
-        if (UNLIKELY(!replay_frame_to_stores(replays, owners, position, content, &report))) {
+        if (UNLIKELY(!replay_frame_to_stores(replays, count, owners, position, content, &report))) {
             struct slot_set slots = {{0}};
             for (uint32_t i = 0; i < count; i++) {
                 suspect_frame(&lanes[i], content, &slots);
@@ -791,16 +794,13 @@ static bool prepare(struct applying *applying, struct draining *draining, const 
 
 /* ---- all lanes together ---- */
 
-/* Applies the joint part that is first in all lanes. */
+/* Applies the joint part that is first in all lanes, in the order of the log. */
 static void take_joint(struct applying *applying, struct part *joint) {
     const uint32_t count = applying->node->worker_count;
-    const bool is_one_pass = !joint->needs_stop;
-    if (is_one_pass) {
-        take_frames(applying, applying->lanes, count, joint);
-    }
+    take_frames(applying, applying->lanes, count, joint);
     for (uint32_t i = 0; i < count; i++) {
         ASSERT(lane_next(&applying->lanes[i]) == joint);
-        (is_one_pass ? pass : take)(applying, &applying->lanes[i], joint);
+        pass(applying, &applying->lanes[i], joint);
     }
 }
 
@@ -837,10 +837,11 @@ static size_t drain(struct applying *applying, struct draining *draining, size_t
     struct worker *taker = draining->is_stopped ? NULL : draining->worker;
     size_t bytes = 0;
     if (taker == NULL) {
-        notices_exchange(node); /* Each worker now tells its listeners directly, behind these. */
+        notices_exchange(node); /* Earlier notices are delivered first. */
     }
+    /* One worker sends the notices of all stores, because only its own notices keep their order. */
     for (uint32_t i = 0; i < node->worker_count; i++) {
-        applying->lanes[i].taker = taker == NULL ? node->workers[i] : taker;
+        applying->lanes[i].taker = taker == NULL ? node->workers[0] : taker;
     }
     for (size_t more = 1; more != 0 && bytes < bytes_max; bytes += more) {
         more = take_round(applying, draining);
