@@ -140,6 +140,7 @@ def run(old: str, new: str) -> None:
 
 
 def main() -> None:
+    """Runs one upgrade, which utils/test counts as one check."""
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     try:
@@ -147,6 +148,7 @@ def main() -> None:
     except SmokeError as error:
         sys.exit(f"FAILED: {error}")
     print("upgraded; nothing that was acknowledged is lost")
+    print("1 passed, 0 failed")
 
 
 if __name__ == "__main__":

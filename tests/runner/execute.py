@@ -81,7 +81,7 @@ class Process:
     def watch(self, members: list[int], timeout_seconds: float) -> None:
         """Counts the servers among the job's processes, and ends a test that takes too long."""
         self.servers = max(self.servers, sum(map(is_server, members)))
-        if not self.job.compiles and time.monotonic() - self.started > timeout_seconds:
+        if self.job.has_timeout and time.monotonic() - self.started > timeout_seconds:
             self.is_late = True
             self.kill()
 

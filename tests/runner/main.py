@@ -25,6 +25,12 @@ def setting(name: str, default: int) -> int:
     return int(text)
 
 
+def install_groups(groups: list[str], is_required: bool = True) -> None:
+    """Installs the missing packages of these groups of deps/packages."""
+    if groups and os.environ.get("TEST_SKIP_INSTALL") != "yes":
+        subprocess.run(["deps/install", *groups], check=is_required)
+
+
 def choose(words: list[str]) -> tuple[list[selection.Run], list[str]]:
     """The runs that the command line asks for, and the tests that "quick" leaves out."""
     rows = manifest.read()
@@ -32,6 +38,7 @@ def choose(words: list[str]) -> tuple[list[selection.Run], list[str]]:
     omitted: list[str] = []
     if "quick" in words:
         os.environ.setdefault("TARN_CRASH_ROUNDS", "6")
+        install_groups(["release"])  # tests/affected needs git.
         affected = subprocess.run(["tests/affected"], check=True, stdout=subprocess.PIPE, text=True).stdout.split()
         nearest, omitted = selection.of_change(rows, affected, setting("QUICK_SECONDS", 110))
         runs += nearest
@@ -42,16 +49,6 @@ def choose(words: list[str]) -> tuple[list[selection.Run], list[str]]:
         if not runs:
             raise ValueError("these stages execute no code of the server, so they have no coverage")
     return runs, omitted
-
-
-def install(runs: list[selection.Run]) -> None:
-    """Installs missing packages. Without Chromium, the tests of the web UI skip the steps that need it."""
-    if os.environ.get("TEST_SKIP_INSTALL") == "yes":
-        return
-    if groups := plan.packages(runs):
-        subprocess.run(["deps/install", *groups], check=True)
-    if any(run.stage == "page" for run in runs):
-        subprocess.run(["deps/install", "browser"], check=False)
 
 
 def run_jobs(jobs: list[Job], cores: int, timeout_seconds: int) -> list[results.Result]:
@@ -90,11 +87,13 @@ def test(words: list[str]) -> int:
         for job in plan.Plan(runs, cores).tests:
             print(f"{job.stage:12}{job.cost.servers:7}{job.cost.seconds:8.1f}{job.cost.cpu_seconds:8.1f}  {job.name}")
         return 0
-    install(runs)
+    install_groups(plan.packages(runs))
+    if any(run.stage == "page" for run in runs):
+        install_groups(["browser"], is_required=False)  # Without Chromium, the steps that need it are skipped.
     jobs = plan.Plan(runs, cores)
     if "coverage" in words:
         coverage.reset()
-    finished = run_jobs([*jobs.builds.values(), *([] if "prepare" in words else jobs.tests)], cores, timeout_seconds)
+    finished = run_jobs([*jobs.builds.values(), *([] if words == ["prepare"] else jobs.tests)], cores, timeout_seconds)
     if "--record" in words:
         record(finished)
     if "coverage" in words:

@@ -113,7 +113,7 @@ class Plan:
         variants = [word for word in (run.build, run.stage) if word in (*SANITIZERS, *NEWER_SERVERS, "cold", "cold-all")]
         job = Job(run.stage, " ".join(row.command) + (f" [{variants[0]}]" if variants else ""), arguments_of(run),
                   row.cost, environment=environment_of(run), compiles=row.stage in COMPILING_STAGES,
-                  is_one_check=row.stage in ("fuzz", "upgrade"), row=row if is_listed_form else None,
+                  is_one_check=row.stage == "fuzz", row=row if is_listed_form else None,
                   needs=[] if run.build == "-" else [self.server(run.build)])
         if row.is_compiled:
             build = run.build

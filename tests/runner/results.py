@@ -34,14 +34,14 @@ def judge(job: Job, cost: Cost, status: int, output: str, reports: list[str]) ->
     """Counts the checks of a finished job. Whatever its output says, a job fails if its exit status is not 0,
     if a sanitizer reported an error, or if it is a test that neither checked nor skipped anything."""
     result = Result(job, cost, skips=SKIP.findall(output))
-    if job.is_one_check:
-        result.passed = int(status == 0 and not result.skips)
-    elif totals := PLAIN_COUNTS.findall(output):
+    if totals := PLAIN_COUNTS.findall(output):
         result.passed, result.failed = map(int, totals[-1])
     elif suites := CHECK_COUNTS.findall(output):
         result.failed = sum(int(failures) + int(errors) for _, failures, errors in suites)
         # Check counts a skipped test as passed.
         result.passed = max(0, sum(int(checks) for checks, _, _ in suites) - result.failed - len(result.skips))
+    if job.is_one_check:
+        result.passed = min(result.passed, 1)
     if status != 0 or (job.is_test and not result.passed and not result.skips):
         result.failed = max(result.failed, 1)
     lines = output.splitlines()[-OUTPUT_LINES_MAX:]

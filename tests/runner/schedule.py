@@ -37,9 +37,14 @@ class Job:
     environment: dict[str, str] = field(default_factory=dict)
     compiles: bool = False
     is_test: bool = True
-    is_one_check: bool = False  # only its exit status counts
+    is_one_check: bool = False  # counts once, however many inputs it reports
     needs: list[Job] = field(default_factory=list)
     row: Row | None = None  # the row whose cost this run measures
+
+    @property
+    def has_timeout(self) -> bool:
+        """Whether the job is killed if it takes too long. Builds and lint can be slow without being stuck."""
+        return self.is_test and self.stage != "lint"
 
     @property
     def load(self) -> float:
