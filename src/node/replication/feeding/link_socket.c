@@ -61,7 +61,6 @@ void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival,
     struct replicator *replicator = arrival->replicator;
     socket->replicator = replicator;
     socket->number = number;
-    socket->counted_bytes = 0;
     socket->client_id = arrival->client.id;
     memcpy(socket->address, arrival->address, sizeof(socket->address));
     socket->port = arrival->port;

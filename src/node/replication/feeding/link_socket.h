@@ -57,7 +57,7 @@ struct link_socket {
 void link_socket_begin(struct link_socket *socket, struct link_arrival *arrival, uint32_t number,
                        struct list *sockets);
 
-/* Notes that the link carries the log from now on, so that PUBLISH writes its messages there. This
+/* Notes that the link is about to carry the log, so that PUBLISH writes its messages there. This
  * cannot wait for an acknowledgment: the replica reports its link as up before it sends one. */
 void link_socket_mark_streaming(struct link_socket *socket);
 

@@ -41,6 +41,7 @@ struct link {
     struct question question; /* that is under way; number 0: none is */
     uint64_t answered;        /* the last one that it has answered */
     int64_t behind_ms;        /* since when it has not acknowledged all of the log; 0: it has */
+    bool was_in_stream;
 };
 
 struct redis_links {
@@ -302,7 +303,7 @@ static void heard(struct link *link) {
     redis_feed_figures_read(link->feed, &figures);
     note_answers(link, figures.acknowledged);
     report(link, &(struct quorum_member){
-                     .is_connected = link->socket.is_streaming && !link->is_old,
+                     .is_connected = link->was_in_stream && !link->is_old,
                      .written = figures.heard.position,
                      .synced = figures.synced.position,
                      .applied = figures.heard.position,
@@ -334,6 +335,9 @@ static bool link_write(struct link *link) {
     bool goes_on = true;
     while (link->socket.reason == NULL && !link->socket.stream.is_full &&
            link->socket.stream.sent_bytes < sent_max) {
+        if (redis_feed_stage(link->feed) >= REDIS_FEED_SEND) {
+            link_socket_mark_streaming(&link->socket); /* These bytes may complete the sync. */
+        }
         if (!link_socket_send(&link->socket)) {
             return false;
         }
@@ -419,8 +423,8 @@ static void link_check(struct link *link) {
     lag_note(&link->lag, log_end(link), links->replicator->now_ms);
     link->behind_ms = lag_since(&link->lag, figures.heard.position);
     bool is_in_stream = redis_feed_stage(link->feed) == REDIS_FEED_STREAM;
-    if (is_in_stream && !link->socket.is_streaming) {
-        link_socket_mark_streaming(&link->socket);
+    if (is_in_stream && !link->was_in_stream) {
+        link->was_in_stream = true;
         link->socket.began_ms = links->replicator->now_ms;
         log_notice("Synchronization with replica %s:%u succeeded", link->socket.address,
                    link->socket.port);
@@ -590,10 +594,10 @@ static struct replication_link published_of(const struct link *link) {
     if (link->feed != NULL) {
         struct redis_feed_figures figures;
         redis_feed_figures_read(link->feed, &figures);
-        published.stage = link->socket.is_streaming ? FEED_LOG : FEED_IMAGES;
+        published.stage = link->was_in_stream ? FEED_LOG : FEED_IMAGES;
         published.figures = (struct feed_figures){
             .mode = figures.is_whole ? PLAN_RESET : PLAN_GO_ON,
-            .follows = link->socket.is_streaming,
+            .follows = link->was_in_stream,
             .sent = figures.sent.position,
             .written = figures.heard.position,
             .synced = figures.synced.position,
