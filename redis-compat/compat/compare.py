@@ -99,6 +99,22 @@ def same_stream(reference, subject, tolerance):
     return same_near(told_before(reference, is_older), told_before(subject, is_older), tolerance)
 
 
+def with_active_times(frame: Frame) -> Frame:
+    """The reply to XINFO STREAM FULL, with a consumer's seen-time in place of an active-time of -1."""
+    if frame.children is None:
+        return frame
+    children = [with_active_times(child) for child in frame.children]
+    for i in range(2, len(children)):
+        if (children[i - 1].payload, children[i].payload) == (b"active-time", b"-1"):
+            children[i] = children[i - 2]
+    return Frame(frame.kind, frame.payload, children, frame.raw)
+
+
+def same_copied_stream(reference: Frame, subject: Frame, tolerance: int) -> bool:
+    """Compares streams that may be copies. Tarn's COPY sets each consumer's active-time to its seen-time."""
+    return same_stream(with_active_times(reference), with_active_times(subject), tolerance)
+
+
 def same_unordered(reference, subject, _):
     if reference.kind != subject.kind or reference.children is None or subject.children is None:
         return False
@@ -241,6 +257,7 @@ COMPARERS = {
     "error": same_error,
     "near": same_near,
     "stream": same_stream,
+    "copied-stream": same_copied_stream,
     "scores": same_scores,
     "info": same_info,
     "client": same_client,

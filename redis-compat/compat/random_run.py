@@ -263,7 +263,7 @@ class RandomRun:
                 comparison, name, *options = CONTENTS[kind]
                 same((comparison, None), name, key, *options)
             if kind == b"stream":
-                same(("stream", NEAR_MS), b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0")
+                same(("copied-stream", NEAR_MS), b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0")
 
 
 def shrink(run, operations, limit=SHRINK_RUNS_MAX):
