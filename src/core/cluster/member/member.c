@@ -385,6 +385,7 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
             node->is_anew = false;
         }
         node->is_linked = true;
+        node->is_pulse_stale = true;
         member_route_end(member, node);
         node->is_dead = false;
         node->told_ms = 0;

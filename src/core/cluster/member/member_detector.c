@@ -226,6 +226,7 @@ void member_pulse_received(struct member *member, struct member_node *node,
     node->heard_ms = member->now_ms;
     bool has_new_epoch = node->pulse.epoch != pulse->epoch;
     node->pulse = *pulse;
+    node->is_pulse_stale = false;
     stop_received(member, node, pulse);
     member_lease_granted(member, node, pulse);
     if (has_new_epoch) {

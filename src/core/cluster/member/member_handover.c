@@ -112,7 +112,7 @@ static bool hand_settle(struct member *member) {
     const struct member_replication *replication = &member->replication;
     if (member_reaches(to) && replication->is_paused && to->is_follower &&
         to->position == replication->position && to->is_heard && to->pulse.epoch == member->epoch &&
-        !member->is_sync_proposed) {
+        !to->is_pulse_stale && !member->is_sync_proposed) {
         give_place(member, to);
         return true;
     }
@@ -236,6 +236,7 @@ static void force_settle(struct member *member) {
     }
 }
 
+/* Advances CLUSTER FAILOVER on this replica. Returns true if the command was answered. */
 static bool fail_over_settle(struct member *member) {
     if (!member->fail_over.is_active) {
         return false;
@@ -258,10 +259,10 @@ static bool fail_over_settle(struct member *member) {
         member->make_way_ms = member->now_ms;
         struct member_message message = {.kind = MEMBER_MAKE_WAY};
         message.make_way.epoch = member->epoch;
-        struct raft_id primary;
-        memcpy(primary.bytes, map_of(member)->nodes[member_shard(member)->primary].id,
-               MAP_ID_BYTES);
-        member_send(member, &primary, &message);
+        const struct member_node *primary = member_node_at(member, member_shard(member)->primary);
+        /* The primary promotes the process that the last pulse names. */
+        member_pulse_send(member, primary);
+        member_send(member, &primary->id, &message);
     }
     return false;
 }

@@ -334,6 +334,29 @@ START_TEST(a_planned_failover_waits_for_a_replica_that_reconnects) {
 }
 END_TEST
 
+/* Restarts node 1 of a new shard. The node reconnects long before its next heartbeat is due. */
+static struct node *restart_replica_between_heartbeats(void) {
+    form_shard(2, 1);
+    struct node *replica = &world->nodes[1];
+    configure(&world->nodes[0], 30000, false);
+    pass_ms(100);
+    world_stop(replica, false);
+    world->network.is_cut[0][1] = world->network.is_cut[1][0] = true;
+    world_start(replica);
+    configure(replica, 30000, false);
+    pass_ms(200);
+    world->network.is_cut[0][1] = world->network.is_cut[1][0] = false;
+    AWAIT(replica->is_linked[0]);
+    return replica;
+}
+
+START_TEST(a_planned_failover_promotes_the_new_process_of_a_restarted_replica) {
+    request_failover(restart_replica_between_heartbeats());
+    ck_assert_str_eq(await(), "");
+    end();
+}
+END_TEST
+
 START_TEST(a_planned_failover_reports_a_link_that_stays_down) {
     form_shard(3, 1);
     world->is_data_cut[0][1] = true;
@@ -1439,6 +1462,7 @@ int main(void) {
         a_replica_that_is_told_to_takes_over_and_the_primary_follows,
         writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync,
         a_planned_failover_waits_for_a_replica_that_reconnects,
+        a_planned_failover_promotes_the_new_process_of_a_restarted_replica,
         a_planned_failover_reports_a_link_that_stays_down,
         a_planned_failover_outlasts_the_removal_of_its_replica_from_the_in_sync_set,
         a_planned_failover_waits_until_the_primary_knows_its_new_replica,
