@@ -704,6 +704,12 @@ void cluster_links_configure(struct cluster_links *links,
     if (settings->wants_tls && !links->settings.wants_tls) {
         end_plain(links);
     }
+    if (settings->silence_ms < links->settings.silence_ms) {
+        /* The peers sent pings for the longer limit, so their silence so far means nothing. */
+        LIST_FOR_EACH(at, &links->all) {
+            LIST_ENTRY(at, struct link, list)->heard_ms = links->now_ms;
+        }
+    }
     links->settings = *settings;
 }
 

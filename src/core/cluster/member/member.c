@@ -589,7 +589,13 @@ void member_set_settings(struct member *member, const struct member_settings *se
                          uint64_t now_ms) {
     event_begin(member, now_ms);
     member->plan.settings = *settings;
-    member->timing = member_timing_of(settings->node_timeout_ms);
+    const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
+    if (timing.heartbeat_ms < member->timing.heartbeat_ms) {
+        /* The other nodes keep the longer heartbeat interval until they are reconfigured, too. */
+        member->grace_until_ms = member->now_ms + 2 * member->timing.heartbeat_ms;
+        member->beat_ms = member->now_ms;
+    }
+    member->timing = timing;
     member_settle(member);
 }
 

@@ -172,6 +172,8 @@ struct member {
     uint64_t now_ms;
     uint64_t ran_ms;  /* of the last event: there is one with each heartbeat ... */
     uint64_t woke_ms; /* ... unless the node did not run, last until then */
+    /* After cluster-node-timeout is lowered, silence is not a failure until this time. */
+    uint64_t grace_until_ms;
     uint64_t beat_ms; /* of the next heartbeat */
     uint64_t beats;
     bool is_beating;    /* one is due in this event */

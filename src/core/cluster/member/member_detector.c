@@ -76,11 +76,12 @@ void member_detector_run(struct member *member) {
     member->ran_ms = member->now_ms;
 }
 
-/* Nothing was heard for so long; what was before this node led, or woke, or before the other one
- * was in the map, does not count. */
+/* Whether nothing was heard from the node for this time. The time before this node became the
+ * leader or resumed running does not count, nor does the time before the other node joined. */
 bool member_is_silent(const struct member *member, const struct member_node *node,
                       uint64_t limit_ms) {
-    if (node == member_self(member)) {
+    if (node == member_self(member) ||
+        (member->now_ms < member->grace_until_ms && !node->is_dead)) {
         return false;
     }
     uint64_t grace_ms = GRACE_BEATS * member->timing.heartbeat_ms;

@@ -357,6 +357,23 @@ START_TEST(a_planned_failover_promotes_the_new_process_of_a_restarted_replica) {
 }
 END_TEST
 
+START_TEST(lowering_the_node_timeout_makes_no_healthy_node_fail) {
+    form_shard(3, 1);
+    for (size_t i = 0; i < 3; i++) {
+        configure(&world->nodes[i], 60000, false);
+    }
+    pass_ms(2000); /* The last heartbeats are now older than the new timeout. */
+    const uint64_t index = world->nodes[0].map->index;
+    for (size_t i = 0; i < 3; i++) {
+        configure(&world->nodes[i], 1000, false);
+        pass_ms(300);
+    }
+    pass_ms(10000);
+    ck_assert_uint_eq(world->nodes[0].map->index, index);
+    end();
+}
+END_TEST
+
 START_TEST(a_planned_failover_reports_a_link_that_stays_down) {
     form_shard(3, 1);
     world->is_data_cut[0][1] = true;
@@ -1463,6 +1480,7 @@ int main(void) {
         writes_go_on_until_the_replica_that_is_to_take_over_is_in_sync,
         a_planned_failover_waits_for_a_replica_that_reconnects,
         a_planned_failover_promotes_the_new_process_of_a_restarted_replica,
+        lowering_the_node_timeout_makes_no_healthy_node_fail,
         a_planned_failover_reports_a_link_that_stays_down,
         a_planned_failover_outlasts_the_removal_of_its_replica_from_the_in_sync_set,
         a_planned_failover_waits_until_the_primary_knows_its_new_replica,
