@@ -592,7 +592,10 @@ void member_set_settings(struct member *member, const struct member_settings *se
     const struct member_timing timing = member_timing_of(settings->node_timeout_ms);
     if (timing.heartbeat_ms < member->timing.heartbeat_ms) {
         /* The other nodes keep the longer heartbeat interval until they are reconfigured, too. */
-        member->grace_until_ms = member->now_ms + 2 * member->timing.heartbeat_ms;
+        const uint64_t until_ms = member->now_ms + 2 * member->timing.heartbeat_ms;
+        if (until_ms > member->grace_until_ms) {
+            member->grace_until_ms = until_ms;
+        }
         member->beat_ms = member->now_ms;
     }
     member->timing = timing;

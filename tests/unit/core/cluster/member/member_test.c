@@ -365,6 +365,7 @@ START_TEST(lowering_the_node_timeout_makes_no_healthy_node_fail) {
     pass_ms(2000); /* The last heartbeats are now older than the new timeout. */
     const uint64_t index = world->nodes[0].map->index;
     for (size_t i = 0; i < 3; i++) {
+        configure(&world->nodes[i], 2000, false);
         configure(&world->nodes[i], 1000, false);
         pass_ms(300);
     }
