@@ -44,6 +44,8 @@ def choose(words: list[str]) -> tuple[list[selection.Run], list[str]]:
         runs += nearest
     runs = runs or selection.of_tier(rows, "ci" if "prepare" in words else "test")
     if "coverage" in words:
+        if any(word.removesuffix("-all") in manifest.SANITIZERS for word in words):
+            raise ValueError("coverage cannot be combined with a sanitizer")
         runs = [replace(run, build="coverage", stage=run.row.stage) for run in runs
                 if run.build != "-" and run.row.stage not in plan.COMPILING_STAGES]
         if not runs:

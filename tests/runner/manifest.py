@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -73,6 +74,8 @@ def parse_row(stage: str, words: list[str], number: int) -> Row:
     for word, allowed in zip(words, (TIERS, ("-", "test", *SANITIZERS), tuple(MATRICES))):
         if word not in allowed:
             raise ValueError(f"{word} is not one of: {' '.join(allowed)}")
+    if not re.fullmatch(r"\d+( \d+(\.\d+)?){2}", " ".join(words[3:6])):
+        raise ValueError(f"expected a number of servers and two times in seconds, not: {' '.join(words[3:6])}")
     cost = Cost(int(words[3]), float(words[4]), float(words[5]))
     return Row(stage, words[0], words[1], words[2], cost, tuple(words[6:]), number)
 

@@ -77,7 +77,8 @@ def summarize(results: list[Result], seconds: float) -> None:
             print(f"== failed in {result.job.stage}:\n{result.details}")
     for stage in dict.fromkeys(result.job.stage for result in results):
         own = [result for result in results if result.job.stage == stage]
-        print(f"== {stage}: {counts(own)} (CPU {sum(result.cost.cpu_seconds for result in own):.0f} s)")
+        outcome = counts(own) if any(result.job.is_test or result.failed for result in own) else "done"
+        print(f"== {stage}: {outcome} (CPU {sum(result.cost.cpu_seconds for result in own):.0f} s)")
     for reason, count in sorted(Counter(reason for result in results for reason in result.skips).items()):
         print(f"skipped: {count} {reason}")
     print(f"== elapsed time: {int(seconds // 60)} min {int(seconds % 60)} s")

@@ -47,7 +47,7 @@ class Manifest(unittest.TestCase):
                          {(run.row, run.build) for run in selection.of_stage(ROWS, "all")}, set())
 
     def test_a_malformed_row_is_named_by_its_line(self):
-        for row in ("test test - 1 1 1", "weekly test - 1 1 1 a", "ci memory - 1 1 1 a", "ci test - many 1 1 a"):
+        for row in ("test test - 1 1 1", "weekly test - 1 1 1 a", "ci memory - 1 1 1 a", "ci test - -1 nan 1 a"):
             with self.assertRaisesRegex(ValueError, "tests/manifest:2: "):
                 manifest.parse(f"[unit]\n{row}\n")
 
