@@ -1,6 +1,7 @@
 """Smoke runs on a cluster of several nodes: `redis-cli --cluster` in every mode, cluster clients with
 slots on the move and with nodes that fail, and utils/run --cluster."""
 
+import fcntl
 import os
 import re
 import shutil
@@ -8,6 +9,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from typing import BinaryIO
 
 from .resp import Closed, Connection, FramingError, Timeout
 from .server import REDIS_SERVER, Server, StartError
@@ -538,11 +540,19 @@ def cluster_clients_while_nodes_fail(program):
 RUN = os.path.join(os.path.dirname(TOP), "utils", "run")
 
 
+def lock_run_ports() -> BinaryIO:
+    """Waits until no other test uses utils/run --cluster, which takes the first free ports from 7001.
+    Closing the returned file releases the lock."""
+    script = open(RUN, "rb")
+    fcntl.flock(script, fcntl.LOCK_EX)
+    return script
+
+
 def utils_run_cluster(program):
     """utils/run --cluster: six nodes that are found again, and stop"""
     if program == REDIS_SERVER:
         raise Skipped("it starts Tarn")
-    with tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
+    with lock_run_ports(), tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
         env = dict(os.environ, TARN_SERVER=os.path.abspath(program), TARN_CLUSTER_FOLDER=folder)
         # A lease lasts longer than a busy machine holds a node up.
         start = [RUN, "--cluster", "--cluster-node-timeout", "5000"]

@@ -7,7 +7,7 @@ import subprocess
 from typing import List
 
 import undo_test
-from compat.cluster import wait_until
+from compat.cluster import lock_run_ports, wait_until
 from compat.server import port_pick
 from tarn_cluster.cluster import read_cluster
 from tarn_cluster.forwarding import NO_PORTS, troubles
@@ -110,6 +110,7 @@ class Forwarding(undo_test.Tools):
     def test_utils_run_opens_the_ports_that_it_prints(self) -> None:
         run = [os.path.join(undo_test.TOP, "utils", "run"), "--cluster"]
         env = {**os.environ, "TARN_CLUSTER_FOLDER": self.folder}
+        self.addCleanup(lock_run_ports().close)
         self.addCleanup(subprocess.run, [*run, "stop"], env=env, stdout=subprocess.DEVNULL, check=False)
         said = subprocess.run([*run, "--cluster-node-timeout", "15000"], env=env, check=True, text=True,
                               stdout=subprocess.PIPE).stdout
