@@ -1,5 +1,5 @@
 AC_PREREQ([2.69])
-AC_INIT([tarn], [0.2.0], [], [tarn], [])
+AC_INIT([tarn], [0.3.0], [], [tarn], [])
 AC_CONFIG_SRCDIR([src/base/span.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall])
@@ -18,15 +18,15 @@ AC_ARG_ENABLE([sanitizers],
          address,undefined or thread])],
     [], [enable_sanitizers=no])
 AC_ARG_ENABLE([werror],
-    [AS_HELP_STRING([--enable-werror], [a warning ends the build])],
+    [AS_HELP_STRING([--enable-werror], [treat compiler warnings as errors])],
     [], [enable_werror=no])
 AC_ARG_ENABLE([checks],
     [AS_HELP_STRING([--enable-checks],
-        [for tests: assert locks and stops on the path of requests, and the order of mutexes])],
+        [enable assertions on locking and lock order (for tests)])],
     [], [enable_checks=no])
 AC_ARG_WITH([systemdsystemunitdir],
     [AS_HELP_STRING([--with-systemdsystemunitdir=DIR],
-        [where the systemd unit goes; "no" installs none
+        [install the systemd units in DIR, or skip them if DIR is "no"
          @<:@PREFIX/lib/systemd/system@:>@])],
     [], [with_systemdsystemunitdir='${prefix}/lib/systemd/system'])
 
@@ -88,8 +88,8 @@ AS_IF([test "x$hashes_strings" = xyes], [
     LUA_LIBS=$lua_with_table
     AC_SUBST([LUA_LAYOUT], [$layout])
     AC_DEFINE([TARN_HASHES_STRINGS], [1], [Long strings of Lua are in src/base/interpreter/string_table.c.])
-], [AC_MSG_WARN([scripts that read thousands of long strings which are nearly alike will be slow:
-    only a static library of Lua 5.1 can be mended, such as Debian's liblua5.1.a])])
+], [AC_MSG_WARN([Lua scripts that read thousands of long, similar strings will be slow.
+    To avoid this, build natively with a static Lua 5.1 library, such as Debian's liblua5.1.a])])
 AC_CHECK_HEADER([xxhash.h], [], [AC_MSG_ERROR([xxhash.h is missing: run deps/install])])
 dnl With -Og, gcc 12 cannot inline the functions that xxHash 0.8.1 forces inline.
 AC_COMPILE_IFELSE([AC_LANG_SOURCE([[#define XXH_STATIC_LINKING_ONLY
