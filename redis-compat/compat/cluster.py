@@ -460,10 +460,6 @@ def ended(cluster, slot):
     fails_and_returns(cluster, slot, lambda node: node.signal(signal.SIGTERM), Node.restart)
 
 
-class ClientHangs(SmokeError):
-    """A client still waits long after all nodes are well again."""
-
-
 def failing_clients(cluster, commands):
     """Runs these clients while nodes fail: what each printed. Their input ends when all is well again."""
     slots = [int(cluster.first.ask("CLUSTER", "KEYSLOT", "{%s}" % tag)) for tag in TAGS]
@@ -489,7 +485,7 @@ def failing_clients(cluster, commands):
             try:
                 output = client.communicate(timeout=SETTLE_SECONDS_MAX)[0].decode("utf-8", "replace")
             except subprocess.TimeoutExpired as error:
-                raise ClientHangs("%s does not end; it said:\n%s" % (
+                raise SmokeError("%s does not end; it said:\n%s" % (
                     " ".join(args), (error.output or b"").decode("utf-8", "replace")[-2000:])) from None
             if client.returncode != 0:
                 raise SmokeError("%s ended with %s:\n%s" % (
@@ -503,8 +499,11 @@ def failing_clients(cluster, commands):
                 client.wait()
 
 
-def clients_while_nodes_fail(program):
-    """One run of all clients."""
+def cluster_clients_while_nodes_fail(program):
+    """cluster clients while primaries are killed, stopped and ended: nothing acknowledged is lost, groups of
+    streams read each entry, and clients find their way by themselves: redis-py, ioredis, node-redis"""
+    if program == REDIS_SERVER:
+        raise Skipped("redis-server promises less")
     with Cluster(program, 2, options=FAILURES_OPTIONS) as cluster:
         arguments = [str(cluster.first.port)] + list(TAGS)
         commands = [(["/usr/bin/python3", "-B", os.path.join(
@@ -517,22 +516,6 @@ def clients_while_nodes_fail(program):
             print("skipped: ioredis and node-redis on a cluster: %s" % skipped, flush=True)
         for output in failing_clients(cluster, commands):
             expect(output, r"(?m)^\d{2,} acknowledged, \d{2,} entries of streams")
-
-
-def cluster_clients_while_nodes_fail(program):
-    """cluster clients while primaries are killed, stopped and ended: nothing acknowledged is lost, groups of
-    streams read each entry, and clients find their way by themselves: redis-py, ioredis, node-redis"""
-    if program == REDIS_SERVER:
-        raise Skipped("redis-server promises less")
-    try:
-        clients_while_nodes_fail(program)
-    except ClientHangs as error:
-        # On a busy machine, node-redis 5.8 can wait for ever for a connection that it has itself given up
-        # while it was looking for the nodes. A server that does not answer would hang it again.
-        if "node_redis" not in str(error).split("\n", maxsplit=1)[0]:
-            raise
-        print("  once more: node-redis waited for ever")
-        clients_while_nodes_fail(program)
 
 
 # --- utils/run --cluster ----------------------------------------------------------------------------------
