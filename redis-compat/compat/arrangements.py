@@ -92,20 +92,22 @@ class Front:
             self.kill()
             raise
 
-    def ask_until(self, node: Server, wanted: str, *words: object) -> bytes:
-        """Repeats a command at the node's cluster port until the reply contains the text. Returns the payload."""
+    def ask_until(self, node: Server, wanted: str, *words: object, present: bool = True) -> bytes:
+        """Repeats a command at the node's cluster port until the text is present in the reply, or absent from it.
+        Returns the payload."""
         deadline = time.monotonic() + FORM_SECONDS_MAX
         try:
             connection = Connection(node.port)
             if self.logs_in:
                 connection.command("AUTH", FORMING_USER[1], "any")
-            while wanted.encode() not in (reply := connection.command(*words)).raw:
+            while (wanted.encode() in (reply := connection.command(*words)).raw) != present:
                 if time.monotonic() > deadline:
                     raise Timeout(reply.raw)
                 time.sleep(0.02)
             connection.end()
         except (OSError, Timeout, Closed, FramingError) as error:
-            raise StartError(f"{words} was not answered with {wanted}: {error}\n{self.log_tail()}") from None
+            raise StartError(f"{words} was not answered {'with' if present else 'without'} {wanted}: {error}\n"
+                             f"{self.log_tail()}") from None
         return bytes(reply.payload)
 
     def form(self) -> None:
@@ -125,6 +127,8 @@ class Front:
             self.ask_until(node, "master_link_status:up", "INFO", "replication")
         for node in self.nodes:
             self.ask_until(node, "cluster_state:ok", "CLUSTER", "INFO")
+            # A node that stalled before the timeout was raised has been marked as failed.
+            self.ask_until(node, ",fail", "CLUSTER", "NODES", present=False)
             self.ask_until(node, "+OK", "CONFIG", "RESETSTAT")   # Forming has met errors.
 
     @property
