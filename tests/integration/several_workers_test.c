@@ -230,32 +230,64 @@ static struct reply_text reply_behind_pushes(redisContext *client, bool *is_inva
     return text;
 }
 
-START_TEST(a_client_that_has_seen_a_write_gets_earlier_invalidations_before_a_pong) {
-    struct couple couple = couple_start();
-    EXPECT_PART(couple.reader, "proto", "HELLO 3");
-    EXPECT(couple.reader, "+OK", "CLIENT TRACKING ON");
+/* Reads a flag until it has the number of the round. The rounds alternate between a read of one
+ * store, a read of several stores, and a transaction that runs in a stop of all workers. Returns
+ * whether an invalidation of data preceded the last reply. */
+static bool read_until_flag_is_set(redisContext *reader, int round) {
+    const int form = round % 3;
+    char command[TEXT_BYTES];
+    char wanted[TEXT_BYTES];
+    snprintf(command, sizeof(command), form == 1 ? "MGET a b flag%d" : "GET flag%d", round % PAIRS);
+    snprintf(wanted, sizeof(wanted), "round-%d.", round);
+    bool is_invalidated = false;
+    do {
+        const char *const queued[] = {"MULTI", "CONFIG RESETSTAT", command};
+        for (int i = 0; form == 2 && i < 3; i++) {
+            client_send(reader, queued[i]);
+            reply_behind_pushes(reader, &is_invalidated);
+        }
+        client_send(reader, form == 2 ? "EXEC" : command);
+    } while (strstr(reply_behind_pushes(reader, &is_invalidated).bytes, wanted) == NULL);
+    return is_invalidated;
+}
+
+/* The writer changes data that the reader has cached, and then sets a flag. A script keeps the
+ * flag's store locked for a varying time, so that some reads travel to another worker. */
+static void expect_invalidations_in_order(const struct couple *clients) {
+    EXPECT_PART(clients->reader, "proto", "HELLO 3");
+    EXPECT(clients->reader, "+OK", "CLIENT TRACKING ON");
     for (int round = 0; round < 2 * ROUNDS; round++) {
         char command[TEXT_BYTES];
-        char wanted[TEXT_BYTES];
         bool is_invalidated = false;
         snprintf(command, sizeof(command), "GET data%d", round % PAIRS);
-        client_send(couple.reader, command);
-        reply_behind_pushes(couple.reader, &is_invalidated);
-        is_invalidated = false;
-        snprintf(command, sizeof(command), "GET flag%d", round % PAIRS);
-        snprintf(wanted, sizeof(wanted), "%d", round);
-        redisAppendCommand(couple.writer, "SET data%d %d", round % PAIRS, round);
-        redisAppendCommand(couple.writer, "SET flag%d %d", round % PAIRS, round);
-        flush(couple.writer);
-        do {
-            client_send(couple.reader, command);
-        } while (strcmp(reply_behind_pushes(couple.reader, &is_invalidated).bytes, wanted) != 0);
-        client_send(couple.reader, "PING");
-        reply_behind_pushes(couple.reader, &is_invalidated);
-        ck_assert_msg(is_invalidated, "round %d: the new flag is seen, and old data cached", round);
-        skip_replies(couple.writer, 2);
+        client_send(clients->reader, command);
+        reply_behind_pushes(clients->reader, &is_invalidated);
+        redisAppendCommand(clients->writer, "EVAL %s 1 flag%d %d", "for i = 1, ARGV[1] do end",
+                           round % PAIRS, round % 7 * (round % 20) * 1000);
+        redisAppendCommand(clients->writer, "SET data%d %d", round % PAIRS, round);
+        redisAppendCommand(clients->writer, "SET flag%d round-%d.", round % PAIRS, round);
+        flush(clients->writer);
+        ck_assert_msg(read_until_flag_is_set(clients->reader, round),
+                      "round %d: the new flag came before the invalidation", round);
+        skip_replies(clients->writer, 3);
     }
+}
+
+START_TEST(a_replica_invalidates_earlier_writes_before_it_shows_a_later_one) {
+    struct couple couple = couple_start();
+    expect_invalidations_in_order(&couple);
     couple_stop(&couple);
+}
+END_TEST
+
+START_TEST(a_primary_invalidates_earlier_writes_before_it_shows_a_later_one) {
+    struct server server = server_start("--workers 4", NULL);
+    const struct couple clients = {.writer = server_connect(&server),
+                                   .reader = server_connect(&server)};
+    expect_invalidations_in_order(&clients);
+    redisFree(clients.writer);
+    redisFree(clients.reader);
+    server_stop(&server);
 }
 END_TEST
 
@@ -350,7 +382,8 @@ int main(void) {
         events_and_messages_keep_their_order_when_a_replica_stops_its_workers,
         a_blocked_xread_at_a_replica_gets_the_earlier_entry_first,
         scripts_that_write_or_run_long_work_on_a_replica,
-        a_client_that_has_seen_a_write_gets_earlier_invalidations_before_a_pong,
+        a_replica_invalidates_earlier_writes_before_it_shows_a_later_one,
+        a_primary_invalidates_earlier_writes_before_it_shows_a_later_one,
         keys_and_dbsize_count_a_key_once_while_it_is_renamed,
         one_scan_answers_all_keys_if_they_are_fewer_than_count,
         each_scan_but_the_last_answers_count_keys,

@@ -8,6 +8,7 @@
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/steps.h"
+#include "node/worker/tracking/tracking.h"
 
 #define KEYS_AT_ONCE 64
 
@@ -118,7 +119,8 @@ static bool plan(const struct worker *worker, const struct connection *connectio
             route->stores |= node_store_bit(node, request->first_slot);
         }
         route->is_scan = true;
-    } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request)) {
+    } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request) &&
+               tracker_if_on(connection) == NULL) {
         request->tries++;
         route->kind = ROUTE_IN_STEPS;
     } else {
@@ -202,6 +204,17 @@ static uint64_t widen_scan(struct worker *worker, const struct connection *conne
     }
 }
 
+/* Sends a tracking client home for its invalidations, which its reply must not overtake. After too
+ * many tries the request runs in a stop, so that it cannot starve. */
+static void fetch_invalidations(const struct worker *worker, const struct connection *connection,
+                                struct request *request, struct route *route) {
+    if (++request->tries >= ROUTE_TRIES_MAX) {
+        route->kind = ROUTE_STOP;
+    } else {
+        to_worker(worker, connection->home->index, route);
+    }
+}
+
 void route_find(struct worker *worker, const struct connection *connection, struct request *request,
                 struct route *route) {
     *route = (struct route){.kind = ROUTE_HERE};
@@ -223,6 +236,9 @@ void route_find(struct worker *worker, const struct connection *connection, stru
     }
     if (UNLIKELY(busy != 0)) {
         avoid(worker, request, busy, needs_home, route);
+    } else if (UNLIKELY(connection->home != worker) && route->stores != 0 &&
+               tracking_may_have_missed(connection)) {
+        fetch_invalidations(worker, connection, request, route);
     }
 }
 

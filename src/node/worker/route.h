@@ -8,6 +8,7 @@
  *   several, and was refused    in a stop
  *     ROUTE_TRIES_MAX times
  *   the connection's state      at its home
+ *   its pending invalidations   back to its home; this counts as a refusal
  *   the whole node              in a stop
  */
 #ifndef TARN_WORKER_ROUTE_H

@@ -320,6 +320,7 @@ static enum dispatch_outcome dispatch_stopped(struct worker *worker,
         return routed == REMOTE_DONE ? DISPATCH_DONE : DISPATCH_HOLD;
     }
     struct route route = {0};
+    tracking_catch_up(connection);
     worker->running = connection;
     const bool must_wait =
         may_write(worker, connection, request) &&

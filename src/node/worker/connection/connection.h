@@ -10,9 +10,9 @@
  *     done.
  *  2. Arguments point into `input` (or into blocks); `input` does not move while requests are
  *     pending.
- *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred, and
- *     the subscriptions, which nobody else does. Under a stop of all workers nobody has it, and all
- *     of it may be touched.
+ *  3. While is_away, home touches only: link, transport, is_away, is_mute, closes, deferred,
+ *     has_missed_push, and the subscriptions, which nobody else changes. Under a stop of all
+ *     workers nobody has it, and all of it may be touched.
  *  4. A connection is freed by home only, when it is at home.
  *
  * connection.c holds its life and its watch, connection_input.c reading and parsing,
@@ -212,6 +212,8 @@ struct connection {
     bool is_gated;    /* its output waits for the log, and its requests with it */
     bool is_reading;  /* the watch looks for input */
     bool is_mute;     /* as CONNECTION_REPLY_OFF, which home cannot see while it is away */
+    atomic_bool
+        has_missed_push; /* a push was deferred since it left home; any worker may read this */
     enum client_class away_class; /* when it left: only home sees its subscriptions */
     uint8_t told;  /* how often the loop has told of input that waits to be read; 0: none does */
     uint32_t turn; /* requests parsed since others had their turn */

@@ -284,9 +284,11 @@ static void check_deferred_limit(struct connection *connection) {
 
 void connection_pushed(struct connection *connection) {
     if (is_busy(connection)) {
-        if (!connection->is_away) {
+        if (connection->is_away) {
+            atomic_store(&connection->has_missed_push, true);
+        } else {
             connection->flags |= CONNECTION_PUSHED;
-        } /* Else connection_arrived() sees to it. */
+        }
         if (reply_bytes(&connection->deferred) >= CONNECTION_OUTPUT_CHECK_BYTES) {
             check_deferred_limit(connection);
         }
@@ -330,6 +332,7 @@ void connection_leave(struct connection *connection) {
 
 void connection_arrived(struct connection *connection) {
     connection->is_away = false;
+    atomic_store_explicit(&connection->has_missed_push, false, memory_order_relaxed);
     connection_take_deferred(connection);
     connection_mark_output(connection);
 }

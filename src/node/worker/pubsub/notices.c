@@ -173,6 +173,10 @@ void notices_receive(struct worker *worker) {
     gate_follow(worker);
 }
 
+bool notices_are_pending(const struct worker *worker) {
+    return atomic_load(&worker->notices->arriving_bytes) != 0;
+}
+
 void notices_exchange(const struct node *node) {
     ASSERT(node_is_stopped(node));
     for (uint32_t i = 0; i < node->worker_count; i++) {

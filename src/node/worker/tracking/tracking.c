@@ -104,6 +104,19 @@ void tracking_observe(const struct node *node) {
     }
 }
 
+bool tracking_may_have_missed(const struct connection *connection) {
+    /* The order matters: a notice counts as pending until its push has been deferred. */
+    return tracker_if_on(connection) != NULL &&
+           (notices_are_pending(connection->home) || atomic_load(&connection->has_missed_push));
+}
+
+void tracking_catch_up(struct connection *connection) {
+    if (tracker_if_on(connection) != NULL) {
+        notices_exchange(connection->home->node);
+        connection_take_deferred(connection);
+    }
+}
+
 void tracking_end_request(struct connection *connection) {
     const struct command_entry *last = connection->last_command;
     const bool is_client_command =

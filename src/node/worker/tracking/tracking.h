@@ -10,6 +10,9 @@
  *  3. A write's invalidations are on their way to other workers before its store is released. A
  *     worker takes them in after it has read requests. So a request that was sent after the write's
  *     reply is answered behind the invalidation.
+ *  4. A tracking client's request runs only when the stores of its keys are locked and all earlier
+ *     invalidations are in its output. So a reply that shows a write follows the invalidations of
+ *     earlier writes.
  *
  * trackers.h has the clients' options, tracking_commands.h the commands that set them. freshness.h
  * invalidates all caches of a node that is cut off.
@@ -47,6 +50,13 @@ static inline uint64_t tracking_reader(const struct connection *connection,
     }
     return remote_step_of(connection).is_running ? tracker->author_id : tracker->id;
 }
+
+/* Whether an invalidation may be waiting at the home of a connection that is on another worker.
+ * Call this after locking the stores of its request. */
+bool tracking_may_have_missed(const struct connection *connection);
+/* Moves all pending invalidations to the output of a tracking client, before its request runs under
+ * a stop of all workers. */
+void tracking_catch_up(struct connection *connection);
 
 /* A request has been answered. CLIENT CACHING holds for one command or transaction, and through
  * other CLIENT commands. */
