@@ -208,7 +208,8 @@ nobase_dist_doc_DATA = \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
-	docs/one-server.md docs/operations.md docs/page.md docs/production.md \
+	docs/one-server.md docs/sentinel.md docs/databases.md docs/differences.md \
+	docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
