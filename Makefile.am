@@ -133,7 +133,7 @@ fuzzers: $(LAYERS) tests/fuzz/replay.o
 clean-local:
 	rm -rf tests/fuzz
 
-.PHONY: unit-tests integration-tests test-servers print-unit-tests print-integration-tests fuzzers
+.PHONY: unit-tests integration-tests test-servers print-unit-tests print-integration-tests fuzzers commit-check
 
 # The systemd unit, its user, and what belongs to that one; with the folders of this installation.
 systemd_files = utils/systemd/tarn-server.service utils/systemd/tmpfiles.d/tarn.conf
@@ -187,7 +187,8 @@ dist_clustertool_DATA = utils/tarn_cluster/__init__.py utils/tarn_cluster/backup
 	utils/tarn_cluster/undo_logs.py utils/tarn_cluster/undo_marks.py \
 	utils/tarn_cluster/undo_job.py utils/tarn_cluster/undo_notes.py utils/tarn_cluster/undo_options.py \
 	utils/tarn_cluster/undo_plan.py utils/tarn_cluster/undo_run.py utils/tarn_cluster/undo_screen.py \
-	utils/tarn_cluster/undo_shards.py utils/tarn_cluster/undo_verbs.py
+	utils/tarn_cluster/undo_shards.py utils/tarn_cluster/undo_verbs.py utils/tarn_cluster/versions.py
+clustertool_DATA = commit.txt
 completionsdir = $(datadir)/bash-completion/completions
 dist_completions_DATA = utils/completions/tarn-cluster utils/completions/tarn-server
 # bash looks for a file with the name of the program.
@@ -242,3 +243,4 @@ dist-hook:
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \
 	fi | xargs -0 tar -cf - | (cd "$(abs_top_builddir)/$(distdir)" && tar -xf -)
+	@$(top_srcdir)/utils/source-commit --record "$(distdir)"

@@ -1,5 +1,6 @@
 /* tarn-log: what the segments of a log hold, whether they are whole, and what can be made of them.
  * It needs no server; only `cut` changes something, and only when no server has the log open. */
+#include "base/build_commit.h"
 #include "base/io/clock.h"
 #include "base/io/files.h"
 #include "base/memory.h"
@@ -520,7 +521,7 @@ int main(int argc, char **argv) {
         return EX_OK;
     }
     if (argc == 2 && strcmp(argv[1], "--version") == 0) {
-        printf("tarn-log %s\n", PACKAGE_VERSION);
+        printf("tarn-log %s (commit %s)\n", PACKAGE_VERSION, build_commit.name);
         return EX_OK;
     }
     struct arguments arguments;

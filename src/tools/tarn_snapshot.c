@@ -1,5 +1,6 @@
 /* tarn-snapshot: what a snapshot file holds, and whether it is whole; and snapshots of the files of
  * a redis-server, and back. It changes no file that it reads and needs no server. */
+#include "base/build_commit.h"
 #include "base/io/files.h"
 #include "base/memory.h"
 #include "core/commands/effect_codec.h"
@@ -179,7 +180,7 @@ int main(int argc, char **argv) {
         return EX_OK;
     }
     if (argc == 2 && strcmp(argv[1], "--version") == 0) {
-        printf("tarn-snapshot %s\n", PACKAGE_VERSION);
+        printf("tarn-snapshot %s (commit %s)\n", PACKAGE_VERSION, build_commit.name);
         return EX_OK;
     }
     const bool is_batches = argc > 1 && strcmp(argv[1], "batches") == 0;

@@ -30,10 +30,18 @@ class Family(undo_test.Tools):
     """Each test is named after what it proves."""
 
     def test_all_tools_tell_the_same_version(self) -> None:
-        version = self.start().info("tarn_version")
-        for folder, name in ((BUILT, "tarn-log"), (BUILT, "tarn-snapshot"), (UTILS, "tarn-cluster"),
-                             (UTILS, "move-from-redis")):
-            self.assertEqual(run(f"{folder}/{name}", "--version").stdout, f"{name} {version}\n")
+        server = self.start()
+        version, built = server.info("tarn_version"), server.info("tarn_commit")
+        self.assertRegex(version, r"^\d+\.\d+\.\d+$")
+        with open(f"{BUILT}/commit.txt", encoding="ascii") as recorded:
+            self.assertEqual(built, recorded.read().strip())
+        sha = f"{built.replace('unknown', '00000000')[:8]}:{built.endswith('-dirty'):d}"
+        self.assertEqual(f"{server.info('redis_git_sha1')}:{server.info('redis_git_dirty')}", sha)
+        self.assertIn(f" sha={sha} ", run(f"{BUILT}/tarn-server", "--version").stdout)
+        current = run(f"{UTILS}/source-commit").stdout.strip()
+        for folder, name, commit in ((BUILT, "tarn-log", built), (BUILT, "tarn-snapshot", built),
+                                     (UTILS, "tarn-cluster", current), (UTILS, "move-from-redis", current)):
+            self.assertEqual(run(f"{folder}/{name}", "--version").stdout, f"{name} {version} (commit {commit})\n")
 
     def test_both_tools_take_the_same_times(self) -> None:
         for text in ("now", " NOW ", "10m ago", "0000000090 s ago", "9:42", "10:42:05.1234567890123z", "@17.5",

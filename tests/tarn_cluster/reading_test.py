@@ -16,7 +16,8 @@ from tarn_cluster.layout import Place, closeness, moves_apart, neediest_shard, s
 from tarn_cluster.link import Access, Address, ip_address
 from tarn_cluster.node import owners_of, parse_nodes, parse_slots, parse_zones, printable, slot_ranges
 from tarn_cluster.plan import Move
-from tarn_cluster.screen import show_status, slots_picture
+from tarn_cluster.screen import as_json, show_status, slots_picture
+from tarn_cluster.verbs import Run
 
 SEEDS = 200
 A, B, C = "a" * 40, "b" * 40, "c" * 40
@@ -173,6 +174,25 @@ class Effort(unittest.TestCase):
         before.read_at, after.read_at = 100, 102
         # Slot 2 was counted anew, and slot 3 was not counted before.
         self.assertEqual(slot_load(before, after)[:5], [None, 0.5, 0.25, 1, None])
+
+    def test_mixed_builds_are_mentioned_without_failing_the_check(self):
+        pair = cluster(f"{A} 10.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-16383\n"
+                       f"{B} 10.0.0.2:7000@17000 slave {A} 0 0 1 connected\n")
+        new = pair.nodes[A].info = {"tarn_version": "0.3.0", "tarn_commit": "0123abcd"}
+        for other, named in ((new, ""), ({"tarn_version": "0.2.0"}, "Tarn 0.2.0 on 10.0.0.2:7000"),
+                             ({**new, "tarn_commit": "4567cdef"}, "Tarn 0.3.0 (commit 4567cdef) on 10.0.0.2:7000")):
+            pair.nodes[B].info = other
+            verbs, status = mock.Mock(), io.StringIO()
+            with mock.patch.multiple("tarn_cluster.verbs", read_servers=mock.DEFAULT, read_settings=lambda _: pair):
+                self.assertEqual(Run.check(verbs), 0)
+            show_status(Console(file=status, width=60), pair, [0] * 16384)
+            self.assertIn("Tarn 0.3.0 (commit 0123abcd)", status.getvalue())
+            report = as_json(pair, [])
+            for text in (str(verbs.say.mock_calls), status.getvalue(), str(report["notes"])):
+                self.assertIn(named, text)
+                self.assertEqual("different versions" in text, bool(named))
+            self.assertEqual((report["members"][1]["version"], report["members"][1]["commit"]),
+                             (f"Tarn {other['tarn_version']}", other.get("tarn_commit")))
 
     def test_a_slow_answer_is_no_wrong_clock(self):
         both = cluster()

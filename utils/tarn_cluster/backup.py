@@ -17,10 +17,10 @@ from typing import IO, Any, Dict, List, NamedTuple, Optional, Set, Tuple
 
 from .cluster import Cluster, read_again
 from .effort import Amount
-from .findings import version_of
 from .link import NodeError
 from .node import Node, parse_slots, slot_ranges
 from .rdb import CHUNK_BYTES, Fetched, FileError, fetch
+from .versions import version_of
 
 DESCRIPTION = "cluster.json"
 FORMAT = 1

@@ -10,6 +10,7 @@ from typing import Callable, Optional, TypeVar
 
 from . import VERSION, tls
 from .link import PASSWORD_VARIABLES, Access, Address, Link, NodeError, PasswordError
+from .versions import own_commit
 
 NOT_FINISHED = 1                # interrupted, or the user did not agree
 USAGE_ERROR = 64
@@ -23,6 +24,14 @@ class Declined(Exception):
     """The user did not agree to the plan."""
 
 
+class _PrintVersion(argparse.Action):
+    """Looks up the commit only when --version is given, because that may run git."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_args: object, **_keywords: object) -> None:
+        print(f"{parser.prog} {VERSION} (commit {own_commit()})")
+        parser.exit()
+
+
 class Parser(argparse.ArgumentParser):
     """Errors have the exit code that the other programs use."""
 
@@ -31,7 +40,7 @@ class Parser(argparse.ArgumentParser):
 
     def add_version(self) -> None:
         """Adds the option --version."""
-        self.add_argument("--version", action="version", version=f"{self.prog} {VERSION}", help="prints the version")
+        self.add_argument("--version", action=_PrintVersion, nargs=0, help="print the version and commit")
 
 
 def checked(parse: Callable[[str], Value]) -> Callable[[str], Value]:

@@ -245,11 +245,6 @@ def remedy_of(cluster: Cluster, setting: Setting) -> str:
 
 def _of_differences(cluster: Cluster) -> Iterator[Finding]:
     alive = [node for node in cluster.nodes.values() if node.info]
-    versions = Counter(version_of(node) for node in alive)
-    if len(versions) > 1:
-        yield Finding("the nodes have different versions: "
-                      + ", ".join(f"{count} with {version}" for version, count in versions.most_common()),
-                      "upgrade the older ones")
     for weakness in weaknesses(cluster):
         yield Finding(weakness, "see docs/failures.md")
     if alive:
@@ -267,13 +262,6 @@ def weaknesses(cluster: Cluster) -> List[str]:
     knows_settings = all(node.users and node.options for node in cluster.nodes.values())
     found = (*FOUND_HERE, FOUND_IN_SETTINGS) if knows_settings else FOUND_HERE
     return sorted(text for text in told if text and not text.startswith(found))
-
-
-def version_of(node: Node) -> str:
-    """Its program and version."""
-    if "tarn_version" in node.info:
-        return f"Tarn {node.info['tarn_version']}"
-    return f"Redis {node.info.get('redis_version', '?')}"
 
 
 def not_survived(cluster: Cluster) -> List[str]:

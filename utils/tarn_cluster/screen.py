@@ -18,10 +18,11 @@ from rich.text import Text
 
 from .cluster import Cluster
 from .effort import Amount, progress_text, size_text
-from .findings import Finding, findings, job_text, not_survived, totals, version_of, weaknesses
+from .findings import Finding, findings, job_text, not_survived, totals, weaknesses
 from .forwarding import peers, port_lines, traffic_lines
 from .node import count_text, database_keys, slot_ranges
 from .plan import SLOTS, Move
+from .versions import version_lines, version_notes, version_of
 
 CELL_SLOTS = 64
 ROW_CELLS = 64
@@ -52,7 +53,7 @@ def _show_single(console: Console, cluster: Cluster) -> None:
                   f"{size_text(sums['bytes'])}, {count_text(sums['operations_per_second'], 'operation')} a second\n",
                   soft_wrap=True)
     console.print(nodes_table(cluster, console))
-    for text in (*database_lines(cluster), *(finding.text for finding in findings(cluster))):
+    for text in (*version_lines(cluster), *database_lines(cluster), *(finding.text for finding in findings(cluster))):
         console.print(text, soft_wrap=True)
     losses = not_survived(cluster)
     if losses:
@@ -72,7 +73,7 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for node in cluster.nodes.values():
         if node.problem:
             console.print(node.problem, soft_wrap=True)
-    for text in (*database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster)):
+    for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster)):
         console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
         console.print(f"Under way: {job_text(cluster, job)}, {job.slots_left:,} left"
@@ -195,6 +196,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
         "forwarding": [peer._asdict() for peer in peers(cluster)],
         "not_survived": not_survived(cluster),
         "findings": [finding._asdict() for finding in found],
+        "notes": version_notes(cluster),
         "moves": [{**job._asdict(), "slots": slot_ranges(job.slots)} for job in cluster.running_jobs],
         "members": [{
             "id": node.id, "address": str(node.address), "shard": shard[0].id, "zone": node.zone,
@@ -203,6 +205,7 @@ def as_json(cluster: Cluster, found: Sequence[Finding]) -> Dict[str, Any]:
             "bytes": node.number("used_memory"), "cold_bytes": node.number("tarn_cold_bytes"),
             "operations_per_second": node.number("instantaneous_ops_per_sec"),
             "offset": node.number("master_repl_offset"), "version": version_of(node),
+            "commit": node.info.get("tarn_commit"),
         } for shard in cluster.shards for node in shard],
     }
 

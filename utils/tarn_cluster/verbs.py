@@ -33,6 +33,7 @@ from .screen import as_json, show_moves, show_status, watch
 from .settings import read_settings
 from .single_server import read_servers
 from .undo_logs import FORMER_COUNT
+from .versions import version_notes
 
 NOT_WELL = 1                    # the exit code of `check` with findings
 REFRESH_SECONDS = 2
@@ -99,8 +100,11 @@ class Run:
         return after, slot_load(before, after)
 
     def check(self) -> int:
-        """Lists what needs a person."""
-        found = findings(read_settings(read_servers(self.args.node, self.access, counts_slots=False)))
+        """Lists the problems that need attention. Notes do not affect the exit code."""
+        cluster = read_settings(read_servers(self.args.node, self.access, counts_slots=False))
+        for note in version_notes(cluster):
+            self.say(note)
+        found = findings(cluster)
         for finding in found:
             self.say(f"{finding.text}\n    {finding.command}")
         if not found:

@@ -3,6 +3,7 @@
 #include "base/io/signals.h"
 
 #include "base/assertion.h"
+#include "base/build_commit.h"
 #include "base/logger.h"
 
 #include <execinfo.h>
@@ -159,6 +160,8 @@ static uint64_t crash_instruction(const ucontext_t *context) {
 static void report_cause(struct report *report, const siginfo_t *info, const ucontext_t *context) {
     report_text(report, "\n\n=== TARN BUG REPORT START ===\n# ");
     report_text(report, crash.version);
+    report_text(report, "\n# Commit ");
+    report_text(report, build_commit.name);
     report_text(report, "\n# Ended by signal ");
     report_number(report, (uint64_t)info->si_signo, 10);
     report_text(report, " (");

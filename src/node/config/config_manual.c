@@ -2,6 +2,7 @@
  * --print-man print. */
 #include "node/config/config_entries.h"
 
+#include "base/build_commit.h"
 #include "base/memory.h"
 #include "core/commands/redis_version.h"
 #include "node/worker/node.h"
@@ -67,15 +68,15 @@ static void append_wrapped(struct buffer *text, const char *margin, struct span 
 }
 
 /* One line, which begins as redis-server's does: scripts take the version of Redis from its third
- * word, from "v=" or from the first number. Tarn's own is at the end. */
+ * word, from "v=" or from the first number. Tarn's own is at the end, and "sha=" is its commit. */
 void config_print_version(const char *program, struct buffer *text) {
     const char *allocator = memory_allocator_name();
     size_t bits = sizeof(void *) * 8;
     buffer_format(text,
                   "Redis server v=" REDIS_VERSION
-                  " sha=00000000:0 malloc=%s bits=%zu build=0 by %s " CONFIG_VERSION
-                  " (%s, %zu bits)\n",
-                  allocator, bits, program, allocator, bits);
+                  " sha=%s:%d malloc=%s bits=%zu build=0 by %s " CONFIG_VERSION " (%s, %zu bits)\n",
+                  build_commit.sha, build_commit.is_dirty, allocator, bits, program, allocator,
+                  bits);
 }
 
 /* A path is shown as it is written, not as it is from here. */

@@ -1,4 +1,5 @@
 /* tarn-server: reads its configuration, starts, serves until told to stop, stops. */
+#include "base/build_commit.h"
 #include "base/io/files.h"
 #include "base/io/signals.h"
 #include "base/logger.h"
@@ -110,6 +111,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
     log_notice("oO0OoO0OoO0Oo Tarn is starting oO0OoO0OoO0Oo");
     log_notice("Tarn version=%s, behaves as Redis version=%s, bits=64, pid=%d, just started",
                SERVER_VERSION, REDIS_VERSION, (int)getpid());
+    log_notice("Built from commit %s", build_commit.name);
     if (config_file(config)[0] == '\0') {
         log_notice("No config file is named, the defaults and the command line hold.");
     }

@@ -1,4 +1,5 @@
 /* INFO at the standalone, replica and Sentinel ports: the sections that differ there. */
+#include "base/build_commit.h"
 #include "base/io/clock.h"
 #include "base/units.h"
 #include "core/commands/redis_version.h"
@@ -33,6 +34,7 @@ void info_append_sentinel_server(const struct session *session, struct buffer *i
     char id[MAP_ID_TEXT_BYTES];
     info_text(info, "redis_version", REDIS_VERSION);
     info_text(info, "tarn_version", SERVER_VERSION);
+    info_text(info, "tarn_commit", build_commit.name);
     info_text(info, "redis_mode", "sentinel");
     info_text(info, "run_id", map_id_format(id, cluster->map->nodes[cluster->myself].id));
     info_signed(info, "tcp_port", client_port_of(server->options, session->connection).number);

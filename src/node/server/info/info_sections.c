@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* RUSAGE_THREAD */
 #endif
 
+#include "base/build_commit.h"
 #include "base/io/clock.h"
 #include "base/units.h"
 #include "core/commands/redis_version.h"
@@ -42,8 +43,9 @@ void info_server_as(struct buffer *info, struct server *server, const struct tal
     }
     info_text(info, "redis_version", REDIS_VERSION);
     info_text(info, "tarn_version", SERVER_VERSION);
-    info_text(info, "redis_git_sha1", "00000000");
-    info_text(info, "redis_git_dirty", "0");
+    info_text(info, "tarn_commit", build_commit.name);
+    info_text(info, "redis_git_sha1", build_commit.sha);
+    info_text(info, "redis_git_dirty", build_commit.is_dirty ? "1" : "0");
     info_text(info, "redis_build_id", "0");
     info_text(info, "redis_mode", identity->mode);
     info_text(info, "os", os);

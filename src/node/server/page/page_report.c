@@ -36,6 +36,7 @@ static const char *const info_names[] = {
     "tarn_cold_keys",
     "tarn_cold_share_bytes",
     "tarn_cold_status",
+    "tarn_commit",
     "tarn_disk_log_bytes",
     "tarn_log_is_at_max",
     "tarn_maxmemory_percent",

@@ -102,6 +102,7 @@ function describeNode(info) {
     return {
         "Role": info.role === "master" ? "primary" : `replica of ${primary}, link ${info.master_link_status}`,
         "Version": format.readable(info.tarn_version ?? ""),
+        "Commit": format.readable(info.tarn_commit ?? "unknown"),
         "Running for": format.age(Number(info.uptime_in_seconds)),
         "maxmemory": limit > 0 ? format.bytes(limit) + part : "not set",
     };
