@@ -71,7 +71,8 @@ class Settings(undo_test.Tools):
         source = Path(undo_test.TOP, "src/node/cluster/cluster_profile.c").read_text(encoding="utf-8")
         listed = re.findall(r'"(.*?)"', source.partition("vital_options[] = {")[2].partition("}")[0])
         self.assertEqual((*listed, "cluster-secret"), VITAL_OPTIONS)
-        manual = Path(undo_test.TOP, "docs/cluster.md").read_text(encoding="utf-8").partition("### Vital options")[2]
+        manual = Path(undo_test.TOP, "docs/cluster.md").read_text(encoding="utf-8")
+        manual = manual.partition("### Critical options")[2]
         self.assertEqual([name for name in VITAL_OPTIONS if f"`{name}`" not in manual.partition("\n#")[0]], [])
 
     def test_a_node_that_differs_is_named_everywhere_until_it_is_mended(self) -> None:
