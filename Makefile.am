@@ -213,6 +213,8 @@ nobase_dist_doc_DATA = \
 	docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
+	docs/architecture.md docs/guarantees.md \
+	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
 	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
 	tests/integration/README.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
