@@ -216,7 +216,7 @@ nobase_dist_doc_DATA = \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
 	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
-	tests/integration/README.md \
+	tests/integration/README.md tests/README.md docs/compatibility.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \
 	src/base/structures/README.md src/core/access/README.md src/core/cluster/README.md \
@@ -240,7 +240,7 @@ dist-hook:
 	if test -e .git && git ls-files >/dev/null 2>&1; then \
 		git ls-files -z; \
 	else \
-		find .ci .clang-format .clang-tidy .dockerignore .editorconfig .gitignore \
+		find .ci .clang-format .clang-tidy .dockerignore .editorconfig .github .gitignore \
 			deps docs redis-compat src tests utils \
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \
