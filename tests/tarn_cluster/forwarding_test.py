@@ -115,7 +115,7 @@ class Forwarding(undo_test.Tools):
         said = subprocess.run([*run, "--cluster-node-timeout", "15000"], env=env, check=True, text=True,
                               stdout=subprocess.PIPE).stdout
         port, sentinel_port = (int(said.partition(title)[2].split("-p ")[1].split()[0])
-                               for title in ("As one server:", "As Sentinels:"))
+                               for title in ("\nStandalone:  ", "\nSentinel:  "))
         self.front(port).ask_in_turn([("SET", key, 1) for key in "abc"])
         host, named = self.front(sentinel_port).ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
         self.assertEqual((host, self.front(int(named)).ask("GET", "b")), (b"127.0.0.1", b"1"))
