@@ -206,6 +206,7 @@ EXTRA_DIST += utils/monitoring/generate
 dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
 nobase_dist_doc_DATA = \
+	docs/index.md docs/tutorial.md docs/comparison.md docs/glossary.md docs/site.css \
 	docs/backup.md docs/cluster.md docs/configuration.md docs/development.md docs/failures.md \
 	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
@@ -240,7 +241,7 @@ dist-hook:
 	if test -e .git && git ls-files >/dev/null 2>&1; then \
 		git ls-files -z; \
 	else \
-		find .ci .clang-format .clang-tidy .dockerignore .editorconfig .github .gitignore \
+		find .ci .clang-format .clang-tidy .dockerignore .editorconfig .github .gitignore .mkdocs.yml \
 			deps docs redis-compat src tests utils \
 			\( -name node_modules -o -name __pycache__ -o -name .deps \) -prune \
 			-o -type f ! -name '*.[ao]' ! -name .dirstamp -print0; \
