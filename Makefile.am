@@ -211,6 +211,7 @@ nobase_dist_doc_DATA = \
 	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/sentinel.md docs/databases.md docs/differences.md \
+	docs/info.md docs/undo-command.md \
 	docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
