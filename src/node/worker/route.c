@@ -120,7 +120,7 @@ static bool plan(const struct worker *worker, const struct connection *connectio
         }
         route->is_scan = true;
     } else if (request->tries < ROUTE_TRIES_IN_STEPS && steps_are_possible(worker, request) &&
-               tracker_if_on(connection) == NULL) {
+               !tracking_is_ordered(connection)) {
         request->tries++;
         route->kind = ROUTE_IN_STEPS;
     } else {

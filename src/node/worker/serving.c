@@ -5,6 +5,7 @@
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/gate.h"
+#include "node/worker/pubsub/notices.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/slot_load.h"
@@ -242,8 +243,9 @@ void serving_look_again(struct worker *worker) {
 
 /* ---- the way home ---- */
 
+/* Answers a served command at its home, after the invalidations that were sent before this post. */
 static void arrive(struct worker *worker, struct post *post) {
-    (void)worker;
+    notices_receive(worker);
     waiter_give(LIST_ENTRY(post, struct waiter, post));
 }
 

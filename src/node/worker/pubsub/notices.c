@@ -174,7 +174,8 @@ void notices_receive(struct worker *worker) {
 }
 
 bool notices_are_pending(const struct worker *worker) {
-    return atomic_load(&worker->notices->arriving_bytes) != 0;
+    return atomic_load(&worker->notices->arriving_bytes) != 0 ||
+           atomic_load(&worker->notices->lost) != 0;
 }
 
 void notices_exchange(const struct node *node) {

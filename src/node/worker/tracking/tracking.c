@@ -106,12 +106,12 @@ void tracking_observe(const struct node *node) {
 
 bool tracking_may_have_missed(const struct connection *connection) {
     /* The order matters: a notice counts as pending until its push has been deferred. */
-    return tracker_if_on(connection) != NULL &&
+    return tracking_is_ordered(connection) &&
            (notices_are_pending(connection->home) || atomic_load(&connection->has_missed_push));
 }
 
 void tracking_catch_up(struct connection *connection) {
-    if (tracker_if_on(connection) != NULL) {
+    if (tracking_is_ordered(connection)) {
         notices_exchange(connection->home->node);
         connection_take_deferred(connection);
     }

@@ -51,6 +51,12 @@ static inline uint64_t tracking_reader(const struct connection *connection,
     return remote_step_of(connection).is_running ? tracker->author_id : tracker->id;
 }
 
+/* Whether invariant 4 applies to the client. As in Redis, BCAST and REDIRECT have no such order. */
+static inline bool tracking_is_ordered(const struct connection *connection) {
+    const struct tracker *tracker = tracker_if_on(connection);
+    return tracker != NULL && (tracker->modes & TRACKER_BCAST) == 0 && tracker->redirect_id == 0;
+}
+
 /* Whether an invalidation may be waiting at the home of a connection that is on another worker.
  * Call this after locking the stores of its request. */
 bool tracking_may_have_missed(const struct connection *connection);
