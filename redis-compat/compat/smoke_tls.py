@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from typing import Dict, Iterator, List, Tuple
 
-from .cluster import RUN, wait_until
+from .cluster import RUN, lock_run_ports, wait_until
 from .server import REDIS_SERVER, die_with_parent, port_pick
 from .smoke import TOP, Skipped, expect, npm_modules, tool_run
 
@@ -72,7 +72,7 @@ def tls_node_clients(program: str) -> None:
 
 def utils_run_cluster_tls(program: str) -> None:
     """utils/run --cluster --tls, and redis-cli in it"""
-    with tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
+    with lock_run_ports(), tempfile.TemporaryDirectory(prefix="redis-compat-") as folder:
         environment = _environment(program, folder)
         try:
             output = tool_run([RUN, "--cluster", "--tls", "--cluster-node-timeout", "5000"], env=environment)
