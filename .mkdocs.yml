@@ -56,6 +56,8 @@ nav:
       - Commands: commands.md
       - Options: options.md
       - Metrics: metrics.md
+      - INFO fields: info.md
+      - UNDO command: undo-command.md
       - Differences from Redis: differences.md
       - Performance: performance.md
       - Compatibility: compatibility.md
