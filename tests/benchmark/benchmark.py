@@ -19,6 +19,7 @@ import cluster
 import cold
 import cold_data
 import cold_scale
+import compare
 import cpu
 import documents
 import elements
@@ -58,7 +59,7 @@ PARTS = persistence.PARTS | replication.PARTS | cluster.PARTS | {
     "auto": threads_auto.run, "model": threads_model.run, "tls": tls.run, "tracking": tracking.run,
     "undo": undo.run, "forwarding": forwarding.run, "transactions": transactions.run,
     "shipped": shipped.run, "bloom": bloom.run, "restore": restore.run, "cold": cold.run,
-    "cold-scale": cold_scale.run}
+    "cold-scale": cold_scale.run, "compare": compare.run}
 
 
 class Bench:
@@ -183,13 +184,15 @@ def main():
                         "{threads} and {dir} are replaced; may be given several times")
     parser.add_argument("--rows", metavar="NAME,...",
                         help="only these rows of collections, scripts, streams, threads, auto, model, undo, "
-                        "forwarding, transactions, shipped, cold or cold-scale; a name may be a pattern")
+                        "forwarding, transactions, shipped, compare, cold or cold-scale; a name may be a pattern")
     parser.add_argument("--rounds", type=int, help="rounds of every row")
     parser.add_argument("--seconds", type=float, help="measured time of one run")
     parser.add_argument("--keys", type=int, help=f"how many keys {', '.join(PARTS)} fill servers with")
     parser.add_argument("--maxmemory", metavar="SIZE", type=cold_data.mib_of,
                         help=f"of cold ({cold.MEMORY_MIB}mb) and cold-scale ({cold_scale.MEMORY_MIB}mb), "
                         "which load ten times as much")
+    parser.add_argument("--output", metavar="DIRECTORY", default=os.path.join(TOP, "build", "benchmark"),
+                        help="where compare writes its raw results, tables and charts (default: build/benchmark)")
     parser.add_argument("--profile", metavar="FILE",
                         help="record Tarn with perf during the first run of the first row, and end")
     group = parser.add_argument_group("threads (also named workers), auto, model")
@@ -236,7 +239,8 @@ def main():
                 run(bench)
         if options.rows and not bench.has_wanted_row:
             raise RuntimeError(f"--rows names no row of {' '.join(what)}")
-        summary(bench)
+        if bench.judged:
+            summary(bench)
 
 
 if __name__ == "__main__":
