@@ -4,9 +4,10 @@ docs_dir: docs
 site_dir: build/site
 use_directory_urls: false
 theme:
-  name: readthedocs
+  name: mkdocs  # Debian 12's readthedocs theme lacks some of its scripts.
   highlightjs: false  # The theme would load it from a CDN.
-  navigation_depth: 2
+  navigation_depth: 3
+  nav_style: dark
 extra_css:
   - site.css
 markdown_extensions:
@@ -15,8 +16,8 @@ markdown_extensions:
 plugins:
   - search
 nav:
-  - Overview: index.md
   - Getting started:
+      - Overview: index.md
       - Tutorial: tutorial.md
       - Comparison: comparison.md
       - Installation and upgrades: install.md
