@@ -199,7 +199,9 @@ void log_write(enum log_level level, const char *format, ...) {
         atomic_fetch_add(&logger.lost, 1);
     } else if (UNLIKELY(atomic_load(&logger.lost) != 0)) {
         unsigned lost = atomic_exchange(&logger.lost, 0);
-        log_warning("%u lines before this one are lost: nobody read the log.", lost);
+        log_warning("Dropped %u server log lines because nobody read the log output. Check the "
+                    "process that collects it.",
+                    lost);
     }
     errno = reason;
 }

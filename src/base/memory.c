@@ -303,7 +303,8 @@ struct memory_thread memory_thread_find(void) {
 void memory_give_back(void) {
     bool is_on = true;
     if (mallctl("background_thread", NULL, NULL, &is_on, sizeof(is_on)) != 0) {
-        log_verbose("The allocator cannot give memory back by itself; MEMORY PURGE does.");
+        log_verbose("The allocator cannot return unused memory to the operating system "
+                    "automatically. Use MEMORY PURGE to release it.");
     }
 }
 

@@ -185,7 +185,7 @@ static char *string_copy(struct span text) {
 /* A string that the system is given must not end before its end. */
 static bool parse_string(struct span text, char **string, struct buffer *error) {
     if (text.length != 0 && memchr(text.bytes, '\0', text.length) != NULL) {
-        buffer_append_string(error, "argument must not contain a zero byte");
+        buffer_append_string(error, "argument must not contain a NUL byte");
         return false;
     }
     *string = string_copy(text);
@@ -489,32 +489,32 @@ void option_describe_type(const struct option *row, struct buffer *text) {
         buffer_append_string(text, "yes or no");
         break;
     case OPTION_INTEGER:
-        buffer_append_string(text, "a number");
+        buffer_append_string(text, "integer");
         describe_range(row, text);
         break;
     case OPTION_MEMORY:
-        buffer_append_string(text, "a size");
+        buffer_append_string(text, "size");
         describe_range(row, text);
         break;
     case OPTION_MEMORY_OR_PERCENT:
-        buffer_append_string(text, "a size or a percentage");
+        buffer_append_string(text, "size or percentage");
         break;
     case OPTION_OCTAL:
-        buffer_format(text, "an octal number up to %" PRIo64, row->max);
+        buffer_format(text, "octal number up to %" PRIo64, row->max);
         break;
     case OPTION_ENUM:
         buffer_append_string(text, "one of ");
         words_append(row, ", ", text);
         break;
     case OPTION_FLAGS:
-        buffer_append_string(text, "some of ");
+        buffer_append_string(text, "any combination of ");
         words_append(row, ", ", text);
         break;
     case OPTION_STRING:
-        buffer_append_string(text, "a text");
+        buffer_append_string(text, "string");
         break;
     case OPTION_LIST:
-        buffer_append_string(text, "words");
+        buffer_append_string(text, "list of strings");
         break;
     case OPTION_CUSTOM:
         buffer_append_string(text, row->custom->shape);

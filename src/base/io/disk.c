@@ -285,8 +285,8 @@ static int lock_take(const struct folder *folder) {
     }
     int error = errno;
     if (has_no_locks(error)) {
-        log_warning("The file system has no locks (%s): nothing keeps another server from using "
-                    "the same folder.",
+        log_warning("The file system has no locks (%s), so Tarn cannot prevent a second server "
+                    "from using the same data directory. Use a local file system.",
                     strerror(error));
         return fd;
     }

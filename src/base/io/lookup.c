@@ -64,7 +64,7 @@ static void find_addresses(const char *name, struct lookup_result *result) {
             result->count++;
         }
     }
-    result->failure = result->count == 0 ? "it has no address" : NULL;
+    result->failure = result->count == 0 ? "the host name does not resolve to any address" : NULL;
     freeaddrinfo(found);
 }
 
@@ -140,7 +140,7 @@ static int start(struct lookup *lookup, const struct attempt *plan) {
 void lookup_addresses(struct lookup *lookup, const char *name) {
     if (start(lookup, &(struct attempt){.host = memory_copy_string(name)}) != 0) {
         mutex_lock(&lookup->mutex);
-        lookup->result = (struct lookup_result){.fd = -1, .failure = "the system gives no thread"};
+        lookup->result = (struct lookup_result){.fd = -1, .failure = "cannot create a thread"};
         lookup->has_result = true;
         mutex_unlock(&lookup->mutex);
     }

@@ -162,7 +162,7 @@ static void report_cause(struct report *report, const siginfo_t *info, const uco
     report_text(report, crash.version);
     report_text(report, "\n# Commit ");
     report_text(report, build_commit.name);
-    report_text(report, "\n# Ended by signal ");
+    report_text(report, "\n# Terminated by signal ");
     report_number(report, (uint64_t)info->si_signo, 10);
     report_text(report, " (");
     report_text(report, signal_name(info->si_signo));
@@ -236,7 +236,8 @@ static void crash_arrived(int number, siginfo_t *info, void *context) {
     report_cause(&report, info, context);
     logger_write_raw(report.text);
     report_backtrace();
-    logger_write_raw("\n=== TARN BUG REPORT END. Please report it, from START to here. ===\n\n");
+    logger_write_raw(
+        "\n=== TARN BUG REPORT END. Please include everything from START to END. ===\n\n");
     end_as_signalled(info);
 }
 

@@ -41,18 +41,19 @@ static enum http_status parse_request_line(struct span line, struct http_request
     struct span target;
     if (!span_take_until(&line, ' ', &method) || !span_take_until(&line, ' ', &target) ||
         !span_starts_with(line, span_of_string("HTTP/"))) {
-        return refuse(request, HTTP_BAD_REQUEST,
-                      "This port speaks HTTP. Clients of Redis use the server's other port.");
+        return refuse(
+            request, HTTP_BAD_REQUEST,
+            "This is the HTTP port. Redis clients must connect to the server's client port.");
     }
     if (!is_version_1(line)) {
-        return refuse(request, HTTP_VERSION_NOT_SUPPORTED, "Only HTTP/1.x is served.");
+        return refuse(request, HTTP_VERSION_NOT_SUPPORTED, "Only HTTP/1.x is supported.");
     }
     request->is_head = span_equal(method, span_of_string("HEAD"));
     if (!request->is_head && !span_equal(method, span_of_string("GET"))) {
-        return refuse(request, HTTP_METHOD_NOT_ALLOWED, "Only GET and HEAD are served.");
+        return refuse(request, HTTP_METHOD_NOT_ALLOWED, "Only GET and HEAD are supported.");
     }
     if (!is_word(target) || target.bytes[0] != '/') {
-        return refuse(request, HTTP_BAD_REQUEST, "The request's target is not a path.");
+        return refuse(request, HTTP_BAD_REQUEST, "The request target must be a path.");
     }
     request->path = target;
     if (span_take_until(&target, '?', &request->path)) {
@@ -84,7 +85,7 @@ static enum http_status parse_header(struct span line, struct http_request *requ
     if (is_host || span_is(name, "authorization")) {
         struct span *place = is_host ? &request->host : &request->authorization;
         if (place->bytes != NULL) {
-            return refuse(request, HTTP_BAD_REQUEST, "Host or Authorization is given twice.");
+            return refuse(request, HTTP_BAD_REQUEST, "Duplicate Host or Authorization header.");
         }
         *place = is_host ? host_of(value) : value;
     }

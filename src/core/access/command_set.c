@@ -89,7 +89,7 @@ static const char *allow_first_argument(struct command_set *set,
         return UNKNOWN_NAME;
     }
     if (set->rules.length + rule.length > COMMAND_SET_RULES_BYTES_MAX) {
-        return "The rules for first arguments are too long";
+        return "The ACL rules for first arguments of commands are too long";
     }
     keep_rule(&set->first_arguments, rule);
     return NULL;
@@ -119,7 +119,7 @@ const char *command_set_apply(struct command_set *set, const struct command_tabl
         set_command(set, commands, entry, is_allowed);
     } else if (absent_names_have_rule(rule)) {
         bool fits = set->rules.length + rule.length <= COMMAND_SET_RULES_BYTES_MAX;
-        refusal = fits ? NULL : "The rules for commands are too long";
+        refusal = fits ? NULL : "The ACL command rules are too long";
     } else if (rule_begins_with(name, '@')) {
         refusal = set_category(set, commands, rule_behind(name, 1), is_allowed);
     } else {

@@ -197,7 +197,7 @@ const char *command_table_rename(struct command_table *table, struct span name,
     }
     bool has_zero = new_name.length != 0 && memchr(new_name.bytes, 0, new_name.length) != NULL;
     if (new_name.length > COMMAND_NAME_BYTES_MAX || has_zero) {
-        return "Target command name is too long, or has a zero byte";
+        return "Target command name is too long or contains a NUL byte";
     }
     struct command_entry *entry = &table->entries[found->number];
     memory_free(entry->new_name);

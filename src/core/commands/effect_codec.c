@@ -358,7 +358,7 @@ const char *effect_replay_reason(enum effect_replay_status status) {
     case EFFECT_REPLAY_DONE:
         return "nothing";
     case EFFECT_REPLAY_WRONG_DATABASE:
-        return "there are not so many databases";
+        return "database index is out of range";
     case EFFECT_REPLAY_WRONG_SLOT:
         return "key is in another slot";
     case EFFECT_REPLAY_WRONG_TYPE:
@@ -366,9 +366,9 @@ const char *effect_replay_reason(enum effect_replay_status status) {
     case EFFECT_REPLAY_OUT_OF_RANGE:
         return "key or string would be too long";
     case EFFECT_REPLAY_DAMAGED_VALUE:
-        return "value to restore is damaged, or of a type that is not known";
+        return "value to restore is corrupt or has an unknown type";
     case EFFECT_REPLAY_OUT_OF_MEMORY:
-        return "no memory for the value";
+        return "not enough memory for the value";
     }
     ASSERT(false);
 }

@@ -124,7 +124,7 @@ static bool apply_frame(struct targets targets, uint64_t position, struct span c
                         struct buffer *report) {
     const char *start = content.bytes;
     const char *at = start;
-    const char *found = "bytes that are none";
+    const char *found = "an invalid log record";
     struct effect_record record;
     enum effect_read_status status;
     look_ahead(targets, content);
@@ -148,9 +148,7 @@ static bool apply_frame(struct targets targets, uint64_t position, struct span c
     if (status == EFFECT_READ_END) {
         return true;
     }
-    buffer_format(report,
-                  "the log's frame at position %llu: expected an effect that fits the data at byte "
-                  "%zu of its content, found: %s",
+    buffer_format(report, "cannot replay the record batch at WAL offset %llu, byte %zu: %s",
                   (unsigned long long)position, (size_t)(at - start), found);
     return false;
 }

@@ -39,11 +39,9 @@ void conversion_scratch_name(const struct conversion_plan *plan, char *name) {
 /* ---- images ---- */
 
 static bool damaged(const struct conversion *conversion, uint32_t index) {
-    buffer_format(
-        conversion->report,
-        "snapshot file \"%s\", the chunk at byte %llu: expected a record that fits, found "
-        "another",
-        conversion->reader->name, (unsigned long long)conversion->reader->chunks[index].offset);
+    buffer_format(conversion->report, "snapshot file \"%s\", chunk at byte %llu: invalid record",
+                  conversion->reader->name,
+                  (unsigned long long)conversion->reader->chunks[index].offset);
     return false;
 }
 
@@ -217,7 +215,7 @@ static enum import_status write_rdb(const struct conversion_plan *plan,
         return IMPORT_FAILED;
     }
     if (!is_whole && plan->gives_up != NULL && atomic_load(plan->gives_up)) {
-        buffer_append_string(report, "it is given up");
+        buffer_append_string(report, "the operation was canceled");
     }
     return is_whole ? IMPORT_DONE : IMPORT_DAMAGED;
 }

@@ -34,10 +34,10 @@ enum handed_on handed_on_kind(const struct span *args, uint32_t args_count, unsi
 
 const char *left_out_text(unsigned bit) {
     if (bit == LEFT_OUT_MODULE_RECORDS) {
-        return "Left out: empty records of modules. They hold no data.";
+        return "Skipped module records that contain no data.";
     }
     ASSERT(bit == LEFT_OUT_SLOT_MOVES);
-    return "Left out: reports on slots that move (CLUSTER SYNCSLOTS). The keys are taken.";
+    return "Skipped slot migration metadata (CLUSTER SYNCSLOTS). The keys themselves are imported.";
 }
 
 /* ---- slots ---- */

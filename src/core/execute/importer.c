@@ -72,7 +72,7 @@ static bool refuse_key(struct importer *importer, const struct rdb_key *key, str
                        struct buffer *report) {
     buffer_append_string(report, "key \"");
     report_text(report, key->key);
-    buffer_format(report, "\" of database %u: %s", key->database, refusal.reason);
+    buffer_format(report, "\" in database %u: %s", key->database, refusal.reason);
     importer->reason = refusal.status;
     return false;
 }
@@ -90,7 +90,7 @@ static void report_command(struct importer *importer, const struct aof_command *
     buffer_append_string(report, "command \"");
     report_text(report, command->args[0]);
     if (key < command->args_count) {
-        buffer_append_string(report, "\" of key \"");
+        buffer_append_string(report, "\" on key \"");
         report_text(report, command->args[key]);
     }
     buffer_format(report, "\" in database %u: ", command->database);
@@ -163,9 +163,7 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
     place.hash = store_hash(place.store, key->key);
     place_find(&place);
     if (place.cell != NULL) {
-        return refuse_key(importer, key,
-                          (struct refusal){IMPORT_DAMAGED, "expected it once, found it twice"},
-                          report);
+        return refuse_key(importer, key, (struct refusal){IMPORT_DAMAGED, "duplicate key"}, report);
     }
     struct value_content content;
     store_charge(place.store, place.slot);
@@ -178,11 +176,11 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
         importer->result.empty_keys++;
         return true;
     case VALUE_NO_MEMORY:
-        return refuse_key(importer, key, (struct refusal){IMPORT_FAILED, "no memory for its value"},
+        return refuse_key(importer, key,
+                          (struct refusal){IMPORT_FAILED, "not enough memory for the value"},
                           report);
     default:
-        return refuse_key(importer, key,
-                          (struct refusal){IMPORT_DAMAGED, "expected a value, found a damaged one"},
+        return refuse_key(importer, key, (struct refusal){IMPORT_DAMAGED, "the value is corrupt"},
                           report);
     }
 }
@@ -190,13 +188,12 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
 bool importer_key(struct importer *importer, const struct rdb_key *key, struct buffer *report) {
     if (key->database >= importer->environment->keyspace->database_count) {
         return refuse_key(importer, key,
-                          (struct refusal){IMPORT_REFUSED, "there are not so many databases"},
+                          (struct refusal){IMPORT_REFUSED, "database index is out of range"},
                           report);
     }
     if (key->key.length > ENTRY_KEY_BYTES_MAX) {
         return refuse_key(importer, key,
-                          (struct refusal){IMPORT_REFUSED, "a key of this length is too long"},
-                          report);
+                          (struct refusal){IMPORT_REFUSED, "the key name is too long"}, report);
     }
     bool is_expired = key->expiry_ms != ENTRY_NO_EXPIRY && key->expiry_ms <= importer->now_ms;
     if (is_expired && !importer->keeps_expired) {
@@ -227,7 +224,7 @@ void importer_library(struct importer *importer, struct span source) {
                                                     .value = source});
         importer->result.libraries++;
     } else {
-        note_failure(importer, "a library of functions: ", buffer_span(&error));
+        note_failure(importer, "function library: ", buffer_span(&error));
     }
     buffer_free(&name);
     buffer_free(&error);
@@ -408,12 +405,13 @@ static const char *find_refusal(struct importer *importer, const struct aof_comm
     treatment->kind =
         handed_on_kind(command->args, command->args_count, &importer->result.left_out);
     if (treatment->kind == HANDED_ON_WRITE) {
-        return treatment->row == NULL ? "this version has no such command"
-                                      : "expected a command that writes data";
+        return treatment->row == NULL ? "this version does not support the command"
+                                      : "expected a write command";
     }
     bool needs_server = treatment->kind == HANDED_ON_SCRIPT && importer->scripts.run == NULL &&
                         !span_is(command->args[0], "script");
-    return needs_server ? "only a server can run scripts. Start tarn-server on the file" : NULL;
+    return needs_server ? "only a server can run scripts. Load the file with tarn-server instead"
+                        : NULL;
 }
 
 /* Finds the row of an imported command, and decides how it is carried out. Returns false, with the
@@ -421,7 +419,7 @@ static const char *find_refusal(struct importer *importer, const struct aof_comm
 static bool look_up(struct importer *importer, const struct aof_command *command,
                     struct treatment *treatment, struct buffer *report) {
     if (command->database >= importer->environment->keyspace->database_count) {
-        return refuse_command(importer, command, "there are not so many databases", report);
+        return refuse_command(importer, command, "database index is out of range", report);
     }
     const struct command_entry *container;
     const struct command_entry *entry =
@@ -435,7 +433,7 @@ static bool look_up(struct importer *importer, const struct aof_command *command
         }
     }
     return treatment->row == NULL || command_arity_fits(treatment->row, command->args_count) ||
-           refuse_command(importer, command, "found the wrong number of arguments", report);
+           refuse_command(importer, command, "wrong number of arguments", report);
 }
 
 bool importer_knows(struct importer *importer, const struct aof_command *command,

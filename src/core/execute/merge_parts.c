@@ -161,10 +161,9 @@ static bool load_record(const struct load *load, const struct merge_item *item) 
         keep_own(load, &place);
     }
     if (status == IMAGE_NO_MEMORY) {
-        buffer_append_string(load->parts->report, "no memory for a value");
+        buffer_append_string(load->parts->report, "not enough memory for a value");
     } else if (status != IMAGE_DONE) {
-        buffer_format(load->parts->report,
-                      "snapshot file \"%s\", slot %u: expected a record that fits, found another",
+        buffer_format(load->parts->report, "snapshot file \"%s\", slot %u: invalid record",
                       load->parts->reader->name, item->slot);
     }
     return status == IMAGE_DONE;

@@ -8,7 +8,7 @@
 /* ---- reports ---- */
 
 static void report_place(const struct snapshot_load *load, uint32_t index, struct buffer *report) {
-    buffer_format(report, "snapshot file \"%s\", the chunk at byte %llu: ", load->reader->name,
+    buffer_format(report, "snapshot file \"%s\", chunk at byte %llu: ", load->reader->name,
                   (unsigned long long)load->reader->chunks[index].offset);
 }
 
@@ -61,13 +61,12 @@ static bool load_images(struct snapshot_load *load, uint32_t index, struct buffe
     }
     report_place(load, index, report);
     if (status == IMAGE_NO_MEMORY) {
-        buffer_append_string(report, "no memory for a value");
+        buffer_append_string(report, "not enough memory for a value");
     } else if (status == IMAGE_DAMAGED && record.database >= load->store->database_count) {
-        buffer_format(report, "a key of database %u, and databases is %u", record.database,
-                      load->store->database_count);
+        buffer_format(report, "found a key in database %u, but 'databases' is set to %u",
+                      record.database, load->store->database_count);
     } else if (!image_report_escape(&images, report)) {
-        buffer_format(report,
-                      "expected a record that fits at byte %zu of its content, found another",
+        buffer_format(report, "invalid record at byte %zu of the chunk",
                       (size_t)(at - load->content.bytes));
     }
     return false;
@@ -117,7 +116,7 @@ bool snapshot_load_read_tail(struct snapshot_load *load, uint32_t index, struct 
     } while (status == SNAPSHOT_SECTION_DONE);
     if (status != SNAPSHOT_SECTION_END) {
         report_place(load, index, report);
-        buffer_append_string(report, "expected frames of the log, found lengths that do not fit");
+        buffer_append_string(report, "invalid length of a WAL record batch");
     }
     return status == SNAPSHOT_SECTION_END;
 }

@@ -45,8 +45,7 @@ static bool walk_frame(const struct walk *walk, const struct snapshot_frame *fra
     }
     if (status != EFFECT_READ_END) {
         buffer_format(walk->report,
-                      "the log's frame at position %llu: expected an effect at byte %zu of its "
-                      "content, found none",
+                      "corrupt record batch at WAL offset %llu: invalid log record at byte %zu",
                       (unsigned long long)frame->position, (size_t)(at - frame->content.bytes));
     }
     return status == EFFECT_READ_END;
@@ -61,10 +60,10 @@ static bool walk_chunk(const struct walk *walk, uint32_t index, struct span cont
         }
     }
     if (status != SNAPSHOT_SECTION_END) {
-        buffer_format(walk->report,
-                      "snapshot file \"%s\", the chunk at byte %llu: expected frames of the log, "
-                      "found lengths that do not fit",
-                      walk->reader->name, (unsigned long long)walk->reader->chunks[index].offset);
+        buffer_format(
+            walk->report,
+            "snapshot file \"%s\", chunk at byte %llu: invalid length of a WAL record batch",
+            walk->reader->name, (unsigned long long)walk->reader->chunks[index].offset);
     }
     return status == SNAPSHOT_SECTION_END;
 }

@@ -4,27 +4,32 @@ static const struct {
     const char *name;
     const char *advice;
 } causes[WAIT_CAUSES] = {
-    [WAIT_FOR_LOG] = {"log", "The disk is slow, or other programs keep it busy. With appendfsync "
-                             "always each write waits for a sync."},
-    [WAIT_FOR_QUORUM] = {"quorum", "Replicas confirm late. INFO replication shows which one lags."},
-    [WAIT_FOR_MOVE] = {"move", "Slots or keys are moving to another node, and their writes are "
-                               "held. CLUSTER GETSLOTMIGRATIONS shows the moves of slots."},
-    [WAIT_FOR_MEMORY] = {"memory", "Writes wait for evictions: raise maxmemory. With cold-size-max "
-                                   "they wait until values are on disk: use a faster disk."},
-    [WAIT_FOR_SNAPSHOT] = {"snapshot", "A snapshot or a replica's copy is written too slowly for "
-                                       "the writes. Look at the disk, or at the replica's link."},
-    [WAIT_FOR_PAUSE] = {"pause", "CLIENT PAUSE, FAILOVER or SHUTDOWN held the clients. CLIENT "
-                                 "UNPAUSE ends a pause."},
-    [WAIT_FOR_STORE] = {"store", "Long commands of other clients kept the keys' store busy. "
-                                 "SLOWLOG GET shows them."},
-    [WAIT_FOR_LOADING] = {"loading", "The node was loading its data after a start."},
-    [WAIT_FOR_CLUSTER] = {"cluster", "The node had to hear from the voters first. Look at the "
-                                     "network, and at tarn_cluster_weakness in INFO cluster."},
-    [WAIT_FOR_TRANSACTION] = {"transaction",
-                              "Transactions over several shards had pinned the keys. "
-                              "CLUSTER TRANSACTIONS lists those that are open."},
-    [WAIT_FOR_COLD] = {"cold", "Values had to be read from cold-dir. Raise maxmemory, or use a "
-                               "faster disk."},
+    [WAIT_FOR_LOG] = {"log", "The disk is slow or busy with other processes. With appendfsync "
+                             "always, every write waits for an fsync."},
+    [WAIT_FOR_QUORUM] =
+        {"quorum",
+         "Replicas are slow to acknowledge writes. INFO replication shows which one is lagging."},
+    [WAIT_FOR_MOVE] = {"move", "Writes were paused while their slots or keys were migrated to "
+                               "another node. CLUSTER GETSLOTMIGRATIONS lists slot migrations."},
+    [WAIT_FOR_MEMORY] =
+        {"memory",
+         "Writes waited for eviction to free memory; raise maxmemory. With tiered storage "
+         "(cold-size-max), they wait for values to be written to disk; use a faster disk."},
+    [WAIT_FOR_SNAPSHOT] = {"snapshot", "Writes were delayed by a slow snapshot or full sync. Check "
+                                       "the disk and the network connection to the replica."},
+    [WAIT_FOR_PAUSE] =
+        {"pause",
+         "Clients were paused by CLIENT PAUSE, FAILOVER or SHUTDOWN. CLIENT UNPAUSE ends a pause."},
+    [WAIT_FOR_STORE] = {"store", "Slow commands from other clients held the lock on the requested "
+                                 "keys. SLOWLOG GET shows them."},
+    [WAIT_FOR_LOADING] = {"loading", "The node was loading its data at startup."},
+    [WAIT_FOR_CLUSTER] = {"cluster",
+                          "The node had to renew its lease with the cluster's voters. Check the "
+                          "network, and tarn_cluster_weakness in INFO cluster."},
+    [WAIT_FOR_TRANSACTION] = {"transaction", "The keys were locked by cross-shard transactions. "
+                                             "CLUSTER TRANSACTIONS lists the open transactions."},
+    [WAIT_FOR_COLD] = {"cold", "Values had to be read from tiered storage (cold-dir). Raise "
+                               "maxmemory, or use a faster disk."},
 };
 
 const char *wait_cause_name(enum wait_cause cause) {

@@ -189,7 +189,8 @@ static void commit(struct move_source *source) {
     change.move.bytes = source->batch.sent_bytes;
     change.move.hold_us = longest_hold_us(source);
     /* If no outcome comes, a retry forces one. */
-    source->failure = (struct move_failure){.error = "The cluster did not agree on the commit"};
+    source->failure =
+        (struct move_failure){.error = "The cluster did not commit the change of slot ownership"};
     source->proposed_us = source->view->now_us;
     source->plan.outlet.propose(source->plan.outlet.context, &change);
 }
@@ -245,9 +246,9 @@ static void take_messages(struct move_source *source) {
     enum move_message_status status;
     while ((status = move_link_take(&source->link, &message)) != MOVE_MESSAGE_PARTIAL) {
         if (status == MOVE_MESSAGE_DAMAGED) {
-            retry(source, "The target sent a damaged message");
+            retry(source, "The target sent a corrupt message");
         } else if (!take_message(source, &message)) {
-            retry(source, "The target sent a message out of its turn");
+            retry(source, "The target sent an unexpected message");
         }
     }
 }
@@ -283,7 +284,7 @@ static void begin_batch(struct move_source *source, const struct map_move *move)
         move_link_send(&source->link, &(struct move_message){.kind = MOVE_BATCH, .bytes = slots});
         enter(source, MOVE_SOURCE_COPYING);
     } else if (has_stalled(source)) {
-        retry(source, "The source cannot begin to copy the slots");
+        retry(source, "The source cannot start copying the slots");
     }
 }
 
@@ -294,9 +295,9 @@ static void greet(struct move_source *source, const struct map_move *move) {
         source->stage_us = source->view->now_us; /* the target has answered */
         begin_batch(source, move);
     } else if (source->is_denied) {
-        retry_for_link(source, "The source cannot log in at the target");
+        retry_for_link(source, "The source cannot connect or authenticate to the target");
     } else if (since_us(source, source->stage_us) >= move_patience_us(source->view)) {
-        retry_for_link(source, "The target does not answer");
+        retry_for_link(source, "The target is not responding");
     } else if (source->dialling == DIAL_NONE ||
                (source->dialling == DIAL_LOST &&
                 since_us(source, source->dialled_us) >= REDIAL_US)) {
@@ -405,7 +406,7 @@ static void begin_catching_up(struct move_source *source) {
 /* Lets the writers go on, and keeps what the target has. */
 static void resume(struct move_source *source) {
     if (++source->batch.resumes == RESUMES_MAX) {
-        retry(source, "The target did not take the last writes in time");
+        retry(source, "Timed out waiting for the target to apply the final writes");
         return;
     }
     if (source->stage == MOVE_SOURCE_ENDING) {
@@ -426,7 +427,7 @@ static void check_transactions(struct move_source *source) {
         return;
     }
     if (++batch->pin_resumes == PIN_RESUMES_MAX) {
-        retry(source, "A transaction over shards does not end at the source");
+        retry(source, "Timed out waiting for a cross-shard transaction on the source");
         return;
     }
     batch->hold_from_us = source->view->now_us + PIN_PAUSE_HOLDS * limit_us;
@@ -447,7 +448,7 @@ static void check_stall(struct move_source *source) {
             resume(source);
         }
     } else if (has_stalled(source)) {
-        retry(source, "The target's shard makes no progress");
+        retry(source, "The slot migration has stalled on the target shard");
     }
 }
 
@@ -480,7 +481,7 @@ static void advance_batch(struct move_source *source, size_t room) {
 
 static void run_batch(struct move_source *source, size_t room) {
     if (source->dialling == DIAL_LOST) {
-        retry_for_link(source, "The link to the target broke");
+        retry_for_link(source, "The connection to the target was lost");
         return;
     }
     enum move_source_stage stage = source->stage;
@@ -549,7 +550,7 @@ bool move_source_step(struct move_source *source, const struct move_view *view, 
     follow_map(source, move);
     take_messages(source);
     if (move_link_is_silent(&source->link, move_patience_us(view))) {
-        retry(source, "The target does not answer");
+        retry(source, "The target is not responding");
     }
     enum move_source_stage stage;
     do {

@@ -189,10 +189,9 @@ static void take_messages(struct move_target *target) {
     while (target->greeting != GREETING_REFUSED &&
            (status = move_link_take(&target->link, &message)) != MOVE_MESSAGE_PARTIAL) {
         if (status == MOVE_MESSAGE_DAMAGED) {
-            refuse(target, (struct move_failure){.error = "The source sent a damaged message"});
+            refuse(target, (struct move_failure){.error = "The source sent a corrupt message"});
         } else if (!take_message(target, &message)) {
-            refuse(target,
-                   (struct move_failure){.error = "The source sent a message out of its turn"});
+            refuse(target, (struct move_failure){.error = "The source sent an unexpected message"});
         }
     }
 }
@@ -204,15 +203,15 @@ static const char *find_obstacle(const struct move_target *target, const struct 
     const struct move_view *view = target->view;
     const struct map_move *move = move_find_running(view->map, target->plan.id);
     if (move == NULL) {
-        return "The target's map does not have the migration";
+        return "The slot migration is missing from the target's cluster topology";
     }
     struct move_fence own = move_fence_of(view->map, move);
     if (!move_fence_equal(&own, fence)) {
-        return "The target's map differs from the source's";
+        return "The source and the target disagree on the cluster topology";
     }
     if (memcmp(move->target_node, view->node, MAP_ID_BYTES) != 0 ||
         view->epoch != fence->target_epoch) {
-        return "The target does not act as the primary of its shard";
+        return "The target is not currently the primary of its shard";
     }
     return NULL;
 }
@@ -222,7 +221,7 @@ static const char *find_obstacle(const struct move_target *target, const struct 
 static void answer_hello(struct move_target *target) {
     const char *obstacle = find_obstacle(target, &target->hello);
     if (obstacle == NULL && !target->view->is_known) {
-        obstacle = "Not every node of the cluster knows the target yet";
+        obstacle = "Some cluster nodes have not learned about the target node yet";
     }
     if (obstacle == NULL) {
         target->greeting = GREETING_ACCEPTED;
@@ -241,11 +240,12 @@ static void follow_link(struct move_target *target) {
                       target->view->now_us - target->greeting_us >= patience_us;
     if (is_overdue || move_link_is_silent(&target->link, patience_us)) {
         hang_up(target);
-        abandon(target, "The source does not answer", 0);
+        abandon(target, "The source is not responding", 0);
     }
     if (target->has_lost_link) {
         target->has_lost_link = false;
-        abandon(target, "The link to the source broke before the commit", COMMIT_GRACE_US);
+        abandon(target, "The connection to the source was lost before the migration was committed",
+                COMMIT_GRACE_US);
     }
 }
 

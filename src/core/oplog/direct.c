@@ -171,10 +171,11 @@ static void tail_begin(struct oplog *oplog) {
     direct->state = status == 0 ? TAIL_FILLING : TAIL_NONE;
     direct->is_refused = status == -EOPNOTSUPP;
     if (direct->is_refused) {
-        log_notice("The log goes through the page cache: log-direct needs ext4 or XFS with direct "
-                   "writes.");
+        log_notice("The append-only log is using the page cache because log-direct requires ext4 "
+                   "or XFS with direct I/O support.");
     } else if (status != 0) {
-        log_verbose("The log's tail cannot be made yet: %s", strerror(-status));
+        log_verbose("Cannot create the \"tail\" file of the append-only log, will retry: %s",
+                    strerror(-status));
     }
 }
 

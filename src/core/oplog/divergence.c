@@ -137,7 +137,7 @@ static int header_read(struct divergence_file *file, const struct disk *kept) {
     }
     file->size = (uint64_t)size;
     if (length < OPLOG_SEGMENT_HEADER_BYTES) {
-        file->problem = "the file's header is not whole";
+        file->problem = "the file header is truncated";
         return 0;
     }
     file->problem = segment_header_read(bytes, &file->header);
@@ -146,7 +146,7 @@ static int header_read(struct divergence_file *file, const struct disk *kept) {
         name_write(name, &file->header);
         file->end = file->header.first + (file->size - OPLOG_SEGMENT_HEADER_BYTES);
         file->problem =
-            strcmp(name, file->name) == 0 ? NULL : "the file's header belongs to another name";
+            strcmp(name, file->name) == 0 ? NULL : "the file header does not match the file name";
     }
     return 0;
 }
@@ -389,7 +389,8 @@ static enum oplog_status frames_save(struct saver *saver, struct oplog_reader *r
     }
     status = status != 0 ? status : file_finish(saver);
     if (status != 0) {
-        return kept_failed(saver, "keep what is to be cut off the log", status);
+        return kept_failed(saver, "save divergent writes before truncating the append-only log",
+                           status);
     }
     saver->saved->end = oplog_reader_position(reader);
     /* What is torn has never been whole. */
@@ -402,7 +403,7 @@ static enum oplog_status log_save(struct saver *saver) {
     struct divergence_saved *saved = saver->saved;
     int status = segments_read(&saver->segments, saver->plan->log);
     if (status != 0) {
-        return kept_failed(saver, "list the log's segments", status);
+        return kept_failed(saver, "list the WAL segments", status);
     }
     if (saver->segments.count == 0) {
         return OPLOG_DONE;
@@ -477,9 +478,10 @@ static int oldest_remove(const struct disk *kept, uint64_t bytes_max, const stru
             bytes -= file->size;
             trimmed->files_removed++;
             trimmed->bytes_removed += file->size;
-            buffer_format(&trimmed->report,
-                          "Removed %s, which held %llu bytes, to keep to the limit. ", file->name,
-                          (unsigned long long)file->size);
+            buffer_format(
+                &trimmed->report,
+                "Removed %s (%llu bytes) to stay within the size limit for divergence files. ",
+                file->name, (unsigned long long)file->size);
         }
     }
     divergence_files_free(&files);
@@ -521,8 +523,11 @@ enum oplog_status divergence_save(const struct divergence_plan *plan,
     }
     if (answer == OPLOG_DONE && saved->files > 0) {
         int status = plan->kept->sync_names(plan->kept->context);
-        answer = status == 0 ? read_back(&saver)
-                             : kept_failed(&saver, "keep what is to be cut off the log", status);
+        answer =
+            status == 0
+                ? read_back(&saver)
+                : kept_failed(&saver, "save divergent writes before truncating the append-only log",
+                              status);
     }
     answer = answer == OPLOG_DONE ? limit_keep(&saver) : answer;
     segments_free(&saver.segments);

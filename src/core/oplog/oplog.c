@@ -34,7 +34,8 @@ bool oplog_error_update(struct oplog *oplog) {
     int before = atomic_exchange(&oplog->error, error);
     if (error == 0 && oplog->has_told_error) {
         oplog->has_told_error = false;
-        log_warning("The log can be written and synced again.");
+        log_warning("The log can be written and synced again: the append-only log has recovered "
+                    "from the disk error.");
     }
     if (before == 0 && error != 0) {
         pthread_cond_broadcast(&oplog->settled);

@@ -53,7 +53,7 @@ struct problem {
 /* ---- bytes ---- */
 
 static enum oplog_read fail(struct oplog_reader *reader, const char *what, int status) {
-    char name[SEGMENT_NAME_BYTES] = "the folder";
+    char name[SEGMENT_NAME_BYTES] = "WAL directory";
     if (reader->index < reader->segments.count) {
         segment_name_write(name, reader->segments.found[reader->index].name);
     }
@@ -342,10 +342,11 @@ static enum oplog_read broken(struct oplog_reader *reader, const struct problem 
         return fail(reader, "read", answer);
     }
     if (answer > 0) {
-        report_problem(reader, problem, "damaged: it had been synced");
+        report_problem(reader, problem, "corruption in data that had been synced to disk");
         return OPLOG_READ_DAMAGED;
     }
-    report_problem(reader, problem, "torn by a crash: nothing says that it had been synced");
+    report_problem(reader, problem,
+                   "torn by a crash: the write is not known to have been synced to disk");
     return OPLOG_READ_TORN;
 }
 
@@ -360,7 +361,7 @@ static enum oplog_read next_enter(struct oplog_reader *reader) {
     size_t index = reader->index + 1;
     const struct segment_found *before = segment_at(reader, index - 1);
     const struct segment_found *found = segment_at(reader, index);
-    struct problem problem = {.expected = "the header of a segment", .found = found->problem};
+    struct problem problem = {.expected = "a segment header", .found = found->problem};
     const char *wrong = NULL;
     if (found->problem == NULL && before->problem == NULL) {
         wrong = segment_follows(before, found);
@@ -370,7 +371,7 @@ static enum oplog_read next_enter(struct oplog_reader *reader) {
         return status;
     }
     if (wrong != NULL) {
-        problem.expected = "a segment that follows";
+        problem.expected = "the next WAL segment";
         problem.found = wrong;
         return damaged(reader, &problem);
     }
@@ -398,16 +399,16 @@ static enum oplog_read header_read(struct oplog_reader *reader, struct window *w
         return fail(reader, "read", (int)count);
     }
     if (count < OPLOG_FRAME_HEADER_BYTES) {
-        problem_set(problem, "the header of a frame", "the end of the file");
+        problem_set(problem, "a record batch header", "the end of the file");
         return OPLOG_READ_END;
     }
     const struct history *history = &segment_at(reader, reader->index)->header.history;
     if (!frame_header_read(bytes, history, header)) {
-        problem_set(problem, "the header of a frame", "other bytes");
+        problem_set(problem, "a record batch header", "invalid data");
         return OPLOG_READ_END;
     }
     if (header->position != reader->position) {
-        problem_set(problem, "the frame of position", "that of");
+        problem_set(problem, "a record batch with WAL offset", "WAL offset");
         problem_count(problem, reader->position, header->position);
         return OPLOG_READ_END;
     }
@@ -425,23 +426,23 @@ static enum oplog_read content_read(struct oplog_reader *reader, struct window *
         /* Before memory is taken for it. */
         int64_t size = reader->plan.disk->size(reader->file);
         if (size < 0) {
-            return fail(reader, "get the size", (int)size);
+            return fail(reader, "get the file size", (int)size);
         }
         uint64_t room = (uint64_t)size < offset ? 0 : (uint64_t)size - offset;
         if (header->length > room || header->length > SIZE_MAX / 2) {
-            problem_set(problem, "content with bytes:", "as many up to the end of the file as");
+            problem_set(problem, "a record batch of length", "a remaining file length of");
             problem_count(problem, header->length, room);
             return OPLOG_READ_END;
         }
     }
     int64_t count = fill(reader, window, offset, (size_t)header->length, &bytes);
     if (count < 0) {
-        return fail(reader, "read the content of a frame", (int)count);
+        return fail(reader, "read a record batch", (int)count);
     }
     *content = span_of(bytes, (size_t)count);
     uint64_t checksum = checksum_bytes(*content);
     if ((uint64_t)count != header->length || checksum != header->checksum) {
-        problem_set(problem, "a frame whose content has the checksum", "content with");
+        problem_set(problem, "a record batch with checksum", "checksum");
         problem_count(problem, header->checksum, checksum);
         return OPLOG_READ_END;
     }
@@ -535,7 +536,7 @@ static enum oplog_read newer_segment(struct oplog_reader *reader) {
 
 static enum oplog_read ends_early(struct oplog_reader *reader, uint64_t offset) {
     struct problem problem = {.offset = offset};
-    problem_set(&problem, "frames up to position", "the end of the log at");
+    problem_set(&problem, "records up to WAL offset", "the end of the WAL at");
     problem_count(&problem, reader->plan.to, reader->position);
     return damaged(reader, &problem);
 }
@@ -561,17 +562,17 @@ static enum oplog_read no_frame(struct oplog_reader *reader, const struct proble
 static enum oplog_read frame_check(struct oplog_reader *reader, const struct oplog_frame *frame) {
     struct problem problem = {
         .offset = segment_offset(segment_at(reader, reader->index)->name.first, frame->position),
-        .found = "a frame that goes on to position",
+        .found = "a record batch that ends at WAL offset",
         .has_numbers = true,
     };
     if (has_next(reader) && frame->end > segment_at(reader, reader->index + 1)->name.first) {
-        problem.expected = "the end at the next segment's first position";
+        problem.expected = "the segment to end at WAL offset";
         problem.numbers[0] = segment_at(reader, reader->index + 1)->name.first;
         problem.numbers[1] = frame->end;
         return damaged(reader, &problem);
     }
     if (frame->position < reader->plan.from && frame->end > reader->plan.from) {
-        problem.expected = "a frame that begins at position";
+        problem.expected = "a record batch that starts at WAL offset";
         problem.numbers[0] = reader->plan.from;
         problem.numbers[1] = frame->end;
         return damaged(reader, &problem);
@@ -630,14 +631,14 @@ static enum oplog_read begin(struct oplog_reader *reader) {
     }
     reader->position = found->name.first;
     if (found->name.first > reader->plan.from) {
-        struct problem problem = {.expected = "a log that has position",
-                                  .found = "its first segment, which begins at",
+        struct problem problem = {.expected = "a WAL that contains offset",
+                                  .found = "a WAL that starts at offset",
                                   .numbers = {reader->plan.from, found->name.first},
                                   .has_numbers = true};
         return damaged(reader, &problem);
     }
     if (found->problem != NULL) {
-        struct problem problem = {.expected = "the header of a segment", .found = found->problem};
+        struct problem problem = {.expected = "a segment header", .found = found->problem};
         return damaged(reader, &problem);
     }
     if (reader->plan.is_live) {

@@ -150,10 +150,11 @@ static enum oplog_status check_place(const struct oplog_recovery_plan *plan,
     char wanted[HISTORY_TEXT_BYTES];
     char last[HISTORY_TEXT_BYTES];
     history_format(last, &recovery->history);
-    buffer_format(&recovery->report,
-                  "The log does not belong to the snapshot: position %llu of history %s is none of "
-                  "the log's, which has come to history %s. ",
-                  (unsigned long long)plan->from, history_format(wanted, plan->history), last);
+    buffer_format(
+        &recovery->report,
+        "The append-only log does not belong to the snapshot: the snapshot was taken at WAL offset "
+        "%llu of replication history %s, which is not part of this WAL (current history: %s). ",
+        (unsigned long long)plan->from, history_format(wanted, plan->history), last);
     return OPLOG_DAMAGED;
 }
 
@@ -217,10 +218,15 @@ static enum oplog_status settle_and_cut(const struct oplog_recovery_plan *plan,
     recovery->lacks_tail = oplog_lacks_tail(plan->disk, recovery->end);
     int status = oplog_settle_tail(plan->disk);
     if (status != 0) {
-        return report_errno(recovery, "copy the file \"" TAIL_NAME "\" into the segments", status);
+        return report_errno(recovery, "copy the file \"" TAIL_NAME "\" into the WAL segments",
+                            status);
     }
     status = recovery->is_torn ? log_cut(plan->disk, recovery->end, false) : 0;
-    return status != 0 ? report_errno(recovery, "cut the torn tail", status) : OPLOG_DONE;
+    return status != 0
+               ? report_errno(recovery,
+                              "truncate the incomplete write at the end of the append-only log",
+                              status)
+               : OPLOG_DONE;
 }
 
 /* Writes what the file holds from the offset on anew, and syncs it. After a failed sync the kernel
@@ -275,7 +281,8 @@ static enum oplog_status make_durable(const struct oplog_recovery_plan *plan,
     }
     status = status != 0 ? status : plan->disk->sync_names(plan->disk->context);
     segments_free(&segments);
-    return status != 0 ? report_errno(recovery, "make the log durable", status) : OPLOG_DONE;
+    return status != 0 ? report_errno(recovery, "sync the append-only log to disk", status)
+                       : OPLOG_DONE;
 }
 
 /* The snapshot holds more than the log does: it had been synced before the log was. */
@@ -283,7 +290,8 @@ static enum oplog_status replace_by_snapshot(const struct oplog_recovery_plan *p
                                              struct oplog_recovery *recovery) {
     int status = oplog_remove(plan->disk);
     if (status != 0) {
-        return report_errno(recovery, "remove a log that the snapshot covers", status);
+        return report_errno(
+            recovery, "remove an append-only log that the snapshot has made obsolete", status);
     }
     recovery->is_behind = true;
     recovery->end = plan->from;
@@ -327,8 +335,10 @@ static enum oplog_status unsaved_remove(const struct oplog_recovery_plan *plan,
     segments_free(&segments);
     recovery->histories_count = unsaved;
     recovery->history = recovery->histories[unsaved - 1].history;
-    return status != 0 ? report_errno(recovery, "remove a history whose data was not saved", status)
-                       : OPLOG_DONE;
+    return status != 0
+               ? report_errno(recovery, "remove WAL segments whose base snapshot was never saved",
+                              status)
+               : OPLOG_DONE;
 }
 
 static enum oplog_status look_around(const struct oplog_recovery_plan *plan,
@@ -336,14 +346,15 @@ static enum oplog_status look_around(const struct oplog_recovery_plan *plan,
     int status = plan->disk->lock(plan->disk->context);
     if (status != 0) {
         return report_errno(recovery,
-                            status == -EBUSY ? "use the log's folder, another process has it"
-                                             : "lock the log's folder",
+                            status == -EBUSY
+                                ? "use the WAL directory because another process has locked it"
+                                : "lock the WAL directory",
                             status);
     }
     struct segments segments = SEGMENTS_EMPTY;
     status = segments_read(&segments, plan->disk);
     if (status != 0) {
-        return report_errno(recovery, "list the log's segments", status);
+        return report_errno(recovery, "list the WAL segments", status);
     }
     histories_list(recovery, &segments);
     recovery->is_found = segments.count > 0;

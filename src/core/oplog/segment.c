@@ -36,14 +36,14 @@ void segment_header_write(unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES],
 const char *segment_header_read(const unsigned char bytes[OPLOG_SEGMENT_HEADER_BYTES],
                                 struct segment_header *header) {
     if (memcmp(bytes, MAGIC, sizeof(MAGIC)) != 0) {
-        return "the magic number of a log segment is missing";
+        return "a file without the magic number of a WAL segment";
     }
     if (bytes_load_u64(bytes + SEGMENT_CHECKSUM_AT) !=
         checksum_bytes(span_of(bytes, SEGMENT_CHECKSUM_AT))) {
-        return "the checksum of the segment's header does not fit";
+        return "a checksum mismatch in the segment header";
     }
     if (bytes_load_u32(bytes + 8) != OPLOG_FORMAT) {
-        return "the format version is not one that this program knows";
+        return "an unsupported format version";
     }
     header->history.epoch = bytes_load_u64(bytes + 16);
     memcpy(header->history.id, bytes + 24, HISTORY_ID_BYTES);

@@ -51,13 +51,13 @@ static int header_read(struct segment_found *found, const struct disk *disk) {
     }
     found->size = (uint64_t)size;
     if (length < OPLOG_SEGMENT_HEADER_BYTES) {
-        found->problem = "the segment's header is not whole";
+        found->problem = "a truncated segment header";
         return 0;
     }
     found->problem = segment_header_read(bytes, &found->header);
     if (found->problem == NULL && (found->header.first != found->name.first ||
                                    found->header.history.epoch != found->name.epoch)) {
-        found->problem = "the segment's header belongs to another name";
+        found->problem = "a segment header that does not match the file name";
     }
     struct frame_header frame;
     if (found->problem == NULL && length == sizeof(bytes) &&
@@ -153,10 +153,10 @@ const char *segment_follows(const struct segment_found *earlier,
         return NULL;
     }
     if (!history_equal(&before->history, &after->parent)) {
-        return "the segment's parent is not the history of the segment before";
+        return "a segment that does not continue the replication history of the previous segment";
     }
     if (after->begin != after->first) {
-        return "the first segment of its history is missing";
+        return "a replication history whose first segment is missing";
     }
     return NULL;
 }

@@ -14,8 +14,8 @@
 #include "base/io/disk.h"
 
 #define OPLOG_LACKS_TAIL                                                                           \
-    "The last segment is direct and was not closed, but the file \"tail\" is missing or damaged. " \
-    "The writes since the last sync may be lost"
+    "The last WAL segment was written with direct I/O and not closed cleanly, and the file "       \
+    "\"tail\" is missing or corrupt. Writes since the last fsync may be lost"
 
 /* Whether the log, whose frames end at this position, needs a tail that the folder lacks. A tail is
  * never synced, so a loss of power can be the cause. Ask before settling. Blocks. */

@@ -119,8 +119,8 @@ static void sync_failed(struct oplog *oplog, int status) {
     oplog->last_error = -status;
     oplog->must_rebuild = true;
     if (oplog_error_is_news(oplog, status)) {
-        log_warning("Error syncing the log: %s. Writes are refused until what was not synced "
-                    "stands in a new segment.",
+        log_warning("Error syncing the log: %s. Writes are refused until the unsynced records have "
+                    "been rewritten to a new WAL segment. Check the disk.",
                     strerror(-status));
     }
     oplog->sync_error = -status;

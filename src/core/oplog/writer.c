@@ -83,7 +83,8 @@ static void written_failed(struct oplog *oplog, int status) {
         oplog->expects_room && file_lacks_room(-status) && oplog->room_tries++ < OPLOG_ROOM_TRIES;
     oplog->retry_at_us = clock_monotonic_us() + (int64_t)OPLOG_RETRY_MS * 1000;
     if (oplog_error_is_news(oplog, status)) {
-        log_warning("Error writing to the log: %s. Writes are refused until it can be written.",
+        log_warning("Error writing to the log: %s. Writes are refused until the append-only log is "
+                    "writable again. Check the disk.",
                     strerror(-status));
     }
 }
@@ -546,7 +547,7 @@ static void make_next_ahead(struct oplog *oplog) {
     oplog->next_file = file;
     atomic_store(&oplog->next_room, room);
     if (status != 0) {
-        log_verbose("The log's next segment cannot be made yet: %s", strerror(-status));
+        log_verbose("Cannot create the next WAL segment, will retry: %s", strerror(-status));
     }
 }
 
@@ -604,7 +605,7 @@ static void renew(struct oplog *oplog) {
     if (status == 0) {
         next_enter(oplog, first);
     } else {
-        log_verbose("The log's next segment cannot be begun yet: %s", strerror(-status));
+        log_verbose("Cannot switch to the next WAL segment, will retry: %s", strerror(-status));
     }
     pthread_cond_signal(&oplog->syncer_wake);
 }

@@ -97,12 +97,12 @@ bool applier_image(struct applier *applier, struct span chunk, struct buffer *re
         at = images.rest.bytes;
     }
     if (status == IMAGE_NO_MEMORY) {
-        buffer_append_string(report, "an image from the primary: no memory for a value");
+        buffer_append_string(
+            report, "cannot load a slot snapshot from the primary: not enough memory for a value");
     } else if (status != IMAGE_END) {
-        buffer_append_string(report, "an image from the primary: ");
+        buffer_append_string(report, "cannot load a slot snapshot from the primary: ");
         if (!image_report_escape(&images, report)) {
-            buffer_format(report, "expected a record that fits at byte %zu, found another",
-                          (size_t)(at - chunk.bytes));
+            buffer_format(report, "invalid record at byte %zu", (size_t)(at - chunk.bytes));
         }
     }
     return status == IMAGE_END;

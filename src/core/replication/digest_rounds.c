@@ -180,7 +180,7 @@ static void name_key(void *context, const struct digest_key *key,
     if (shown < key->key.length) {
         buffer_append_string(&naming->text, "...");
     }
-    buffer_format(&naming->text, " of database %u", key->database);
+    buffer_format(&naming->text, " in database %u", key->database);
     if (difference != DIGEST_KEY_DIFFERS) {
         buffer_append_string(&naming->text, difference == DIGEST_KEY_ONLY_FIRST
                                                 ? " (not on the replica)"

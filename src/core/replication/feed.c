@@ -101,7 +101,8 @@ static bool can_read(const struct feed *feed, struct span bytes,
 }
 
 static bool refuse_version(struct feed *feed, struct buffer *out) {
-    static const char why[] = "its version cannot read what is written here: upgrade it";
+    static const char why[] =
+        "the replica's version cannot read the primary's data format: upgrade it";
     message_write(out, feed->plan.seed, MESSAGE_REFUSAL, span_of_string(why));
     return fail(feed, "%s", why);
 }
@@ -179,23 +180,27 @@ static bool hello_came(struct feed *feed, struct span body) {
         feed->stage = FEED_WANT;
     }
     memory_free(hello);
-    return is_read || fail(feed, "the replica's first message is not one of version %" PRIu32,
-                           feed->plan.version);
+    return is_read ||
+           fail(feed,
+                "the replica sent an invalid handshake for replication protocol version %" PRIu32,
+                feed->plan.version);
 }
 
 static bool report_came(struct feed *feed, struct span body, int64_t now_ms) {
     struct message_report report;
     struct feed_figures *figures = &feed->figures;
     if (!message_read_report(body, &report)) {
-        return fail(feed, "the replica sent a report that is none");
+        return fail(feed, "the replica sent an invalid acknowledgment");
     }
     if (report.written > figures->sent || report.synced > report.written ||
         report.applied > figures->sent) {
-        return fail(feed, "the replica reports position %" PRIu64 ", and was sent %" PRIu64,
+        return fail(feed,
+                    "the replica acknowledged WAL offset %" PRIu64
+                    ", but was only sent data up to %" PRIu64,
                     report.written, figures->sent);
     }
     if (report.question > feed->asked) {
-        return fail(feed, "the replica answers a question that it was not asked");
+        return fail(feed, "the replica sent an unsolicited reply");
     }
     figures->answered = report.question;
     figures->written = report.written;
@@ -214,7 +219,7 @@ static bool digest_came(struct feed *feed, struct span body) {
     const struct feed_source *source = &feed->plan.source;
     struct message_digest digest;
     if (!message_read_digest(body, &digest)) {
-        return fail(feed, "the replica sent a digest that is none");
+        return fail(feed, "the replica sent an invalid digest");
     }
     if (source->digest != NULL) {
         source->digest(source->context, &digest);
@@ -226,7 +231,7 @@ static bool value_came(struct feed *feed, struct span body) {
     const struct feed_source *source = &feed->plan.source;
     struct message_value value;
     if (!message_read_value(body, &value)) {
-        return fail(feed, "the replica sent a value that is none");
+        return fail(feed, "the replica sent an invalid value");
     }
     if (source->value != NULL) {
         source->value(source->context, &value);
@@ -236,7 +241,7 @@ static bool value_came(struct feed *feed, struct span body) {
 
 static bool want_came(struct feed *feed, struct span body) {
     if (!message_read_want(body, &feed->wanted)) {
-        return fail(feed, "the replica sent a set of slots that is none");
+        return fail(feed, "the replica sent an invalid set of slots");
     }
     feed->stage = FEED_IMAGES;
     return true;
@@ -245,7 +250,7 @@ static bool want_came(struct feed *feed, struct span body) {
 static bool message_came(struct feed *feed, enum message_kind kind, struct span body,
                          int64_t now_ms) {
     if (kind == MESSAGE_REFUSAL) {
-        return fail(feed, "the replica says: %.*s", (int)body.length, body.bytes);
+        return fail(feed, "the replica reported: %.*s", (int)body.length, body.bytes);
     }
     if (kind == MESSAGE_HELLO && feed->stage == FEED_HELLO) {
         return hello_came(feed, body);
@@ -258,7 +263,7 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
     }
     if (kind == MESSAGE_ASK && feed->has_grant) {
         return message_read_ask(body, &feed->figures.ask) ||
-               fail(feed, "the replica asks for a read lease by a message that is none");
+               fail(feed, "the replica sent an invalid read lease request");
     }
     if (kind == MESSAGE_DIGEST && feed->stage >= FEED_IMAGES) {
         return digest_came(feed, body);
@@ -266,7 +271,7 @@ static bool message_came(struct feed *feed, enum message_kind kind, struct span 
     if (kind == MESSAGE_VALUE && feed->stage >= FEED_IMAGES) {
         return value_came(feed, body);
     }
-    return fail(feed, "the replica sent a message of kind %d out of its turn", (int)kind);
+    return fail(feed, "the replica sent an unexpected message of type %d", (int)kind);
 }
 
 bool feed_receive(struct feed *feed, struct span bytes, int64_t now_ms) {
@@ -283,7 +288,7 @@ bool feed_receive(struct feed *feed, struct span bytes, int64_t now_ms) {
     while (goes_on &&
            (status = message_read(&rest, feed->plan.seed, &kind, &body)) != MESSAGE_PARTIAL) {
         goes_on = status == MESSAGE_DONE ? message_came(feed, kind, body, now_ms)
-                                         : fail(feed, "the replica sent bytes that are no message");
+                                         : fail(feed, "the replica sent a malformed message");
     }
     buffer_consume(&feed->input, feed->input.length - rest.length);
     return goes_on;
@@ -379,7 +384,7 @@ static bool images_step(struct feed *feed, struct buffer *out) {
     case FEED_IMAGE_FAILED:
         break;
     }
-    return fail(feed, "the images could not be taken");
+    return fail(feed, "the slot snapshots could not be created");
 }
 
 static bool log_open(struct feed *feed, uint64_t end) {
@@ -493,7 +498,7 @@ static bool log_step(struct feed *feed, struct buffer *out) {
         return refuse_version(feed, out);
     }
     if (!tell_histories(feed, out)) {
-        return fail(feed, "this node's log has begun another history");
+        return fail(feed, "the replication ID of this node has changed");
     }
     feed->pending = read.content;
     struct message_frame frame = {

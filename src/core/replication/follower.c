@@ -142,7 +142,9 @@ static bool plan_fits(struct follower *follower, const struct message_plan *plan
     struct history current = lineage_current(&log->lineage);
     bool fits = log->end == plan->position && history_equal(&current, &plan->history);
     memory_free(log);
-    return fits || fail(follower, "the primary's plan does not fit the log that ends here");
+    return fits ||
+           fail(follower,
+                "the primary's sync starting point does not match the end of this replica's WAL");
 }
 
 /* The log is what the plan wants. */
@@ -186,7 +188,8 @@ static bool plan_came(struct follower *follower, struct span body) {
         follower->change->version == follower->plan.version) {
         return plan_start(follower);
     }
-    return fail(follower, "the primary's first message is not one of version %" PRIu32,
+    return fail(follower,
+                "the primary sent an invalid handshake for replication protocol version %" PRIu32,
                 follower->plan.version);
 }
 
@@ -217,7 +220,7 @@ static bool image_whole(struct follower *follower, struct span stored) {
                                                 buffer_reserve(&follower->chunk, (size_t)length),
                                                 (int)stored.length, (int)length);
         if (written < 0 || (uint64_t)written != length) {
-            return fail(follower, "the primary sent an image that cannot be decompressed");
+            return fail(follower, "the primary sent a slot snapshot that cannot be decompressed");
         }
         chunk = span_of(follower->chunk.bytes, (size_t)length);
     }
@@ -234,7 +237,7 @@ static bool slots_came(struct follower *follower, struct span body) {
         bool is_missing = slot_set_has(&slots->missing, slot.slot);
         if ((!is_missing && !slot_set_has(&follower->healing, slot.slot)) ||
             slot.position < follower->end) {
-            return fail(follower, "the primary sent slot %u, which was not wanted", slot.slot);
+            return fail(follower, "the primary sent slot %u, which was not requested", slot.slot);
         }
         if (is_missing) {
             slots->images[slot.slot] =
@@ -248,7 +251,7 @@ static bool slots_came(struct follower *follower, struct span body) {
         slot_set_remove(&follower->healing, slot.slot);
         follower->figures.images++;
     }
-    return body.length == 0 || fail(follower, "the primary sent a list of slots that is none");
+    return body.length == 0 || fail(follower, "the primary sent an invalid list of slots");
 }
 
 static bool complete_came(struct follower *follower) {
@@ -256,7 +259,7 @@ static bool complete_came(struct follower *follower) {
     uint32_t missing =
         slot_set_count(&follower->plan.slots->missing) + slot_set_count(&follower->healing);
     if (missing > 0) {
-        return fail(follower, "the primary says that all images were sent, %u are missing",
+        return fail(follower, "the primary finished the sync, but %u slot snapshots are missing",
                     missing);
     }
     follower->stage = FOLLOWER_LOG;
@@ -280,7 +283,8 @@ static bool turn_came(struct follower *follower, struct span body) {
     const struct follower_target *target = &follower->plan.target;
     struct message_turn turn;
     if (!message_read_turn(body, &turn) || turn.position != follower->end) {
-        return fail(follower, "the primary sent a history that does not begin where the log ends");
+        return fail(follower, "the primary sent a replication history that does not start at the "
+                              "end of this replica's WAL");
     }
     struct buffer report = BUFFER_EMPTY;
     return target_done(follower, target->turn(target->context, &turn, &report), &report);
@@ -291,7 +295,7 @@ static bool heal_came(struct follower *follower, struct span body) {
     const struct follower_target *target = &follower->plan.target;
     struct message_heal heal;
     if (!message_read_heal(body, &heal)) {
-        return fail(follower, "the primary sent a set of slots to be healed that is none");
+        return fail(follower, "the primary sent an invalid set of slots to repair");
     }
     if (target->heal != NULL && target->heal(target->context, &heal.slots, heal.is_outvoted)) {
         slot_set_add_all(&follower->healing, &heal.slots);
@@ -309,7 +313,7 @@ static bool fetch_came(struct follower *follower, struct span body) {
     const struct follower_target *target = &follower->plan.target;
     struct message_fetch fetch;
     if (!message_read_fetch(body, &fetch)) {
-        return fail(follower, "the primary asks for values by a message that is none");
+        return fail(follower, "the primary sent an invalid request for values");
     }
     if (target->fetch != NULL) {
         target->fetch(target->context, &fetch);
@@ -320,7 +324,7 @@ static bool fetch_came(struct follower *follower, struct span body) {
 static bool beat_came(struct follower *follower, struct span body) {
     struct message_beat beat;
     if (!message_read_beat(body, &beat)) {
-        return fail(follower, "the primary sent a beat that is none");
+        return fail(follower, "the primary sent an invalid heartbeat");
     }
     follower->figures.knows_end = true;
     if (beat.position > follower->figures.primary_end) {
@@ -334,7 +338,7 @@ static bool beat_came(struct follower *follower, struct span body) {
 
 static bool grant_came(struct follower *follower, struct span body) {
     if (!message_read_grant(body, &follower->figures.grant)) {
-        return fail(follower, "the primary grants a read lease by a message that is none");
+        return fail(follower, "the primary sent an invalid read lease");
     }
     follower->figures.has_grant = true;
     return true;
@@ -362,7 +366,7 @@ static bool gather_begin(struct follower *follower, enum message_kind kind, stru
 
 static bool more_came(struct follower *follower, struct span part) {
     if (part.length > follower->gathered_length - follower->gathered.length) {
-        return fail(follower, "the primary sent more than it had said");
+        return fail(follower, "the primary sent more data than it had announced");
     }
     buffer_append_span(&follower->gathered, part);
     if (follower->gathered.length < follower->gathered_length) {
@@ -377,7 +381,7 @@ static bool more_came(struct follower *follower, struct span part) {
 static bool image_came(struct follower *follower, struct span body) {
     struct message_image image;
     if (!message_read_image(body, &image)) {
-        return fail(follower, "the primary sent an image that is none");
+        return fail(follower, "the primary sent an invalid slot snapshot");
     }
     follower->image_length = image.length;
     follower->figures.image_bytes += image.stored;
@@ -386,7 +390,9 @@ static bool image_came(struct follower *follower, struct span body) {
 
 static bool frame_came(struct follower *follower, struct span body) {
     if (!message_read_frame(body, &follower->frame) || follower->frame.position != follower->end) {
-        return fail(follower, "the primary sent a frame that does not begin where the log ends");
+        return fail(
+            follower,
+            "the primary sent a record batch that does not start at the end of this replica's WAL");
     }
     follower->end += OPLOG_FRAME_HEADER_BYTES + follower->frame.length;
     return gather_begin(follower, MESSAGE_FRAME, follower->frame.part, follower->frame.length);
@@ -420,7 +426,7 @@ static bool comes_in_turn(const struct follower *follower, enum message_kind kin
 
 static bool message_came(struct follower *follower, enum message_kind kind, struct span body) {
     if (!comes_in_turn(follower, kind)) {
-        return fail(follower, "the primary sent a message of kind %d out of its turn", (int)kind);
+        return fail(follower, "the primary sent an unexpected message of type %d", (int)kind);
     }
     switch (kind) {
     case MESSAGE_PLAN:
@@ -446,7 +452,7 @@ static bool message_came(struct follower *follower, enum message_kind kind, stru
     case MESSAGE_GRANT:
         return grant_came(follower, body);
     default:
-        return fail(follower, "the primary says: %.*s", (int)body.length, body.bytes);
+        return fail(follower, "the primary reported: %.*s", (int)body.length, body.bytes);
     }
 }
 
@@ -463,9 +469,8 @@ bool follower_receive(struct follower *follower, struct span bytes, int64_t now_
     bool goes_on = true;
     while (goes_on &&
            (status = message_read(&rest, follower->plan.seed, &kind, &body)) != MESSAGE_PARTIAL) {
-        goes_on = status == MESSAGE_DONE
-                      ? message_came(follower, kind, body)
-                      : fail(follower, "the primary sent bytes that are no message");
+        goes_on = status == MESSAGE_DONE ? message_came(follower, kind, body)
+                                         : fail(follower, "the primary sent a malformed message");
     }
     buffer_consume(&follower->input, follower->input.length - rest.length);
     return goes_on;

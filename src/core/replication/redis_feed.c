@@ -136,7 +136,7 @@ static bool acknowledged(struct redis_feed *feed, const struct span *args, uint3
         most = feed->plan.offset;
     }
     if (!number_parse_unsigned(args[2], &offset) || offset > most) {
-        return fail(feed, "the replica acknowledges what it was not sent");
+        return fail(feed, "the replica acknowledged data that was never sent to it");
     }
     struct redis_feed_figures *figures = &feed->figures;
     if (count >= 5 && span_is(args[3], "fack") && number_parse_unsigned(args[4], &synced) &&
@@ -178,7 +178,7 @@ static bool take_commands(struct redis_feed *feed) {
         if (status == PARSER_READY) {
             goes_on = command_came(feed, &parser.arguments);
         } else if (status == PARSER_ERROR) {
-            goes_on = fail(feed, "the replica sent bytes that are no command");
+            goes_on = fail(feed, "the replica sent a malformed command");
         }
         parser_free(&parser);
         if (status == PARSER_INCOMPLETE) {
@@ -211,7 +211,8 @@ static bool ask_for_file(struct redis_feed *feed, struct buffer *out, int64_t no
         feed->has_cursor = true;
         feed->stage = REDIS_FEED_COUNT;
         return redis_cursor_at_position(&feed->cursor, stream, feed->position) ||
-               fail(feed, "the stream of commands does not reach back to the file");
+               fail(feed, "the replication backlog no longer has all writes made since the RDB "
+                          "file was created");
     }
     case REDIS_FILE_NOT_YET:
         if (now_ms - feed->spoke_ms >= REDIS_FEED_KEEPALIVE_MS) {
@@ -221,7 +222,7 @@ static bool ask_for_file(struct redis_feed *feed, struct buffer *out, int64_t no
     case REDIS_FILE_FAILED:
         break;
     }
-    return fail(feed, "no RDB file could be made");
+    return fail(feed, "the RDB file could not be created");
 }
 
 /* The file's moment has been found. A tool that said SYNC gets no offset, and so no padding. */
@@ -245,7 +246,8 @@ static bool count_step(struct redis_feed *feed, struct buffer *out) {
     switch (redis_cursor_next(&feed->cursor, source->log, feed->position, &feed->commands)) {
     case REDIS_READ_DONE:
         return feed->cursor.at.position <= feed->position ||
-               fail(feed, "the RDB file is of a place that the log does not have");
+               fail(feed,
+                    "the RDB file was created at an offset that is not in the append-only log");
     case REDIS_READ_END:
         return false;
     case REDIS_READ_FAILED:

@@ -126,7 +126,7 @@ static bool take_line(struct redis_follower *follower, struct span *rest, struct
     const char *end = rest->length == 0 ? NULL : memchr(rest->bytes, '\n', rest->length);
     size_t seen = end == NULL ? rest->length : (size_t)(end - rest->bytes);
     if (seen > REDIS_FOLLOWER_LINE_BYTES_MAX) {
-        return fail(follower, "the primary sent a line that does not end");
+        return fail(follower, "the primary sent a line that is too long");
     }
     if (end == NULL) {
         return false;
@@ -283,7 +283,7 @@ static bool end_step(struct redis_follower *follower, struct span *rest) {
         return false;
     }
     if (memcmp(rest->bytes, follower->mark, REDIS_EOF_MARK_BYTES) != 0) {
-        return fail(follower, "expected the mark behind the primary's RDB file, found other bytes");
+        return fail(follower, "the primary's RDB file is not followed by the expected EOF marker");
     }
     *rest = span_of(rest->bytes + REDIS_EOF_MARK_BYTES, rest->length - REDIS_EOF_MARK_BYTES);
     return file_is_whole(follower);
@@ -392,7 +392,7 @@ static bool select_database(struct redis_follower *follower, struct redis_stand 
     uint64_t database;
     if (!number_parse_unsigned(follower->parser.arguments.items[1], &database) ||
         database > INT32_MAX) {
-        return fail(follower, "the primary selects a database that is none");
+        return fail(follower, "the primary selected an invalid database");
     }
     stand->database = (uint32_t)database;
     return true;
@@ -407,7 +407,7 @@ static bool command_came(struct redis_follower *follower, struct redis_stand *st
     if (is_command(arguments, "multi", 1) || is_command(arguments, "exec", 1)) {
         bool begins = is_command(arguments, "multi", 1);
         if (begins == follower->is_in_transaction) {
-            return fail(follower, "the primary sent %s out of its turn", begins ? "MULTI" : "EXEC");
+            return fail(follower, "the primary sent an unexpected %s", begins ? "MULTI" : "EXEC");
         }
         follower->is_in_transaction = begins;
         follower->is_joined = false;
@@ -433,14 +433,13 @@ static bool parse(struct redis_follower *follower, struct span rest) {
         return false;
     }
     if (rest.bytes[0] != '*' && rest.bytes[0] != '\n' && rest.bytes[0] != '\r') {
-        return fail(follower, "the primary sent bytes that are no command");
+        return fail(follower, "the primary sent a malformed command");
     }
     switch (parser_next(&follower->parser, rest.bytes, rest.length, &limits)) {
     case PARSER_READY:
         return true;
     case PARSER_ERROR:
-        return fail(follower, "the primary sent bytes that are no command: %s",
-                    follower->parser.error);
+        return fail(follower, "the primary sent a malformed command: %s", follower->parser.error);
     default:
         return false;
     }

@@ -161,7 +161,7 @@ bool redis_stream_commands(struct span content, struct buffer *commands, struct 
         resp_command_append(commands, select, 2);
     }
     if (status != EFFECT_READ_END) {
-        buffer_format(report, "expected an effect at byte %zu of a frame's content, found none",
+        buffer_format(report, "invalid log record at byte %zu of a WAL record batch",
                       (size_t)(content.bytes - begin));
     }
     return status == EFFECT_READ_END;
@@ -272,7 +272,8 @@ static enum redis_read take_frame(struct redis_cursor *cursor, struct buffer *ou
 enum redis_read redis_cursor_next(struct redis_cursor *cursor, const struct disk *log, uint64_t end,
                                   struct buffer *out) {
     if (cursor->mark < cursor->stream->first_mark) {
-        buffer_append_string(&cursor->report, "the replica is too far behind for this stream");
+        buffer_append_string(&cursor->report,
+                             "the replica has fallen behind the replication backlog");
         return REDIS_READ_FAILED;
     }
     size_t before = out->length;

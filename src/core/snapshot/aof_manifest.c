@@ -41,7 +41,7 @@ static bool is_file_name(struct span name) {
 static bool read_row(struct parse *parse, const struct arguments *words, struct row *row) {
     *row = (struct row){.number = -1};
     if (words->count % 2 != 0) {
-        return refuse(parse, "pairs of words");
+        return refuse(parse, "name-value pairs");
     }
     for (uint32_t i = 0; i < words->count; i += 2) {
         struct span value = words->items[i + 1];
@@ -49,16 +49,16 @@ static bool read_row(struct parse *parse, const struct arguments *words, struct 
             row->name = value;
         } else if (span_is(words->items[i], "seq")) {
             if (!number_parse(value, &row->number)) {
-                return refuse(parse, "a number behind \"seq\"");
+                return refuse(parse, "a number after \"seq\"");
             }
         } else if (span_is(words->items[i], "type")) {
             row->type = value.length == 1 ? value.bytes[0] : '\0';
         }
     }
     if (!is_file_name(row->name)) {
-        return refuse(parse, "the name of a file in the same folder behind \"file\"");
+        return refuse(parse, "a file name without a directory after \"file\"");
     }
-    return row->number >= 0 || refuse(parse, "a number behind \"seq\"");
+    return row->number >= 0 || refuse(parse, "a number after \"seq\"");
 }
 
 static void add_name(struct aof_manifest *manifest, struct span name, bool is_first) {
@@ -76,14 +76,14 @@ static bool add_row(struct parse *parse, const struct row *row) {
     switch (row->type) {
     case 'b':
         if (parse->has_base) {
-            return refuse(parse, "no second file of type b");
+            return refuse(parse, "only one base file (type b)");
         }
         parse->has_base = true;
         add_name(parse->manifest, row->name, true);
         return true;
     case 'i':
         if (row->number <= parse->last_number) {
-            return refuse(parse, "a larger number than that of the file before");
+            return refuse(parse, "a sequence number higher than that of the previous file");
         }
         if (parse->manifest->count >= AOF_FILES_MAX) {
             return refuse(parse, "fewer files");
@@ -94,7 +94,7 @@ static bool add_row(struct parse *parse, const struct row *row) {
     case 'h':
         return true;
     default:
-        return refuse(parse, "b, h or i behind \"type\"");
+        return refuse(parse, "b, h or i after \"type\"");
     }
 }
 
@@ -126,7 +126,7 @@ static bool parse_lines(struct parse *parse, struct parser *parser, struct span 
         }
         text = span_of(end + 1, text.length - line.length);
     }
-    return parse->manifest->count != 0 || refuse(parse, "the name of a file");
+    return parse->manifest->count != 0 || refuse(parse, "a file name");
 }
 
 bool aof_manifest_parse(struct aof_manifest *manifest, const char *name, struct span text,

@@ -79,8 +79,9 @@ static bool make_room(struct reader *reader) {
 /* COMMAND: there is more now. */
 static enum step fill(struct reader *reader) {
     if (!make_room(reader)) {
-        buffer_format(reader->report, "AOF file \"%s\" at byte %llu: no memory for a command",
-                      reader->name, (unsigned long long)offset_of(reader));
+        buffer_format(reader->report,
+                      "AOF file \"%s\" at byte %llu: not enough memory for a command", reader->name,
+                      (unsigned long long)offset_of(reader));
         return STEP_FAILED;
     }
     int64_t count = reader->source->disk->read(reader->file, reader->bytes + reader->length,
@@ -142,7 +143,7 @@ static enum step next_command(struct reader *reader) {
         }
         if (reader->at != reader->length && first != '#') {
             if (first != '*') {
-                return damaged(reader, "a command or a comment", "something else");
+                return damaged(reader, "a command or a comment", "invalid data");
             }
             enum parser_status status = parser_next(&reader->parser, reader->bytes + reader->at,
                                                     reader->length - reader->at, &limits);
@@ -151,7 +152,7 @@ static enum step next_command(struct reader *reader) {
             case PARSER_READY:
                 return reader->parser.arguments.count != 0
                            ? STEP_COMMAND
-                           : damaged(reader, "a command", "one without arguments");
+                           : damaged(reader, "a command", "an empty command");
             case PARSER_ERROR:
                 return damaged(reader, "a command", reader->parser.error);
             default:
@@ -178,7 +179,7 @@ static enum step follow(struct reader *reader, bool *is_followed) {
         int64_t database;
         if (!number_parse(reader->parser.arguments.items[1], &database) || database < 0 ||
             database > INT32_MAX) {
-            return damaged(reader, "the number of a database", "something else");
+            return damaged(reader, "a database number", "invalid data");
         }
         reader->database = (uint32_t)database;
     } else if (is_word(reader, "multi", 1) && reader->transaction == NO_TRANSACTION) {
@@ -213,7 +214,7 @@ static bool give(struct reader *reader) {
 static enum aof_read_status cut_off(struct reader *reader) {
     bool is_transaction = reader->transaction == SEEKING_EXEC;
     buffer_format(reader->report,
-                  "AOF file \"%s\" at byte %llu: expected %s whole, found the end of the file",
+                  "AOF file \"%s\" at byte %llu: unexpected end of file in the middle of %s",
                   reader->name,
                   (unsigned long long)(is_transaction ? reader->transaction_at : offset_of(reader)),
                   is_transaction ? "a transaction" : "a command");

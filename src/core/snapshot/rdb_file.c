@@ -52,8 +52,8 @@ static enum rdb_read_status check_length(const struct rdb_file_source *source,
         return RDB_READ_DONE;
     }
     buffer_format(report,
-                  "RDB file \"%s\" at byte %llu: expected the end of the file, found %lld "
-                  "bytes behind its end mark",
+                  "RDB file \"%s\" at byte %llu: expected the end of the file, found %lld bytes "
+                  "after the EOF marker",
                   source->name, (unsigned long long)length, (long long)size - (long long)length);
     return RDB_READ_DAMAGED;
 }

@@ -85,7 +85,7 @@ static void report_found(struct rdb_reader *reader) {
         buffer_format(reader->report, " %02x", (unsigned char)left.bytes[i]);
     }
     if (left.length == 0) {
-        buffer_append_string(reader->report, " the end");
+        buffer_append_string(reader->report, " the end of the file");
     }
 }
 
@@ -109,7 +109,7 @@ static void report_text(struct rdb_reader *reader, struct span text) {
 
 static enum rdb_read_status no_memory(struct rdb_reader *reader) {
     report_place(reader);
-    buffer_append_string(reader->report, "no memory for what it holds");
+    buffer_append_string(reader->report, "not enough memory to load the data");
     return RDB_READ_FAILED;
 }
 
@@ -160,7 +160,7 @@ static bool is_version_read(const struct rdb_reader *reader, bool is_valkey) {
 }
 
 static enum rdb_read_status read_header(struct rdb_reader *reader) {
-    const char *expected = "\"REDIS\" and a version of four digits";
+    const char *expected = "\"REDIS\" and a four-digit version";
     struct span left = unread(reader);
     bool is_valkey = may_begin_with(left, RDB_MAGIC_VALKEY);
     if (!is_valkey && !may_begin_with(left, RDB_MAGIC)) {
@@ -178,10 +178,9 @@ static enum rdb_read_status read_header(struct rdb_reader *reader) {
     }
     if (!is_version_read(reader, is_valkey)) {
         report_place(reader);
-        buffer_format(reader->report,
-                      "expected a version from 1 to %d of Redis, or %d of Valkey; found %u of %s",
-                      RDB_VERSION_8_8, RDB_VERSION_VALKEY, reader->version,
-                      is_valkey ? "Valkey" : "Redis");
+        buffer_format(
+            reader->report, "expected RDB version 1 to %d (Redis) or %d (Valkey), found %u (%s)",
+            RDB_VERSION_8_8, RDB_VERSION_VALKEY, reader->version, is_valkey ? "Valkey" : "Redis");
         return RDB_READ_REFUSED;
     }
     reader->state = STATE_ITEM;
@@ -197,16 +196,16 @@ static enum rdb_read_status refuse_type(struct rdb_reader *reader, struct span k
     report_place(reader);
     buffer_append_string(reader->report, "key \"");
     report_text(reader, key);
-    buffer_format(reader->report, "\" of database %u is a ", reader->key.database);
+    buffer_format(reader->report, "\" in database %u is a ", reader->key.database);
     rdb_type_describe(reader->type, reader->version, body, reader->report);
-    buffer_append_string(reader->report, ", and this version has no such values");
+    buffer_append_string(reader->report, ", which this version does not support");
     return RDB_READ_REFUSED;
 }
 
 /* A type byte and a key; the value follows. */
 static enum rdb_read_status read_key(struct rdb_reader *reader, struct span left) {
     if (rdb_type_name(reader->type, reader->version) == NULL) {
-        return damaged(reader, "an opcode or a type of value");
+        return damaged(reader, "an opcode or a value type");
     }
     struct span key;
     struct rdb_string string;
@@ -407,7 +406,7 @@ static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct
     bool is_empty = false;
     enum rdb_status status = rdb_module_record_read(&behind, &is_empty);
     if (status != RDB_DONE) {
-        return waits_or_failed(reader, status, "a record of a module");
+        return waits_or_failed(reader, status, "a module record");
     }
     if (is_empty) {
         if (reader->observer.empty_module_record != NULL) {
@@ -416,16 +415,17 @@ static enum rdb_read_status read_module_record(struct rdb_reader *reader, struct
         return consume_to(reader, behind);
     }
     report_place(reader);
-    buffer_append_string(reader->report, "data of the module \"");
+    buffer_append_string(reader->report, "found data of the module \"");
     rdb_module_name_append(left, reader->report);
-    buffer_append_string(reader->report, "\", and this version has no modules");
+    buffer_append_string(reader->report, "\", but Tarn does not support modules");
     return RDB_READ_REFUSED;
 }
 
 static enum rdb_read_status refuse_old_functions(struct rdb_reader *reader) {
     report_place(reader);
-    buffer_append_string(reader->report,
-                         "functions in the form of a release candidate of Redis 7.0");
+    buffer_append_string(
+        reader->report,
+        "functions in the format of a Redis 7.0 release candidate are not supported");
     return RDB_READ_REFUSED;
 }
 
@@ -434,10 +434,10 @@ static enum rdb_read_status refuse_old_functions(struct rdb_reader *reader) {
 static enum rdb_read_status refuse_key_or_import(struct rdb_reader *reader) {
     report_place(reader);
     buffer_append_string(
-        reader->report,
-        reader->version >= RDB_VERSION_VALKEY
-            ? "the server was still receiving a slot of its cluster. Try again when it has the slot"
-            : "data that a module keeps about a key, and this version has no modules");
+        reader->report, reader->version >= RDB_VERSION_VALKEY
+                            ? "the file was saved while the server was importing a slot. Try again "
+                              "after the slot migration has finished"
+                            : "found module metadata for a key, but Tarn does not support modules");
     return RDB_READ_REFUSED;
 }
 
@@ -454,39 +454,39 @@ static enum rdb_read_status read_item(struct rdb_reader *reader) {
     const char *expected;
     switch (opcode) {
     case RDB_OPCODE_FIELD:
-        expected = "a field of text";
+        expected = "an auxiliary field";
         status = read_field(reader, &left);
         break;
     case RDB_OPCODE_SIZES:
-        expected = "the sizes of a database";
+        expected = "database size information";
         status = read_sizes(reader, &left);
         break;
     case RDB_OPCODE_SLOT:
-        expected = "the sizes of a slot";
+        expected = "slot size information";
         status = pass_slot(&left);
         break;
     case RDB_OPCODE_FUNCTIONS:
-        expected = "a library of functions";
+        expected = "a function library";
         status = read_functions(reader, &left);
         break;
     case RDB_OPCODE_IDLE:
-        expected = "seconds without access";
+        expected = "an LRU idle time";
         status = read_idle(reader, &left);
         break;
     case RDB_OPCODE_FREQUENCY:
-        expected = "an access counter";
+        expected = "an LFU counter";
         status = read_number(&left, 1, &reader->key.frequency);
         break;
     case RDB_OPCODE_EXPIRY_MS:
-        expected = "an expiry";
+        expected = "an expiration time";
         status = read_number(&left, sizeof(uint64_t), &reader->key.expiry_ms);
         break;
     case RDB_OPCODE_EXPIRY_SECONDS:
-        expected = "an expiry";
+        expected = "an expiration time";
         status = read_expiry_seconds(reader, &left);
         break;
     case RDB_OPCODE_DATABASE:
-        expected = "the number of a database";
+        expected = "a database number";
         status = read_database(reader, &left);
         break;
     case RDB_OPCODE_MODULE:
@@ -576,8 +576,8 @@ enum rdb_read_status rdb_reader_feed(struct rdb_reader *reader, struct span *byt
 
 enum rdb_read_status rdb_reader_end(struct rdb_reader *reader) {
     static const char *const expected[] = {
-        [STATE_HEADER] = "\"REDIS\" and a version of four digits",
-        [STATE_ITEM] = "another item whole, or the end mark",
+        [STATE_HEADER] = "\"REDIS\" and a four-digit version",
+        [STATE_ITEM] = "a complete record or the EOF marker",
         [STATE_CHECKSUM] = "a checksum",
     };
     report_place(reader);

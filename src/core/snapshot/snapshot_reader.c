@@ -43,7 +43,7 @@ static enum snapshot_read_status read_bytes(const struct snapshot_reader *reader
         return failed(reader, "cannot read", (int)found, report);
     }
     if ((uint64_t)found != length) {
-        struct damage damage = {offset, "bytes before the file's end", length, (uint64_t)found};
+        struct damage damage = {offset, "bytes remaining in the file", length, (uint64_t)found};
         return damaged(reader, &damage, report);
     }
     return SNAPSHOT_READ_DONE;
@@ -73,7 +73,7 @@ static enum snapshot_read_status read_stored(const struct snapshot_reader *reade
     }
     uint64_t found = snapshot_chunk_checksum(chunk, span_of(place, (size_t)chunk->stored_bytes));
     if (found != chunk->checksum) {
-        struct damage damage = {chunk->offset, "checksum of a chunk", chunk->checksum, found};
+        struct damage damage = {chunk->offset, "chunk checksum", chunk->checksum, found};
         return damaged(reader, &damage, report);
     }
     return SNAPSHOT_READ_DONE;
@@ -88,7 +88,7 @@ static enum snapshot_read_status read_content(const struct snapshot_reader *read
     ASSERT(chunk->stored_bytes <= reader->end.size_bytes);
     ASSERT(chunk->raw_bytes <= snapshot_raw_bytes_max(chunk->codec, chunk->stored_bytes));
     if (!make_room(content, chunk->raw_bytes + (is_raw ? 0 : chunk->stored_bytes))) {
-        return failed(reader, "no memory for a chunk", -ENOMEM, report);
+        return failed(reader, "not enough memory for a chunk", -ENOMEM, report);
     }
     char *stored = is_raw ? content->bytes : content->bytes + chunk->raw_bytes;
     enum snapshot_read_status status = read_stored(reader, chunk, stored, report);
@@ -99,8 +99,8 @@ static enum snapshot_read_status read_content(const struct snapshot_reader *read
         int length = LZ4_decompress_safe(stored, content->bytes, (int)chunk->stored_bytes,
                                          (int)chunk->raw_bytes);
         if (length < 0 || (uint64_t)length != chunk->raw_bytes) {
-            struct damage damage = {chunk->offset, "bytes that a chunk decompresses to",
-                                    chunk->raw_bytes, length < 0 ? 0 : (uint64_t)length};
+            struct damage damage = {chunk->offset, "decompressed chunk size", chunk->raw_bytes,
+                                    length < 0 ? 0 : (uint64_t)length};
             return damaged(reader, &damage, report);
         }
     }
@@ -126,7 +126,7 @@ enum snapshot_read_status snapshot_reader_chunk(const struct snapshot_reader *re
         uint64_t expected = bytes_load_u64(row + sizeof(uint64_t) + i);
         uint64_t found = bytes_load_u64(header + i);
         if (expected != found) {
-            struct damage damage = {chunk->offset + i, "header of a chunk", expected, found};
+            struct damage damage = {chunk->offset + i, "chunk header", expected, found};
             return damaged(reader, &damage, report);
         }
     }
@@ -140,9 +140,9 @@ static struct damage header_damage(const char *bytes, uint64_t checksum) {
     char expected[SNAPSHOT_HEADER_BYTES];
     snapshot_header_write(expected, &(struct snapshot_header){.databases = 1});
     const struct damage damages[] = {
-        {0, "what a snapshot begins with", bytes_load_u64(expected), bytes_load_u64(bytes)},
-        {8, "version of the format", bytes_load_u32(expected + 8), bytes_load_u32(bytes + 8)},
-        {SNAPSHOT_HEADER_BYTES - 8, "checksum of the header", checksum,
+        {0, "magic number", bytes_load_u64(expected), bytes_load_u64(bytes)},
+        {8, "format version", bytes_load_u32(expected + 8), bytes_load_u32(bytes + 8)},
+        {SNAPSHOT_HEADER_BYTES - 8, "header checksum", checksum,
          bytes_load_u64(bytes + SNAPSHOT_HEADER_BYTES - 8)},
     };
     for (size_t i = 0; i < sizeof(damages) / sizeof(damages[0]); i++) {
@@ -150,7 +150,7 @@ static struct damage header_damage(const char *bytes, uint64_t checksum) {
             return damages[i];
         }
     }
-    return (struct damage){12, "databases, at most", STORE_DATABASES_MAX,
+    return (struct damage){12, "maximum number of databases", STORE_DATABASES_MAX,
                            bytes_load_u32(bytes + 12)};
 }
 
@@ -171,8 +171,8 @@ static enum snapshot_read_status read_header(struct snapshot_reader *reader, uin
 static enum snapshot_read_status incomplete(const struct snapshot_reader *reader, uint64_t size,
                                             struct buffer *report) {
     buffer_format(report,
-                  "snapshot file \"%s\": offset %llu: expected its end, found none: it was cut "
-                  "off, or is not all there yet",
+                  "snapshot file \"%s\": offset %llu: the end marker is missing, so the file is "
+                  "truncated or still being written",
                   reader->name, (unsigned long long)size);
     return SNAPSHOT_READ_INCOMPLETE;
 }
@@ -190,17 +190,16 @@ static enum snapshot_read_status read_end(struct snapshot_reader *reader, uint64
         return incomplete(reader, size, report);
     }
     if (end->size_bytes != size) {
-        struct damage damage = {offset, "size of the file", end->size_bytes, size};
+        struct damage damage = {offset, "file size", end->size_bytes, size};
         return damaged(reader, &damage, report);
     }
     uint64_t index_max = offset - SNAPSHOT_CHUNK_HEADER_BYTES;
     if (end->index_offset < SNAPSHOT_HEADER_BYTES || end->index_offset > index_max) {
-        struct damage damage = {offset, "offset of the index, at most", index_max,
-                                end->index_offset};
+        struct damage damage = {offset, "maximum index offset", index_max, end->index_offset};
         return damaged(reader, &damage, report);
     }
     if (end->end < reader->header.begin) {
-        struct damage damage = {offset, "end position, at least", reader->header.begin, end->end};
+        struct damage damage = {offset, "minimum WAL end offset", reader->header.begin, end->end};
         return damaged(reader, &damage, report);
     }
     return SNAPSHOT_READ_DONE;
@@ -220,7 +219,7 @@ static enum snapshot_read_status read_index(struct snapshot_reader *reader, stru
         reader->end.size_bytes - SNAPSHOT_END_BYTES - chunk.offset - SNAPSHOT_CHUNK_HEADER_BYTES;
     if (!snapshot_chunk_read(header, &chunk) || chunk.kind != SNAPSHOT_INDEX ||
         chunk.stored_bytes != length) {
-        struct damage damage = {chunk.offset, "length of the index", length, chunk.stored_bytes};
+        struct damage damage = {chunk.offset, "index length", length, chunk.stored_bytes};
         return damaged(reader, &damage, report);
     }
     *checksum = chunk.checksum;
@@ -235,7 +234,7 @@ static enum snapshot_read_status count_rows(struct snapshot_reader *reader, stru
     uint64_t slots = bytes_load_u64(index.bytes + 8);
     if (chunks >= UINT32_MAX || slots > SLOTS ||
         chunks * SNAPSHOT_CHUNK_ROW_BYTES + slots * SNAPSHOT_SLOT_ROW_BYTES != left) {
-        struct damage damage = {reader->end.index_offset, "bytes of rows in the index", left,
+        struct damage damage = {reader->end.index_offset, "size of the index entries", left,
                                 chunks};
         return damaged(reader, &damage, report);
     }
@@ -244,7 +243,7 @@ static enum snapshot_read_status count_rows(struct snapshot_reader *reader, stru
     reader->chunks = memory_try_alloc((chunks + 1) * sizeof(*reader->chunks));
     reader->slots = memory_try_alloc((slots + 1) * sizeof(*reader->slots));
     return reader->chunks == NULL || reader->slots == NULL
-               ? failed(reader, "no memory for the index", -ENOMEM, report)
+               ? failed(reader, "not enough memory for the index", -ENOMEM, report)
                : SNAPSHOT_READ_DONE;
 }
 
@@ -260,7 +259,7 @@ static enum snapshot_read_status read_chunk_rows(struct snapshot_reader *reader,
                         left >= SNAPSHOT_CHUNK_HEADER_BYTES &&
                         chunk->stored_bytes <= left - SNAPSHOT_CHUNK_HEADER_BYTES;
         if (!is_sound || chunk->offset != offset) {
-            struct damage damage = {reader->end.index_offset, "offset of a sound chunk", offset,
+            struct damage damage = {reader->end.index_offset, "offset of a valid chunk", offset,
                                     chunk->offset};
             return damaged(reader, &damage, report);
         }
@@ -269,12 +268,12 @@ static enum snapshot_read_status read_chunk_rows(struct snapshot_reader *reader,
         *sum = snapshot_sum(*sum, chunk->checksum);
     }
     if (offset != reader->end.index_offset) {
-        struct damage damage = {offset, "offset behind the last chunk", reader->end.index_offset,
+        struct damage damage = {offset, "end offset of the last chunk", reader->end.index_offset,
                                 offset};
         return damaged(reader, &damage, report);
     }
     if (raw_bytes != reader->end.raw_bytes) {
-        struct damage damage = {offset, "raw bytes of all chunks", reader->end.raw_bytes,
+        struct damage damage = {offset, "total uncompressed size", reader->end.raw_bytes,
                                 raw_bytes};
         return damaged(reader, &damage, report);
     }
@@ -308,12 +307,12 @@ static enum snapshot_read_status read_slot_rows(struct snapshot_reader *reader, 
         struct snapshot_slot *slot = &reader->slots[i];
         if (!snapshot_slot_row_read(place, slot) || slot->slot < least ||
             !slot_is_sound(reader, slot)) {
-            struct damage damage = {reader->end.index_offset, "a sound slot, at least", least,
-                                    slot->slot};
+            struct damage damage = {reader->end.index_offset,
+                                    "minimum number of the next valid slot", least, slot->slot};
             return damaged(reader, &damage, report);
         }
         if (slot->position < reader->header.begin || slot->position > reader->end.end) {
-            struct damage damage = {reader->end.index_offset, "position of a slot, at most",
+            struct damage damage = {reader->end.index_offset, "maximum WAL offset of a slot",
                                     reader->end.end, slot->position};
             return damaged(reader, &damage, report);
         }
@@ -321,7 +320,7 @@ static enum snapshot_read_status read_slot_rows(struct snapshot_reader *reader, 
         keys += slot->keys;
     }
     if (keys != reader->end.keys) {
-        struct damage damage = {reader->end.index_offset, "keys of all slots", reader->end.keys,
+        struct damage damage = {reader->end.index_offset, "total key count", reader->end.keys,
                                 keys};
         return damaged(reader, &damage, report);
     }
@@ -331,7 +330,7 @@ static enum snapshot_read_status read_slot_rows(struct snapshot_reader *reader, 
 static enum snapshot_read_status parse_index(struct snapshot_reader *reader, struct span index,
                                              uint64_t *sum, struct buffer *report) {
     if (index.length < SNAPSHOT_INDEX_HEAD_BYTES) {
-        struct damage damage = {reader->end.index_offset, "bytes of the index, at least",
+        struct damage damage = {reader->end.index_offset, "minimum index size",
                                 SNAPSHOT_INDEX_HEAD_BYTES, index.length};
         return damaged(reader, &damage, report);
     }
@@ -374,7 +373,7 @@ static enum snapshot_read_status read_and_parse_index(struct snapshot_reader *re
 static enum snapshot_read_status read_all(struct snapshot_reader *reader, struct buffer *report) {
     int64_t size = reader->disk.size(reader->file);
     if (size < 0) {
-        return failed(reader, "cannot tell its size", (int)size, report);
+        return failed(reader, "cannot get the file size", (int)size, report);
     }
     if (size < SNAPSHOT_HEADER_BYTES + SNAPSHOT_CHUNK_HEADER_BYTES + SNAPSHOT_END_BYTES) {
         return incomplete(reader, (uint64_t)size, report);

@@ -23,7 +23,7 @@ struct walk {
 static enum snapshot_read_status damaged(const struct walk *walk, const char *what, size_t rest) {
     const struct snapshot_chunk *chunk = &walk->reader->chunks[walk->chunk];
     buffer_format(walk->report,
-                  "snapshot file \"%s\": offset %llu: byte %zu of the chunk's %zu: %s",
+                  "snapshot file \"%s\": offset %llu: byte %zu of a %zu-byte chunk: %s",
                   walk->reader->name, (unsigned long long)chunk->offset,
                   walk->content.length - rest, walk->content.length, what);
     return SNAPSHOT_READ_DAMAGED;
@@ -54,22 +54,21 @@ static enum snapshot_read_status load_images(struct walk *walk) {
         if (status != IMAGE_DONE) {
             damaged(walk, "", rest);
             if (!image_report_escape(&images, walk->report)) {
-                buffer_append_string(walk->report, "expected a record, found none");
+                buffer_append_string(walk->report, "malformed record");
             }
             return SNAPSHOT_READ_DAMAGED;
         }
         if (!slot_is_expected(walk, record.slot)) {
-            return damaged(walk, "expected a slot of the index, found another", rest);
+            return damaged(walk, "the slot does not match the index", rest);
         }
         status = image_load(walk->store, &record);
         if (status == IMAGE_NO_MEMORY) {
-            buffer_format(walk->report, "snapshot file \"%s\": no memory for a value",
+            buffer_format(walk->report, "snapshot file \"%s\": not enough memory for a value",
                           walk->reader->name);
             return SNAPSHOT_READ_FAILED;
         }
         if (status != IMAGE_DONE) {
-            return damaged(walk, "expected a record of its slot, found one that does not fit",
-                           rest);
+            return damaged(walk, "invalid record for this slot", rest);
         }
     }
 }
@@ -137,10 +136,10 @@ static enum snapshot_read_status see_frames(struct walk *walk) {
             return SNAPSHOT_READ_DONE;
         }
         if (status == SNAPSHOT_SECTION_DAMAGED) {
-            return damaged(walk, "expected a frame, found none", rest);
+            return damaged(walk, "malformed WAL record batch", rest);
         }
         if (walk->visitor->frame != NULL && !walk->visitor->frame(walk->visitor->context, &frame)) {
-            return damaged(walk, "expected entries of the log, found others", rest);
+            return damaged(walk, "malformed log records", rest);
         }
     }
 }
@@ -155,7 +154,7 @@ static enum snapshot_read_status see_pairs(struct walk *walk) {
             return SNAPSHOT_READ_DONE;
         }
         if (status == SNAPSHOT_SECTION_DAMAGED) {
-            return damaged(walk, "expected a name and a value, found none", rest);
+            return damaged(walk, "malformed metadata field", rest);
         }
         if (walk->visitor->pair != NULL) {
             walk->visitor->pair(walk->visitor->context, &pair);

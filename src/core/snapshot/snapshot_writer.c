@@ -338,12 +338,13 @@ static int publish(struct snapshot_writer *writer, const char *name) {
     void *context = writer->disk.context;
     int status = own_file_check(&writer->disk, name, OWN_FILE_MAGIC);
     if (status == 0) {
-        buffer_format(writer->report, "\"%s\" is no snapshot, and is not replaced", name);
+        buffer_format(writer->report, "refusing to overwrite \"%s\", which is not a snapshot file",
+                      name);
         writer->error = -EEXIST;
         return writer->error;
     }
     if (status < 0 && status != -ENOENT) {
-        return fail(writer, status, "cannot read what is to be replaced");
+        return fail(writer, status, "cannot read the existing file before replacing it");
     }
     status = writer->disk.rename(context, writer->name, name);
     if (status != 0) {
@@ -351,7 +352,7 @@ static int publish(struct snapshot_writer *writer, const char *name) {
     }
     status = writer->disk.sync_names(context);
     /* What stood under that name is gone: this one, which is whole, must stay whatever happens. */
-    return status == 0 ? 0 : fail(writer, status, "cannot sync the folder");
+    return status == 0 ? 0 : fail(writer, status, "cannot sync the directory");
 }
 
 void snapshot_writer_need_rdb_version(struct snapshot_writer *writer, unsigned version) {

@@ -52,8 +52,8 @@ static inline bool keyspace_keeps_whole(const struct keyspace *keyspace, uint32_
 
 /* The end of the error for a client of the cluster's own port that names such a database. */
 #define KEYSPACE_WHOLE_HINT                                                                        \
-    ": this port has only the databases below cluster-databases. Clients of "                      \
-    "cluster-standalone-port can use the others"
+    ": this port only serves database numbers below cluster-databases. Connect to "                \
+    "cluster-standalone-port to use the others"
 
 /* Over all stores: for a caller for whom all their owners stand still. */
 uint64_t keyspace_keys(const struct keyspace *keyspace, uint32_t database);

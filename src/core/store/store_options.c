@@ -49,10 +49,10 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "0",
-        .help = "Memory that the server may use. When a write would need more, keys are evicted "
-                "as maxmemory-policy says, or the write is refused. 0 sets no limit. A "
-                "percentage, such as 75%, is a part of the container's memory limit, or of the "
-                "machine's memory.",
+        .help =
+            "Memory limit of the server. When a write would exceed it, keys are evicted according "
+            "to maxmemory-policy, or the write is rejected; 0 means no limit. A percentage, such "
+            "as 75%, is relative to the container's memory limit or the machine's memory.",
     },
     {
         .name = "maxmemory-policy",
@@ -60,10 +60,10 @@ static const struct option rows[] = {
         .offset = offsetof(struct store_options, maxmemory_policy),
         .words = policies,
         .default_text = "noeviction",
-        .help = "Which keys go when memory is full: the least recently used (lru), the least "
-                "frequently used (lfu), the least recently modified (lrm), random ones, or those "
-                "that expire soonest (ttl), among all keys or among those with an expiry "
-                "(volatile). noeviction refuses writes instead.",
+        .help = "Selects which keys are evicted at maxmemory: least recently used (lru), least "
+                "frequently used (lfu), least recently modified (lrm), random, or soonest to "
+                "expire (ttl), among all keys (allkeys) or keys with a TTL (volatile). noeviction "
+                "rejects writes instead.",
     },
     {
         .name = "maxmemory-samples",
@@ -72,8 +72,8 @@ static const struct option rows[] = {
         .min = 1,
         .max = MAXMEMORY_SAMPLES_MAX,
         .default_text = "5",
-        .help = "Keys looked at for each key that lru, lfu and ttl evict. More are nearer to the "
-                "exact choice and cost more.",
+        .help = "Number of keys sampled per eviction by the lru, lfu and ttl policies. Higher "
+                "values are more accurate but use more CPU time.",
     },
     {
         .name = "maxmemory-eviction-tenacity",
@@ -82,8 +82,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = 100,
         .default_text = "10",
-        .help = "How long one command may be held up by eviction before the rest is left to "
-                "later ticks: 0 is shortest, 100 evicts until memory fits.",
+        .help =
+            "Controls how long eviction may delay a command before continuing in the background: 0 "
+            "minimizes latency, and 100 evicts until memory usage is below maxmemory.",
     },
     {
         .name = "cold-size-max",
@@ -92,9 +93,10 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "0",
-        .help = "Disk space for values that do not fit into maxmemory. Idle values go to cold-dir, "
-                "and all keys stay in memory. The values may take two thirds of this size; then "
-                "maxmemory-policy applies. 0 keeps all values in memory. Needs appendonly yes.",
+        .help = "Maximum disk space for tiered storage, which moves idle values to cold-dir when "
+                "they do not fit in maxmemory. Keys always stay in memory. Once values fill two "
+                "thirds of this size, maxmemory-policy applies. 0 disables tiered storage. "
+                "Requires appendonly yes.",
     },
     {
         .name = "cold-spills-all",
@@ -102,7 +104,8 @@ static const struct option rows[] = {
         .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,
         .offset = offsetof(struct store_options, cold_spills_all),
         .default_text = "no",
-        .help = "For test builds: each value goes to cold-dir as soon as its command has ended.",
+        .help = "Moves every value to tiered storage (cold-dir) immediately after each command. "
+                "For test builds only.",
     },
     {
         .name = "lfu-log-factor",
@@ -111,8 +114,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "10",
-        .help = "How slowly the counter of a frequently used key grows: the larger, the more "
-                "accesses it takes to saturate.",
+        .help = "Controls how slowly the LFU access counter of a key grows. With higher values, "
+                "more accesses are needed to saturate it.",
     },
     {
         .name = "lfu-decay-time",
@@ -121,10 +124,10 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "1",
-        .help = "Minutes after which the counter of an unused key is lowered by one. 0 never "
-                "lowers it.",
+        .help = "Idle time in minutes after which the LFU access counter of a key is decremented; "
+                "0 disables decay.",
     },
-    {.name = NULL, .help = "Expiry and freeing"},
+    {.name = NULL, .help = "Expiration and lazy freeing"},
     {
         .name = "active-expire-effort",
         .type = OPTION_INTEGER,
@@ -132,8 +135,8 @@ static const struct option rows[] = {
         .min = 1,
         .max = 10,
         .default_text = "1",
-        .help = "How hard the server looks for expired keys that nobody asks for: 10 keeps fewer "
-                "of them in memory and costs more processor time.",
+        .help = "Effort spent on deleting expired keys in the background. Higher values free "
+                "memory sooner but use more CPU time.",
     },
     {.name = NULL, .help = "Values"},
     {
@@ -143,7 +146,7 @@ static const struct option rows[] = {
         .min = 1024 * 1024,
         .max = INT64_MAX,
         .default_text = "512mb",
-        .help = "Longest string value, and longest single argument of a command.",
+        .help = "Maximum size of a string value or of a single command argument.",
     },
     {
         .name = "hash-max-listpack-entries",
@@ -153,7 +156,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "512",
-        .help = "A hash with more fields than this is kept as a table instead of a compact list.",
+        .help = "Maximum number of fields in a hash that uses the compact listpack encoding.",
     },
     {
         .name = "hash-max-listpack-value",
@@ -163,8 +166,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "64",
-        .help = "A hash with a field or value longer than this is kept as a table instead of a "
-                "compact list.",
+        .help = "Maximum length in bytes of a field or value in a hash that uses the compact "
+                "listpack encoding.",
     },
     {
         .name = "list-max-listpack-size",
@@ -174,8 +177,8 @@ static const struct option rows[] = {
         .min = INT32_MIN,
         .max = INT32_MAX,
         .default_text = "-2",
-        .help = "Up to this size a list is kept in one piece: a number of elements, or -1 to -5 "
-                "for 4, 8, 16, 32 or 64 KiB.",
+        .help = "Maximum size of a list stored as a single listpack: a number of elements, or -1 "
+                "to -5 for 4, 8, 16, 32 or 64 KiB.",
     },
     {
         .name = "list-compress-depth",
@@ -185,7 +188,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "0",
-        .help = "Lists are not compressed.",
+        .help = "Accepted for Redis compatibility. Tarn does not compress lists.",
     },
     {
         .name = "set-max-intset-entries",
@@ -194,7 +197,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "512",
-        .help = "A set of integers with more members than this is not kept in one piece any more.",
+        .help =
+            "Maximum number of members in a set of integers that uses the compact intset encoding.",
     },
     {
         .name = "set-max-listpack-entries",
@@ -203,7 +207,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "A set with more members than this is kept as a table instead of a compact list.",
+        .help = "Maximum number of members in a set that uses the compact listpack encoding.",
     },
     {
         .name = "set-max-listpack-value",
@@ -212,8 +216,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "64",
-        .help = "A set with a member longer than this is kept as a table instead of a compact "
-                "list.",
+        .help =
+            "Maximum length in bytes of a member in a set that uses the compact listpack encoding.",
     },
     {
         .name = "zset-max-listpack-entries",
@@ -223,8 +227,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "A sorted set with more members than this is kept as a table and an order "
-                "instead of a compact list.",
+        .help =
+            "Maximum number of members in a sorted set that uses the compact listpack encoding.",
     },
     {
         .name = "zset-max-listpack-value",
@@ -234,8 +238,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "64",
-        .help = "A sorted set with a member longer than this is kept as a table and an order "
-                "instead of a compact list.",
+        .help = "Maximum length in bytes of a member in a sorted set that uses the compact "
+                "listpack encoding.",
     },
     {
         .name = "hll-sparse-max-bytes",
@@ -244,7 +248,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "3000",
-        .help = "A HyperLogLog larger than this changes from its sparse to its dense form.",
+        .help =
+            "Size above which a HyperLogLog is converted from the sparse to the dense encoding.",
     },
     {
         .name = "stream-idmp-duration",
@@ -253,8 +258,9 @@ static const struct option rows[] = {
         .min = 1,
         .max = PRODUCERS_DURATION_MAX_S,
         .default_text = "100",
-        .help = "Seconds for which a stream recognises a message of XADD IDMP. A stream takes the "
-                "value at its first such message; XCFGSET changes it.",
+        .help =
+            "Time in seconds during which a stream detects duplicates of a message added with XADD "
+            "IDMP. A stream adopts this default at its first such message; XCFGSET overrides it.",
     },
     {
         .name = "stream-idmp-maxsize",
@@ -263,7 +269,8 @@ static const struct option rows[] = {
         .min = 1,
         .max = PRODUCERS_MESSAGES_MAX,
         .default_text = "100",
-        .help = "Messages of each producer that a stream recognises, likewise.",
+        .help = "Number of XADD IDMP messages per producer that a stream remembers to detect "
+                "duplicates. XCFGSET overrides it for one stream.",
     },
     {
         .name = "stream-node-max-bytes",
@@ -273,7 +280,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "4kb",
-        .help = "Size at which one node of a stream is full; 0 is no limit.",
+        .help = "Maximum size in bytes of one internal node of a stream; 0 means no limit.",
     },
     {
         .name = "stream-node-max-entries",
@@ -283,7 +290,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "100",
-        .help = "Entries at which one node of a stream is full; 0 is no limit.",
+        .help = "Maximum number of entries in one internal node of a stream; 0 means no limit.",
     },
     {
         .name = "bf-error-rate",
@@ -292,7 +299,7 @@ static const struct option rows[] = {
         .custom = &rate_option,
         .offset = offsetof(struct store_options, bloom_error),
         .default_text = "0.01",
-        .help = "Rate of false positives of a new Bloom filter, unless the command names one.",
+        .help = "Default false positive rate of new Bloom filters.",
     },
     {
         .name = "bf-initial-size",
@@ -302,8 +309,8 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .offset = offsetof(struct store_options, bloom_capacity),
         .default_text = "100",
-        .help = "Items that a new Bloom filter takes before it grows, unless the command names a "
-                "capacity.",
+        .help = "Default capacity of new Bloom filters: the number of items that can be added "
+                "before the filter grows.",
     },
     {
         .name = "bf-expansion-factor",
@@ -313,8 +320,8 @@ static const struct option rows[] = {
         .max = UINT32_MAX,
         .offset = offsetof(struct store_options, bloom_expansion),
         .default_text = "2",
-        .help = "Each sub-filter of a new Bloom filter has so many times the capacity of the one "
-                "before. With 0, new filters do not grow.",
+        .help = "Default growth factor of new Bloom filters: the capacity of each sub-filter "
+                "relative to the previous one. With 0, new filters do not grow.",
     },
     {
         .name = "bf.bloom-tightening-ratio",
@@ -322,7 +329,8 @@ static const struct option rows[] = {
         .custom = &rate_option,
         .offset = offsetof(struct store_options, bloom_tightening),
         .default_text = "0.5",
-        .help = "Default of TIGHTENING for a Bloom filter that BF.INSERT creates with SEED.",
+        .help = "Default TIGHTENING ratio (the error rate of each sub-filter relative to the "
+                "previous one) of Bloom filters created by BF.INSERT with SEED.",
     },
     {
         .name = "bf.bloom-memory-usage-limit",
@@ -331,8 +339,8 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .offset = offsetof(struct store_options, bloom_bytes_max),
         .default_text = "4gb",
-        .help = "BF commands refuse to create or grow a Bloom filter beyond this size. More than "
-                "64gb counts as 64gb.",
+        .help = "Maximum size of a Bloom filter that BF commands may create or grow. Values above "
+                "64gb are treated as 64gb.",
     },
 };
 

@@ -176,7 +176,7 @@ static void add_all_kept(struct listing *listing, const struct disk *home) {
         disk_close(&listing->kept);
     }
     if (error != 0 && error != -ENOENT && error != -ENOTDIR && error != -ENOLINK) {
-        fail(listing, "the folder " BASES_FOLDER, error);
+        fail(listing, "the directory " BASES_FOLDER, error);
     }
 }
 
@@ -210,7 +210,7 @@ bool bases_list(const struct past_files *files, struct bases *bases, struct buff
     struct segments segments = SEGMENTS_EMPTY;
     int error = segments_read(&segments, files->log);
     if (error != 0) {
-        fail(&listing, "the log's folder", error);
+        fail(&listing, "the WAL directory", error);
     }
     listing.run = run_of(&segments, files->log_end);
     if (listing.run.count > 0) {
@@ -260,7 +260,7 @@ static bool open_kept(const struct disk *home, const struct base *base,
     struct disk kept;
     int error = disk_open_inside(&kept, home, BASES_FOLDER);
     if (error != 0) {
-        buffer_format(report, "Cannot open the folder " BASES_FOLDER ": %s. ", strerror(-error));
+        buffer_format(report, "Cannot open the directory " BASES_FOLDER ": %s. ", strerror(-error));
         return false;
     }
     char name[DISK_NAME_BYTES_MAX];

@@ -195,7 +195,7 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
     add_sums(reading, frame->time_ms);
     drop_oldest(reading, 2);
     if (status != EFFECT_READ_END) {
-        buffer_format(report, "the frame at position %llu holds bytes that are no effects",
+        buffer_format(report, "corrupt record batch at WAL offset %llu",
                       (unsigned long long)frame->position);
     }
     return status == EFFECT_READ_END;

@@ -156,8 +156,8 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame)
         }
     }
     if (status != EFFECT_READ_END) {
-        buffer_format(reading->plan->report, "cannot decode the log's frame at position %" PRIu64,
-                      frame->position);
+        buffer_format(reading->plan->report,
+                      "cannot decode the record batch at WAL offset %" PRIu64, frame->position);
     }
     return status == EFFECT_READ_END;
 }
@@ -176,7 +176,9 @@ bool later_writes_read(struct later_writes *writes, const struct later_writes_pl
                                                        .report = plan->report});
     bool is_sound = cursor.position <= plan->moment->frame;
     if (!is_sound) {
-        buffer_append_string(plan->report, "the log after the moment has just been removed");
+        buffer_append_string(
+            plan->report,
+            "the WAL segments after the requested point in time have just been removed");
     }
     while (is_sound && log_cursor_next(&cursor, &frame)) {
         is_sound = read_frame(&reading, &frame);

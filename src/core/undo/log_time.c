@@ -39,7 +39,7 @@ void log_cursor_open(struct log_cursor *cursor, const struct log_cursor_plan *pl
     struct segments segments = SEGMENTS_EMPTY;
     int error = segments_read(&segments, plan->log);
     if (error != 0) {
-        buffer_format(plan->report, "cannot list the log's segments: %s", strerror(-error));
+        buffer_format(plan->report, "cannot list the WAL segments: %s", strerror(-error));
         cursor->has_failed = true;
         return;
     }

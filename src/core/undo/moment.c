@@ -96,15 +96,14 @@ static bool place_in_frame(const struct search *search, const struct oplog_frame
     bool is_first = wish->position == frame->position ||
                     wish->position == frame->position + OPLOG_FRAME_HEADER_BYTES;
     if (!is_first && !begins_group(frame, wish->position)) {
-        buffer_format(search->report, "no change begins at position %" PRIu64 " of the log",
-                      wish->position);
+        buffer_format(search->report, "no change starts at WAL offset %" PRIu64, wish->position);
         return false;
     }
     if (frame->time_ms != wish->time_ms) {
-        buffer_format(search->report, "the change at position %" PRIu64 " of the log is of ",
+        buffer_format(search->report, "the change at WAL offset %" PRIu64 " was made at ",
                       wish->position);
         moment_time_append(search->report, frame->time_ms);
-        buffer_append_string(search->report, ", not of ");
+        buffer_append_string(search->report, ", not at ");
         moment_time_append(search->report, wish->time_ms);
         return false;
     }
@@ -124,7 +123,7 @@ static enum moment_status place_by_position(const struct search *search) {
     }
     bool is_placed = has_frame && place_in_frame(search, &frame);
     if (log_cursor_close(&cursor) && !has_frame) {
-        buffer_format(search->report, "the log has no change at position %" PRIu64, position);
+        buffer_format(search->report, "there is no change at WAL offset %" PRIu64, position);
     }
     return is_placed ? MOMENT_FOUND : MOMENT_FAILED;
 }
@@ -169,11 +168,11 @@ static bool may_serve(const struct moment_wish *wish, const struct base *base, b
 
 static void report_too_early(const struct bases *bases, struct buffer *report) {
     if (bases->count == 0) {
-        buffer_append_string(report, "no earlier moment can be rebuilt: there is no snapshot that "
-                                     "the log goes on from");
+        buffer_append_string(report, "point-in-time recovery is not possible: there is no base "
+                                     "snapshot for the append-only log");
         return;
     }
-    buffer_append_string(report, "the earliest moment that can be rebuilt is ");
+    buffer_append_string(report, "the earliest recoverable point in time is ");
     moment_time_append(report, bases->list[0].end_ms);
 }
 

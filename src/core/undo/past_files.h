@@ -17,7 +17,7 @@ struct past_files {
 /* Long work calls `goes_on` after about PAST_PACE_BYTES of input, and gives up if it answers false.
  * The function may sleep. NULL: the work always goes on. */
 #define PAST_PACE_BYTES ((size_t)64 * 1024)
-#define PAST_GIVEN_UP "the work was given up" /* what the report then says */
+#define PAST_GIVEN_UP "the operation was canceled" /* what the report then says */
 
 struct past_pace {
     bool (*goes_on)(void *context);

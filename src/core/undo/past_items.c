@@ -54,8 +54,7 @@ static bool is_sound(const struct past_items *items, uint32_t index, enum image_
     const struct snapshot_reader *reader = items->plan.moment->reader;
     if (status == IMAGE_DAMAGED) {
         buffer_format(items->plan.report,
-                      "snapshot file \"%s\", the chunk at byte %" PRIu64
-                      ": expected a record, found other bytes",
+                      "snapshot file \"%s\", chunk at byte %" PRIu64 ": malformed record",
                       reader->name, reader->chunks[index].offset);
     }
     return status != IMAGE_DAMAGED;
@@ -179,8 +178,7 @@ static bool walk_frame(struct walk *walk, const struct oplog_frame *frame) {
     while (content.length > 0) {
         const char *at = content.bytes;
         if (effect_read(&content, &record) != EFFECT_READ_DONE) {
-            buffer_format(walk->items->plan.report,
-                          "the log's frame at position %" PRIu64 " has bytes that are no effect",
+            buffer_format(walk->items->plan.report, "corrupt record batch at WAL offset %" PRIu64,
                           frame->position);
             return false;
         }
@@ -216,8 +214,8 @@ static bool walk_log(struct walk *walk) {
         return false;
     }
     if (position < plan->moment->position) {
-        buffer_format(plan->report, "the log no longer has the frame at position %" PRIu64,
-                      position);
+        buffer_format(plan->report,
+                      "the record batch at WAL offset %" PRIu64 " is no longer retained", position);
     }
     return position >= plan->moment->position;
 }

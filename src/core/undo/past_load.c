@@ -12,7 +12,8 @@
 static bool has_database(const struct past_load *load, uint32_t database) {
     if (database >= load->store->database_count) {
         buffer_format(load->items->plan.report,
-                      "that moment has a key in database %" PRIu32 ", and databases is %" PRIu32,
+                      "the data at that point in time has a key in database %" PRIu32
+                      ", but 'databases' is set to %" PRIu32,
                       database, load->store->database_count);
     }
     return database < load->store->database_count;
@@ -25,11 +26,12 @@ static bool load_record(const struct past_load *load, const struct image_record 
     }
     enum image_status status = image_load(load->store, record);
     if (status == IMAGE_NO_MEMORY) {
-        buffer_append_string(plan->report, "no memory for a value");
+        buffer_append_string(plan->report, "not enough memory for a value");
     } else if (status != IMAGE_DONE) {
-        buffer_format(plan->report,
-                      "snapshot file \"%s\", slot %u: a record does not fit the ones before it",
-                      plan->moment->reader->name, record->slot);
+        buffer_format(
+            plan->report,
+            "snapshot file \"%s\", slot %u: a record is inconsistent with the preceding records",
+            plan->moment->reader->name, record->slot);
     }
     return status == IMAGE_DONE;
 }
@@ -48,7 +50,7 @@ static bool load_effect(const struct past_load *load, const struct effect_record
     }
     enum effect_replay_status status = effect_replay_to_store(load->store, record);
     if (status != EFFECT_REPLAY_DONE) {
-        buffer_format(load->items->plan.report, "a change in slot %u does not fit the data: %s",
+        buffer_format(load->items->plan.report, "cannot replay a log record in slot %u: %s",
                       record->slot, effect_replay_reason(status));
     }
     return status == EFFECT_REPLAY_DONE;

@@ -693,8 +693,8 @@ int cluster_open(struct server *server) {
     }
     int64_t bus_port = cluster_bus_port(server->options);
     if (bus_port > UINT16_MAX) {
-        log_warning("The port %lld is too high: other nodes speak on the port %d above it, or on "
-                    "cluster-port.",
+        log_warning("Port %lld is too high: the cluster bus uses the client port plus %d. Choose a "
+                    "lower port, or set cluster-port.",
                     (long long)bus_port - CLUSTER_BUS_PORT_DISTANCE, CLUSTER_BUS_PORT_DISTANCE);
         return EX_CONFIG;
     }
@@ -703,13 +703,13 @@ int cluster_open(struct server *server) {
     int code = EX_OSERR;
     int status = disk_open(&seat->disk, CLUSTER_FOLDER);
     if (status != 0) {
-        log_warning("Cannot open the folder %s: %s", CLUSTER_FOLDER, strerror(-status));
+        log_warning("Cannot open the directory %s: %s", CLUSTER_FOLDER, strerror(-status));
         goto fail_after_new;
     }
     seat->loop = loop_new();
     inbox_init(&seat->inbox, seat->loop, seat);
     if (seat->loop == NULL) {
-        log_warning("Cannot make the event loop of the cluster: %s", strerror(errno));
+        log_warning("Cannot create the cluster event loop: %s", strerror(errno));
         goto fail_after_disk;
     }
     seat->has_notes_mark = has_file(seat, NOTES_MARK, false);
@@ -732,7 +732,7 @@ int cluster_open(struct server *server) {
     atomic_store(&seat->face.pin_waits.last_holder, participation_first_holder(random_seed_draw()));
     server->node.keyspace->whole_slots = &seat->face.whole;
     char text[MAP_ID_TEXT_BYTES];
-    log_notice("Node in a cluster, I'm %s", map_id_format(text, seat->id));
+    log_notice("Running in cluster mode with node ID %s", map_id_format(text, seat->id));
     return 0;
 
 fail_after_loop:
@@ -757,7 +757,7 @@ int cluster_start(struct server *server) {
     int error = thread_start(&seat->thread, THREAD_CLUSTER, thread_main, seat);
     if (error != 0) {
         seat->is_running = false;
-        log_warning("Cannot start the cluster's thread: %s", strerror(error));
+        log_warning("Cannot start the cluster thread: %s", strerror(error));
         return EX_OSERR;
     }
     return 0;

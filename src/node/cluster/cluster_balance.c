@@ -152,8 +152,9 @@ void cluster_balance_reply(struct cluster_balance *balance, struct reply *reply)
     struct balance_report report;
     mutex_lock(&seat->mutex);
     if (!balance_report_read(buffer_span(&balance->report), &report)) {
-        report = (struct balance_report){
-            .sentence = "No leader reports: set cluster-rebalance on all nodes"};
+        report =
+            (struct balance_report){.sentence = "No balancer status was received from the cluster "
+                                                "leader. Set cluster-rebalance on all nodes"};
     }
     reply_report(reply, &report, seat->figures.leader);
     mutex_unlock(&seat->mutex);

@@ -132,7 +132,7 @@ static void follow_new_owner(struct cluster_seat *seat) {
     struct map_change *change = memory_alloc_zeroed(sizeof(*change));
     change->kind = MAP_REPLICATE;
     memcpy(change->peer, map->nodes[owner].id, MAP_ID_BYTES);
-    log_notice("My last slot was given away. Reconfiguring myself as a replica of %s",
+    log_notice("This node no longer owns any slots. Reconfiguring it as a replica of %s",
                map_id_format(text, change->peer));
     propose(seat, change);
     memory_free(change);

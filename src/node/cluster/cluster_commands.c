@@ -366,8 +366,8 @@ static void help_command(struct session *session) {
         .rules = RULE_WHILE_INCOMPLETE
 static const char *const slot_stats_tips[] = {"nondeterministic_output",
                                               "request_policy:all_shards", NULL};
-#define BY_SLOTS "O(N) with N the slots"
-#define BY_NODES "O(N) with N the nodes"
+#define BY_SLOTS "O(N) where N is the number of slots"
+#define BY_NODES "O(N) where N is the number of nodes"
 
 static const char *const changing_tips[] = {"nondeterministic_output", NULL};
 
@@ -380,7 +380,8 @@ static const struct command cluster_subcommands[] = {
     {CHANGE("bumpepoch", 2, "", "3.0.0", "Raises the node's epoch above all others."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)", .tips = changing_tips},
     {CHANGE("cancelslotmigrations", 2, "", "9.0.0", "Ends the moves of slots from this shard."),
-     .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(N) with N the moves"},
+     .flags = CHANGE_FLAGS, .session = change_command,
+     .complexity = "O(N) where N is the number of slot migrations"},
     {MAP_QUESTION("count-failure-reports", 3, failure_reports_command, "node-id", "3.0.0",
                   "Answers whether a node is missed."),
      .flags = COMMAND_ADMIN | COMMAND_STALE, .complexity = "O(1)", .tips = changing_tips},
@@ -409,8 +410,8 @@ static const struct command cluster_subcommands[] = {
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = BY_SLOTS},
     {QUESTION("getkeysinslot", 4, getkeysinslot_command, "slot count", "3.0.0",
               "Lists some of the keys that this node has in a slot."),
-     .flags = COMMAND_STALE | COMMAND_ALL_WORKERS, .complexity = "O(N) with N the keys asked for",
-     .tips = changing_tips},
+     .flags = COMMAND_STALE | COMMAND_ALL_WORKERS,
+     .complexity = "O(N) where N is the number of keys requested", .tips = changing_tips},
     {MAP_QUESTION("getslotmigrations", 2, getslotmigrations_command, "", "9.0.0",
                   "Lists the moves of slots from and to this shard."),
      .flags = COMMAND_ADMIN | COMMAND_STALE | COMMAND_NO_ASYNC_LOADING, .complexity = BY_SLOTS},
@@ -419,7 +420,7 @@ static const struct command cluster_subcommands[] = {
      .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
     {MAP_QUESTION("keyslot", 3, keyslot_command, "key(string)", "3.0.0",
                   "Answers the slot of a key."),
-     .flags = COMMAND_STALE, .complexity = "O(N) with N the bytes of the key"},
+     .flags = COMMAND_STALE, .complexity = "O(N) where N is the number of bytes in the key"},
     {MAP_QUESTION("links", 2, links_command, "", "7.0.0", "Lists the links to other nodes."),
      .flags = COMMAND_STALE, .complexity = BY_NODES, .tips = changing_tips},
     {CHANGE("meet", -4, "ip port [cluster_bus_port]@4.0.0 [OLD-DATA-WINS]", "3.0.0",
@@ -478,14 +479,14 @@ static const struct command cluster_subcommands[] = {
               "<SLOTSRANGE start-slot end-slot|ORDERBY metric [LIMIT limit] [ASC|DESC]>", "8.2.0",
               "Tells keys, memory, processor time and network bytes of this shard's slots."),
      .flags = COMMAND_STALE | COMMAND_LOADING | COMMAND_ALL_WORKERS,
-     .complexity = "O(N log N) with N the slots", .tips = slot_stats_tips},
+     .complexity = "O(N log N) where N is the number of slots", .tips = slot_stats_tips},
     {MAP_QUESTION("slots", 2, slots_command, "", "3.0.0", "Tells the map by ranges of slots."),
      .flags = COMMAND_STALE | COMMAND_LOADING, .complexity = BY_NODES, .tips = changing_tips,
      .deprecated_since = "7.0.0", .replaced_by = "`CLUSTER SHARDS`"},
     {QUESTION("transactions", 2, open_transactions_command, "", "7.2.4",
               "Lists the open transactions over shards in which this shard takes part."),
      .flags = COMMAND_STALE | COMMAND_ALL_WORKERS,
-     .complexity = "O(N) with N the open transactions", .tips = changing_tips},
+     .complexity = "O(N) where N is the number of open transactions", .tips = changing_tips},
     {0},
 };
 
@@ -509,7 +510,7 @@ const struct command cluster_commands[] = {
         .subcommands = cluster_subcommands,
         .group = "cluster",
         .since = "3.0.0",
-        .complexity = "That of the subcommand.",
+        .complexity = "Depends on the subcommand.",
         .summary = "Tells of the cluster, and changes it.",
         .syntax = "",
     },

@@ -32,11 +32,10 @@ static void follow_lost_anchor(const struct cluster_seat *seat) {
     const uint64_t keys = keyspace_whole_keys(node->keyspace);
     const bool is_moved = slot_set_has(&seat->face.map->moved, SLOT_ANCHOR);
     if (keys > 0 && !is_moved && seat->face.is_primary) {
-        log_warning(
-            "Slot %u has left this shard, which has %llu keys in whole databases. They stay "
-            "here, and are served again if the slot is assigned to this shard. The next atomic "
-            "move of the slot deletes them.",
-            SLOT_ANCHOR, (unsigned long long)keys);
+        log_warning("Slot %u, which holds the unsharded databases, is no longer assigned to this "
+                    "shard. Their %llu keys remain on this node and become accessible again if the "
+                    "slot is assigned back. The next atomic migration of the slot deletes them.",
+                    SLOT_ANCHOR, (unsigned long long)keys);
     }
 }
 
@@ -49,8 +48,9 @@ void cluster_databases_follow(struct cluster_seat *seat, const struct slot_set *
     keyspace_spread(keyspace,
                     spread < keyspace->database_count ? spread : keyspace->database_count);
     if (server->options->cluster.databases != spread) {
-        log_notice("cluster-databases is %u in this cluster, and was %lld at this node.", spread,
-                   (long long)server->options->cluster.databases);
+        log_notice("Using the cluster's setting of cluster-databases, %u, instead of this node's "
+                   "setting, %lld.",
+                   spread, (long long)server->options->cluster.databases);
         server->options->cluster.databases = spread;
     }
     if (slot_set_has(before, SLOT_ANCHOR) &&

@@ -55,13 +55,13 @@ static const char *find_obstacle(const struct cluster_seat *seat,
     map_add_leaving_slots(map, shard, &moving);
     map_add_arriving_slots(map, shard, &moving);
     if (!seat->face.is_primary || replica_is_on(seat->server->replica)) {
-        return "ERR Only a primary can follow a redis-server";
+        return "ERR CLUSTER FOLLOW can only be used on a primary";
     }
     if (!slot_set_is_empty(&moving)) {
-        return "ERR Slots of this shard are moving";
+        return "ERR CLUSTER FOLLOW is not allowed while slots of this shard are being migrated";
     }
     if (source->ports.tls != 0 && !tls_options_are_on(&seat->server->options->tls)) {
-        return "ERR This node has no certificates for TLS: set tls-port or tls-replication";
+        return "ERR This node has no TLS certificates loaded: set tls-port or tls-replication";
     }
     return NULL;
 }

@@ -25,8 +25,8 @@
 #define SERVED_MS 1000
 
 #define NO_SECRET                                                                                  \
-    "no cluster-secret is set, and it is not on this machine "                                     \
-    "(cluster-allow-unauthenticated-nodes)"
+    "the peer is on another host and no cluster-secret is set (see also "                          \
+    "cluster-allow-unauthenticated-nodes)"
 
 struct link {
     struct list list;   /* in cluster_links.all */
@@ -101,7 +101,7 @@ static void tell_refusal(struct cluster_links *links, bool is_connector, const c
                          const char *why) {
     if (may_tell(links)) {
         log_warning("Cluster bus: refused the node %s %s: %s%s", is_connector ? "at" : "from", name,
-                    why, links->untold == 0 ? "" : " (and more, not told)");
+                    why, links->untold == 0 ? "" : " (similar messages were suppressed)");
         links->untold = 0;
     }
 }
@@ -249,8 +249,8 @@ static void link_close(struct link *link) {
     if (link->is_told && is_proving(link)) {
         tell_refusal(links, link->is_connector, name_of(link, name), link->why);
     } else if (link->is_told) {
-        log_notice("Cluster bus: the link to the node at %s has ended: %s", name_of(link, name),
-                   link->why);
+        log_notice("Cluster bus: the connection to the node at %s was closed: %s",
+                   name_of(link, name), link->why);
     }
     if (was_up) {
         up_remove(links, link);
@@ -296,7 +296,7 @@ static void make_room(struct cluster_links *links) {
     LIST_FOR_EACH(at, &links->all) {
         struct link *link = LIST_ENTRY(at, struct link, list);
         if (over > 0 && !link->is_connector && !link->is_ending && is_proving(link)) {
-            link_end(link, "too many others want to be heard", true);
+            link_end(link, "too many connections are waiting to authenticate", true);
             over--;
         }
     }
@@ -332,9 +332,9 @@ static void link_choose_transport(struct link *link) {
     } else if (status != NETWORK_MOVED) {
         link_end(link, "", false); /* it has looked whether somebody listens */
     } else if (is_tls && link->links->settings.tls == NULL) {
-        link_end(link, "it speaks TLS, which this node has not switched on", true);
+        link_end(link, "the peer uses TLS, but tls-cluster is not enabled on this node", true);
     } else if (!is_tls && !accepts_plain(link->links)) {
-        link_end(link, "it speaks plain text, and this node has tls-cluster yes", true);
+        link_end(link, "the peer does not use TLS, but this node has tls-cluster yes", true);
     } else {
         if (is_tls) {
             struct transport transport = transport_take(&link->stream.transport);
@@ -361,8 +361,9 @@ const char *cluster_links_refusal(const struct cluster_links *links, const char 
     bool may =
         links->settings.secret[0] != '\0' || links->settings.allows_anybody || dial_is_loopback(ip);
     return may ? NULL
-               : "ERR Without a cluster-secret the nodes of a cluster speak on one machine only: "
-                 "set the same on each, or say cluster-allow-unauthenticated-nodes yes";
+               : "ERR Without a cluster-secret, only nodes on the same host can form a cluster. "
+                 "Set the same cluster-secret on every node, or set "
+                 "cluster-allow-unauthenticated-nodes yes";
 }
 
 /* Begins a link to the dial's next address. */
@@ -404,8 +405,8 @@ static void dial_all(struct cluster_links *links) {
         bool is_wanted = lacks_link(links, &dial->target);
         const char *failure = dial_look_up(&links->dials, dial, is_wanted, links->now_ms);
         if (failure != NULL) {
-            log_warning("Cluster bus: cannot look up the name %s: %s. It is tried again.",
-                        dial->target.host, failure);
+            log_warning("Cluster bus: cannot look up the name %s: %s. Retrying.", dial->target.host,
+                        failure);
         }
         if (is_wanted && dial_is_due(dial, links->now_ms)) {
             connect_to(links, dial);
@@ -455,7 +456,7 @@ static void link_proved(struct link *link) {
             return;
         }
     } else if (old == NULL && links->up_count == LINKS_PROVED_MAX) {
-        link_end(link, "there are too many links", true);
+        link_end(link, "too many cluster bus connections", true);
         return;
     } else {
         if (old != NULL) {
@@ -482,7 +483,7 @@ static void link_frame(struct link *link, const struct bus_frame *frame) {
     atomic_fetch_add(&links->traffic->received[type], 1);
     if (link->is_up &&
         !links->outlet.receive(links->outlet.context, &link->peer, frame->kind, frame->body)) {
-        link_end(link, "it says what this version does not know", true);
+        link_end(link, "the peer sent a message that this version cannot decode", true);
     }
 }
 
@@ -525,9 +526,12 @@ static void link_left(struct link *link) {
     if (tls_failure != NULL) {
         link_end(link, tls_failure, true);
     } else if (!is_proving(link)) {
-        link_end(link, "the node has closed it", true);
+        link_end(link, "closed by the peer", true);
     } else if (is_greeted && link->is_connector) {
-        link_end(link, "it has closed the link: perhaps it has another cluster-secret", true);
+        link_end(
+            link,
+            "the peer closed the connection, possibly because it has a different cluster-secret",
+            true);
     } else {
         link_end(link, "", false); /* it has looked whether somebody listens */
     }
@@ -538,7 +542,7 @@ static void link_read(struct link *link) {
     struct cluster_links *links = link->links;
     size_t budget = READ_BYTES_MAX;
     if (link->stream.has_failed) {
-        link_end(link, "the system cannot watch its socket", true);
+        link_end(link, "cannot add the socket to the event loop", true);
     } else if (link->is_connecting) {
         connected(link);
     } else if (link->bus == NULL && !link->is_ending) {
@@ -567,7 +571,7 @@ static void frame_send(struct link *link, enum bus_kind kind, struct span body) 
     activate(link);
     if (stream_waiting_bytes(&link->stream) > links->settings.waiting_bytes_max) {
         atomic_fetch_add(&links->traffic->links_over_limit, 1);
-        link_end(link, "too much waits to be sent", true);
+        link_end(link, "the send buffer limit was exceeded", true);
     }
 }
 
@@ -587,10 +591,10 @@ static void link_check(struct link *link) {
     uint64_t now_ms = links->now_ms;
     if (is_proving(link)) {
         if (now_ms - link->began_ms >= LINKS_PROOF_MS) {
-            link_end(link, "it does not say in time who it is", !link->is_connecting);
+            link_end(link, "the handshake timed out", !link->is_connecting);
         }
     } else if (now_ms - link->heard_ms >= links->settings.silence_ms) {
-        link_end(link, "nothing is heard of the node", true);
+        link_end(link, "the node is not responding", true);
     } else if (now_ms - link->sent_ms >= links->settings.silence_ms / 4) {
         frame_send(link, BUS_PING, span_of(NULL, 0));
     }

@@ -268,7 +268,8 @@ static void address_check(struct cluster_member *part) {
     if (ip[0] != '\0' && !network_lacks_address(ip)) {
         memcpy(part->own_ip, ip, sizeof(part->own_ip));
     } else if (ip[0] != '\0' && strcmp(ip, part->own_ip) == 0) {
-        log_notice("This machine no longer has the address %s: all links begin anew.", ip);
+        log_notice("This host no longer has the address %s. Reconnecting to all cluster nodes.",
+                   ip);
         part->own_ip[0] = '\0';
         member_forget_address(part->member);
         cluster_links_rename(part->links, &part->self);
@@ -451,7 +452,8 @@ static void databases_step(struct cluster_member *part) {
 void cluster_member_step(struct cluster_member *part) {
     int64_t stood_ms = machine_clock_step(&part->seat->face.clock);
     if (stood_ms > 0) {
-        log_warning("The machine was paused for %lld ms, which its clocks did not count.",
+        log_warning("The machine was paused for %lld ms (for example, a suspended VM), and its "
+                    "clocks did not advance during the pause.",
                     (long long)stood_ms);
     }
     cluster_links_step(part->links, now_ms(part));
@@ -621,7 +623,7 @@ static int open_member(struct cluster_member *part, const struct cluster_setting
     if (status == RAFT_STORE_DONE) {
         return 0;
     }
-    log_warning("The cluster's log in %s cannot be used", CLUSTER_FOLDER);
+    log_warning("Cannot use the cluster's Raft log in %s", CLUSTER_FOLDER);
     return status == RAFT_STORE_FAILED ? EX_IOERR : EX_DATAERR;
 }
 

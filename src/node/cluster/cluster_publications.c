@@ -169,8 +169,9 @@ static void tell_lost(struct cluster_publications *publications) {
     int64_t now_ms = clock_boot_ms();
     if (atomic_load(&publications->lost) != 0 && now_ms - publications->told_ms >= TELL_MS) {
         publications->told_ms = now_ms;
-        log_warning("Cluster bus: %llu messages of PUBLISH were too large, or too many, for the "
-                    "way between nodes, and are lost there.",
+        log_warning("Cluster bus: %llu messages of PUBLISH were too large or too frequent to "
+                    "forward, so subscribers on other nodes missed them. Use SPUBLISH, or raise "
+                    "cluster-link-sendbuf-limit.",
                     (unsigned long long)atomic_exchange(&publications->lost, 0));
     }
 }

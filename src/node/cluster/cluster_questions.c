@@ -124,8 +124,8 @@ static void question_plan(struct cluster_seat *seat, struct cluster_question *qu
         step->is_refused_for_keys = plan.is_refused_for_keys;
         if (question->count > 1 && question->wish.kind != CLUSTER_WISH_NOTHING) {
             question->wish.kind = CLUSTER_WISH_NOTHING;
-            buffer_append_string(&step->error, "ERR Not in a transaction with other changes of the "
-                                               "cluster");
+            buffer_append_string(&step->error, "ERR This command cannot be combined with other "
+                                               "cluster topology changes in one transaction");
         }
         if (step->error.length > 0) {
             question->entry.length = from;
@@ -406,7 +406,7 @@ static void outcome_set(struct cluster_question *question, const char *error) {
 
 void cluster_answer(struct cluster_seat *seat, uint64_t ticket, const char *error) {
     if (ticket == CLUSTER_LEAVE_TICKET) {
-        log_notice("Left to others what this node does in the cluster: %s",
+        log_notice("Transfer of this node's cluster roles before shutdown: %s",
                    error == NULL ? "done" : error);
         atomic_store(&seat->is_leaving, false);
         return;

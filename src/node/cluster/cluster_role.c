@@ -96,13 +96,13 @@ static void act(struct cluster_role *role, unsigned actions) {
         wake_workers(node);
     }
     if ((actions & ROLE_HOLDS) != 0) {
-        log_notice("Writes wait: a replica is to take over.");
+        log_notice("Writes are paused for a planned failover.");
         write_pause_begin(role->server->write_pause);
         gate_await_begin(node);
         slot_notices_hand_over(&role->seat->face, node, true);
     }
     if ((actions & ROLE_RELEASES) != 0) {
-        log_notice("Writes wait no longer.");
+        log_notice("Writes are no longer paused.");
         write_pause_end(role->server->write_pause);
         gate_await_end(node);
         slot_notices_hand_over(&role->seat->face, node, false);
@@ -228,7 +228,7 @@ void cluster_role_take(struct cluster_seat *seat, const struct member_role *told
     heirs_set(role, told);
     mutex_lock(&role->mutex);
     if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
-        log_notice("In sync with this primary: %zu replicas.", told->peer_count);
+        log_notice("In-sync replicas of this primary: %zu.", told->peer_count);
     }
     act(role, role_step_take(&role->step, told, now_ms(role)));
     mutex_unlock(&role->mutex);

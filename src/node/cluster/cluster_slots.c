@@ -15,15 +15,15 @@ static bool plan_unpinned(struct cluster_plan *plan, const struct slot_set *slot
     const struct pins *pins = plan->server->node.keyspace->pins;
     const uint32_t pinned = pins_first_of(pins, slots);
     if (pinned < SLOTS) {
-        plan_refuse(plan, "Slot %u is pinned by a transaction over shards. Try again", pinned);
+        plan_refuse(plan, "Slot %u is locked by a cross-shard transaction. Try again", pinned);
         return false;
     }
     struct slot_set staying = {{0}};
     map_add_slots(plan->map, plan->map->nodes[plan->myself].shard, &staying);
     slot_set_remove_all(&staying, slots);
     if (atomic_load(&pins->records) != 0 && slot_set_is_empty(&staying)) {
-        plan_refuse(plan, "The shard keeps its last slot until its transactions over shards have "
-                          "ended. Try again");
+        plan_refuse(plan, "The last slot of a shard cannot be removed until its cross-shard "
+                          "transactions have finished. Try again");
         return false;
     }
     return true;
@@ -98,8 +98,8 @@ static void leave_foreign_slots(struct selection *selection) {
         if (!has_logged) {
             const struct map_node *owner = &plan->map->nodes[map_slot_owner(plan->map, slot)];
             char id[MAP_ID_TEXT_BYTES];
-            log_notice("CLUSTER DELSLOTS leaves the slots of other nodes assigned. Slot %u belongs "
-                       "to node %s at %s:%u",
+            log_notice("CLUSTER DELSLOTS cannot remove slots from other nodes. Slot %u belongs to "
+                       "node %s at %s:%u",
                        slot, map_id_format(id, owner->id), map_facts_host(&owner->facts),
                        map_facts_port(&owner->facts, false));
             has_logged = true;

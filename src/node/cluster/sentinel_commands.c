@@ -7,7 +7,7 @@
 
 #define NO_SUCH_PRIMARY "ERR No such master with that name"
 /* The code word is the one that Sentinel's client specification has for this case. */
-#define CUT_OFF "IDONTKNOW This node is cut off from its cluster. Ask another Sentinel"
+#define CUT_OFF "IDONTKNOW This node cannot reach the rest of its cluster. Ask another Sentinel"
 
 /* Whether the session's third argument is the name of a primary that the view has. */
 static bool is_known_name(const struct sentinel_view *view, const struct session *session) {
@@ -103,8 +103,8 @@ static void answer_quorum(const struct sentinel_view *view, void *context) {
     }
     if (session_node(session)->cluster->state.lacks_leader) {
         reply_error_format(session->reply,
-                           "NOQUORUM %u usable Sentinels. This node does not reach a majority of "
-                           "the cluster's voters",
+                           "NOQUORUM %u usable Sentinels. This node cannot reach a majority of the "
+                           "cluster's voters",
                            usable);
         return;
     }
@@ -199,8 +199,8 @@ static void pending_scripts_command(struct session *session) {
 /* Refuses a subcommand that sets a Sentinel up. */
 static void refused_command(struct session *session) {
     reply_error_format(session->reply,
-                       "ERR '%s' is not available: this Sentinel port shows its own cluster. Use "
-                       "CLUSTER and CONFIG at the node's main port",
+                       "ERR '%s' is not available: the built-in Sentinel only monitors its own "
+                       "cluster. Use CLUSTER and CONFIG on the node's main port",
                        session->command->full_name);
 }
 
@@ -209,7 +209,8 @@ static void refused_command(struct session *session) {
 #define ANSWER_FLAGS (COMMAND_ADMIN | COMMAND_LOADING | COMMAND_STALE)
 #define ROW(row_name, row_arity, row_syntax, row_since, row_summary)                               \
     .name = (row_name), .arity = (row_arity), .group = "sentinel", .syntax = (row_syntax),         \
-    .since = (row_since), .summary = (row_summary), .complexity = "O(N) with N the nodes"
+    .since = (row_since), .summary = (row_summary),                                                \
+    .complexity = "O(N) where N is the number of nodes"
 #define QUESTION(name, arity, syntax, since, summary)                                              \
     { ROW(name, arity, syntax, since, summary), .flags = ANSWER_FLAGS, .session = question_command }
 #define REFUSED(name, since)                                                                       \
@@ -261,7 +262,7 @@ const struct command sentinel_commands[] = {
         .subcommands = sentinel_subcommands,
         .group = "sentinel",
         .since = "2.8.4",
-        .complexity = "That of the subcommand.",
+        .complexity = "Depends on the subcommand.",
         .summary = "Tells of the cluster as a Sentinel does. Only at the Sentinel port.",
         .syntax = "",
     },

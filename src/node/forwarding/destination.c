@@ -8,13 +8,13 @@
 #include "node/worker/tracking/tracking_commands.h"
 
 #define SPANS_NODES                                                                                \
-    "ERR A command of this transaction must run on several nodes. Send it outside of MULTI"
+    "ERR A command in this transaction must run on several nodes. Send it outside of MULTI"
 #define SPANS_SHARDS                                                                               \
-    "CROSSSLOT This command would use several shards at once. Use it in a whole database, or "     \
-    "send it to the cluster port of each primary"
+    "CROSSSLOT This command cannot run across shards. Use it in an unsharded database, or send "   \
+    "it to the main port of each primary"
 #define SPANS_ALL_DATA                                                                             \
-    "CROSSSLOT This command would use several shards at once, whichever database is selected. "    \
-    "Send it to the cluster port of each primary"
+    "CROSSSLOT This command cannot run across shards, whichever database is selected. Send it to " \
+    "the main port of each primary"
 
 /* A destination that is being found. */
 struct search {

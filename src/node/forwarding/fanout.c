@@ -371,12 +371,13 @@ void fanout_describe(struct fanout *fanout, const struct question *question, str
     if (question_has_error(question, "")) {
         buffer_format(text, " (%.*s)", (int)answer->length - 3, answer->bytes + 1);
     } else if (question->state == QUESTION_UNKNOWN) {
-        buffer_append_string(text, " (the answer is lost)");
+        buffer_append_string(text, " (the reply was lost)");
     } else {
-        buffer_format(text, " (%s)",
-                      link->state != LINK_UP && link->trouble[0] != '\0'
-                          ? link->trouble
-                          : "the node has no lease, is loading, or is moving slots");
+        buffer_format(
+            text, " (%s)",
+            link->state != LINK_UP && link->trouble[0] != '\0'
+                ? link->trouble
+                : "the node has lost contact with the voters, is loading, or is migrating slots");
     }
 }
 
@@ -390,7 +391,7 @@ void fanout_fail(struct fanout *fanout, const struct question *question) {
     }
     const struct forward_link *link = link_of(fanout, question);
     struct buffer error = BUFFER_EMPTY;
-    buffer_format(&error, "%s The request needs an answer of ",
+    buffer_format(&error, "%s The request cannot complete without a reply from ",
                   link != NULL && link->is_denied ? "ERR" : "CLUSTERDOWN");
     fanout_describe(fanout, question, &error);
     buffer_append_byte(&error, '\0');

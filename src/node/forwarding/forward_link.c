@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-#define DAMAGED_FRAME "the node has sent a damaged frame"
+#define DAMAGED_FRAME "the node sent a corrupt message"
 #define OLD_VERSION_ERROR "ERR Unrecognized REPLCONF option"
 
 /* ---- lifecycle ---- */
@@ -72,7 +72,7 @@ void forward_link_name(const struct forward_link *link, struct buffer *text) {
  * and the log gets each new reason. */
 static void fail(struct forward_link *link, const char *reason, struct span detail) {
     if (!link->is_dialled) {
-        log_verbose("A link for forwarded requests ends: %s", reason);
+        log_verbose("Closing a request forwarding connection: %s", reason);
         link_free(link);
         return;
     }
@@ -174,17 +174,17 @@ static void take_greeting(struct forward_link *link, struct span bytes) {
     if (status == NODE_GREETING_DONE) {
         come_up(link);
     } else if (is_old) {
-        end(link, "the node runs an earlier version of Tarn, which takes no forwarded requests. "
-                  "Upgrade the node");
+        end(link, "the node runs an earlier version of Tarn that does not support request "
+                  "forwarding. Upgrade the node");
     } else if (status == NODE_GREETING_DENIED) {
         fail(link,
-             "the node refuses the link. Set cluster-secret on all nodes, or masteruser and "
-             "masterauth of a user with all rights: ",
+             "the node refuses the link. Set cluster-secret on all nodes, or set masteruser and "
+             "masterauth to a user with all permissions: ",
              text);
     } else if (status == NODE_GREETING_REFUSED) {
         fail(link, "the node refuses the link: ", text);
     } else if (status != NODE_GREETING_GOES_ON) {
-        end(link, "the address does not lead to the node that the map names");
+        end(link, "the node at this address has an unexpected node ID");
     }
 }
 
@@ -250,13 +250,16 @@ void forward_link_offer(struct session *session, bool has_secret) {
         reply_error(session->reply, "ERR This instance has cluster support disabled");
     } else if (has_secret && !has_proved) {
         reply_error(session->reply,
-                    "NOPERM only a node that knows cluster-secret may forward requests");
+                    "NOPERM only a node authenticated with cluster-secret may forward requests");
     } else if (!connection->user->is_unrestricted) {
-        reply_error(session->reply, "NOPERM only a user with all rights may forward requests");
+        reply_error(session->reply, "NOPERM only a user with all permissions may forward requests");
     } else if (!span_is(session->args[2], FORWARD_LINK_VERSION)) {
-        reply_error(session->reply, "ERR this node forwards in version " FORWARD_LINK_VERSION);
+        reply_error(
+            session->reply,
+            "ERR this node only supports forwarding protocol version " FORWARD_LINK_VERSION);
     } else if (!connection_is_at_last_request(connection)) {
-        reply_error(session->reply, "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request");
+        reply_error(session->reply,
+                    "ERR REPLCONF " FORWARD_LINK_WORD " must be the last request in a pipeline");
     } else {
         struct offer *offer = memory_alloc(sizeof(*offer));
         *offer = (struct offer){
@@ -324,7 +327,7 @@ static void read_socket(struct forward_link *link) {
         return;
     }
     if (result.status != NETWORK_MOVED) {
-        end(link, result.status == NETWORK_CLOSED ? "the node has closed the link"
+        end(link, result.status == NETWORK_CLOSED ? "the node closed the connection"
                                                   : strerror(result.error));
         return;
     }
@@ -347,7 +350,7 @@ void forward_links_read(struct forwarding *forwarding) {
         } else if (link->state == LINK_CONNECTING) {
             follow_dial(link, node_dial_poll(&link->dial));
         } else if (link->state != LINK_DOWN && link->stream.has_failed) {
-            end(link, "the system cannot watch the socket");
+            end(link, "cannot add the socket to the event loop");
         } else if (link->state != LINK_DOWN && link->stream.is_readable) {
             read_socket(link);
         }
@@ -417,9 +420,9 @@ void forward_links_cron(struct forwarding *forwarding) {
         const bool awaits_pong = link->state != LINK_UP || link->pinged_ms > link->heard_ms;
         const int64_t asked_ms = link->state == LINK_UP ? link->pinged_ms : link->heard_ms;
         if (!has_rights(link)) {
-            end(link, "its user has lost rights");
+            end(link, "the connection's ACL user no longer has the required permissions");
         } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
-            end(link, "the node does not answer");
+            end(link, "the node is not responding");
         } else if (!awaits_pong && silent_ms >= FORWARD_LINK_PING_MS) {
             link->pinged_ms = worker->steady_ms;
             mux_ping(&link->mux);

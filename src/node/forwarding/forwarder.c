@@ -217,7 +217,7 @@ void forwarder_hang_up(struct connection *connection, bool is_unknown) {
     if (is_unknown) {
         connection->home->forwarding->figures.closed_clients++;
         client_info_log(LOG_VERBOSE, "The outcome of a forwarded write is unknown: client ",
-                        connection, " is disconnected.");
+                        connection, " was disconnected.");
     }
     connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
     forwarder_finish(connection, NULL);
@@ -229,13 +229,14 @@ void forwarder_explain(const struct forward_link *link, const char *subject, str
     if (link == NULL) {
         buffer_append_string(error, "CLUSTERDOWN Hash slot not served");
     } else {
-        buffer_format(error, "%s %s has not run, because ", link->is_denied ? "ERR" : "CLUSTERDOWN",
-                      subject);
+        buffer_format(error, "%s %s was not executed because ",
+                      link->is_denied ? "ERR" : "CLUSTERDOWN", subject);
         forward_link_name(link, error);
-        buffer_format(error, " does not serve its keys: %s",
+        buffer_format(error, " cannot serve its keys: %s",
                       link->state == LINK_DOWN && link->trouble[0] != '\0'
                           ? link->trouble
-                          : "the node has no lease, is loading, or is moving the keys");
+                          : "the node has lost contact with the voters, is loading, or is "
+                            "migrating the keys");
     }
     buffer_append_byte(error, '\0');
 }

@@ -286,8 +286,8 @@ static void take(struct tunnel *tunnel, struct span bytes) {
         const enum reply_reader_status status = reply_reader_take(&inlet->reader, &bytes, &reply);
         if (status == REPLY_READER_BROKEN ||
             (status == REPLY_READER_WHOLE && !take_whole(inlet, &reply))) {
-            log_warning("Closing client id=%llu addr=%s: a forwarded reply is damaged, or there is "
-                        "no memory for it",
+            log_warning("Closing client id=%llu addr=%s: a forwarded reply is corrupt or does not "
+                        "fit in memory",
                         (unsigned long long)connection->id, connection->peer);
             connection_close(connection);
         }

@@ -194,7 +194,8 @@ static void take_word(struct worker *worker, struct connection *connection,
         }
     }
     if (!is_right) {
-        log_warning("Closing a tunnel whose front has sent a word that this node does not know");
+        log_warning("Closing a forwarded client connection: the entry node sent an unknown control "
+                    "message");
         connection_close(connection);
     }
     follow_state(connection);
@@ -303,7 +304,7 @@ static void reject_stranger(struct worker *worker, struct connection *connection
     const struct cluster *cluster = worker->node->cluster;
     const struct map_facts *facts = &cluster->map->nodes[cluster->myself].facts;
     struct buffer error = BUFFER_EMPTY;
-    buffer_format(&error, "NOPERM The node %s:%u, which this request needs, has no user '%s'%c",
+    buffer_format(&error, "NOPERM The request must run on node %s:%u, which has no user '%s'%c",
                   map_facts_host(facts), map_facts_port(facts, false),
                   connection->outlet->missing_user, '\0');
     admission_reject(worker, connection, request->command, error.bytes);

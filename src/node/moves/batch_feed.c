@@ -159,7 +159,7 @@ static bool next_effects(struct batch_feed *feed, struct buffer *payload) {
     if (status == BATCH_LOG_FLUSHED) {
         fail(feed, "was flushed", span_of_string(""));
     } else if (status == BATCH_LOG_FAILED) {
-        fail(feed, "cannot read its log: ", buffer_span(&feed->log.report));
+        fail(feed, "cannot read its append-only log: ", buffer_span(&feed->log.report));
     }
     moves->has_more |= status == BATCH_LOG_HAS_MORE || is_at_mark;
     return feed->stage != STAGE_FAILED && payload->length > 1;
@@ -220,7 +220,7 @@ uint64_t batch_feed_needs_log(const struct batch_feed *feed) {
 
 void batch_feed_leave_log(struct batch_feed *feed) {
     if (feed->stage != STAGE_FAILED) {
-        fail(feed, "has begun another log", span_of_string(""));
+        fail(feed, "has switched to a new append-only log", span_of_string(""));
     }
 }
 

@@ -40,7 +40,7 @@ static void take_libraries(struct batch_intake *intake) {
         move_libraries_take(intake->moves->node, buffer_span(&intake->libraries), &error);
     if (status == MOVE_LIBRARIES_REFUSED) {
         buffer_append_byte(&error, '\0');
-        fail(intake, true, "The target cannot load the source's libraries: ", error.bytes);
+        fail(intake, true, "The target cannot load the source's function libraries: ", error.bytes);
     }
     if (status != MOVE_LIBRARIES_LATER) {
         buffer_free(&intake->libraries);
@@ -114,7 +114,7 @@ static void check_disk(struct batch_intake *intake) {
     if (error == 0) {
         intake->disk_wrote_ms = now_ms;
     } else if (now_ms - intake->disk_wrote_ms >= BATCH_INTAKE_DISK_MS) {
-        fail(intake, true, "The target cannot write its log: ", strerror(error));
+        fail(intake, true, "The target cannot write its append-only log: ", strerror(error));
     }
 }
 

@@ -57,7 +57,7 @@ static enum batch_log_status take_effect(struct batch_log *log, struct buffer *e
     const char *entry = rest->bytes;
     struct effect_record record;
     if (effect_read(rest, &record) != EFFECT_READ_DONE) {
-        buffer_append_string(&log->report, "a frame has bytes that are no effect");
+        buffer_append_string(&log->report, "corrupt WAL record batch");
         return BATCH_LOG_FAILED;
     }
     if (!effect_changes_data(record.effect.kind) || effect_is_of_library(record.effect.kind)) {

@@ -35,12 +35,12 @@ static bool take_input(struct move_dial *dial, struct span bytes) {
         return true;
     }
     if (status == NODE_GREETING_DENIED || status == NODE_GREETING_REFUSED) {
-        fail(dial, "it refuses the link: ", text);
+        fail(dial, "the target refused the connection: ", text);
         dial->is_denied = status == NODE_GREETING_DENIED;
     } else if (status != NODE_GREETING_GOES_ON) {
         fail(dial,
-             status == NODE_GREETING_GARBLED ? "it speaks another protocol"
-                                             : "it is not the node that the map names",
+             status == NODE_GREETING_GARBLED ? "the target uses an incompatible protocol"
+                                             : "the node at this address has an unexpected node ID",
              span_of_string(""));
     }
     return false;

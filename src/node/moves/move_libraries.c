@@ -99,7 +99,7 @@ static void take_missing(void *context) {
     struct libraries missing;
     libraries_init(&missing);
     if (!read_missing(transfer->entries, libraries_of(transfer->node), &missing)) {
-        buffer_append_string(transfer->error, "they are damaged");
+        buffer_append_string(transfer->error, "the data is corrupt");
         transfer->status = MOVE_LIBRARIES_REFUSED;
     } else if (missing.count == 0) {
         transfer->status = MOVE_LIBRARIES_TAKEN;

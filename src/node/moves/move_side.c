@@ -85,7 +85,8 @@ void move_side_propose(void *context, const struct map_change *change) {
     char id[MAP_ID_TEXT_BYTES];
     if (change->kind != MAP_MOVE_COMMIT) {
         log_warning("Migration %s %s: %s", map_id_format(id, side->progress.id),
-                    change->kind == MAP_MOVE_FAIL ? "fails" : "is tried again", change->move.error);
+                    change->kind == MAP_MOVE_FAIL ? "failed" : "will be retried",
+                    change->move.error);
     }
     cluster->propose(cluster->context, change);
 }
@@ -113,7 +114,7 @@ const char *move_side_read(struct move_side *side,
         }
     }
     moves->has_more |= stream->is_readable;
-    return stream->has_failed ? "the system cannot watch the connection" : NULL;
+    return stream->has_failed ? "cannot add the socket to the event loop" : NULL;
 }
 
 const char *move_side_write(struct move_side *side) {

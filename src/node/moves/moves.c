@@ -69,7 +69,7 @@ static void log_state(const struct move_side *side, const char *verb) {
     const struct map_move *move = map == NULL ? NULL : map_move_find(map, side->progress.id);
     char id[MAP_ID_TEXT_BYTES];
     if (move != NULL) {
-        log_notice("Migration %s: this node %s %s. Slots left at the source: %u of %u",
+        log_notice("Migration %s: this node %s %s. Slots remaining on the source: %u of %u",
                    map_id_format(id, move->id), verb,
                    side->progress.is_source ? "sending" : "receiving", slot_set_count(&move->left),
                    slot_set_count(&move->slots));
@@ -88,12 +88,12 @@ static struct move_side *side_for(struct moves *moves, const unsigned char *id, 
     memcpy(side->progress.id, id, MAP_ID_BYTES);
     list_push_back(&moves->sides, &side->link);
     moves->sides_count++;
-    log_state(side, "begins");
+    log_state(side, "started");
     return side;
 }
 
 static void side_free(struct move_side *side) {
-    log_state(side, "stops");
+    log_state(side, "stopped");
     list_remove(&side->link);
     side->moves->sides_count--;
     stream_end(&side->stream);

@@ -149,7 +149,8 @@ static void data_progress(void *context, struct move_source_progress *progress) 
         progress->awaits_transactions = !outgoing->is_final;
     }
     if (outgoing->lacks_whole_databases && uses_whole_databases(outgoing)) {
-        progress->failure.error = "The cluster has begun to use whole databases";
+        progress->failure.error =
+            "The cluster started using unsharded databases during the slot migration";
         return;
     }
     batch_feed_progress(outgoing->feed,

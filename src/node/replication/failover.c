@@ -151,7 +151,7 @@ static void run_end(void *context) {
         set_state(course->server->failover, FAILOVER_NONE);
         send_clients_on(course->server);
         write_pause_end(course->server->write_pause);
-        log_notice("Failover is done: the target is the primary.");
+        log_notice("Failover completed: the target is now the primary.");
     }
 }
 
@@ -182,8 +182,9 @@ static void run_hand_over(void *context) {
         return;
     }
     if (move->is_forced) {
-        log_warning("Failover: the time is over, and %s:%u takes over without having all.",
-                    move->host, move->port);
+        log_warning(
+            "Failover timed out and FORCE was given: %s:%u takes over without having all writes.",
+            move->host, move->port);
     } else {
         log_notice("Failover target %s:%u is synced, failing over.", move->host, move->port);
     }
@@ -247,7 +248,7 @@ const char *failover_refusal(struct server *server, struct span history) {
 static void run_take_over(void *context) {
     struct server *server = context;
     if (replica_is_on(server->replica)) {
-        log_notice("MASTER MODE enabled (failover request of the primary)");
+        log_notice("MASTER MODE enabled (failover requested by the primary)");
         become_primary(server);
     }
 }

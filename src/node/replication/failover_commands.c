@@ -49,7 +49,7 @@ static bool parse(struct session *session, struct failover_words *words) {
 static const char *find_target(const struct failover_words *words,
                                const struct replication_link *links, uint32_t count) {
     const char *refusal = words->host.bytes == NULL
-                              ? "ERR FAILOVER requires a replica that is no redis-server."
+                              ? "ERR FAILOVER requires a replica that runs Tarn, not Redis."
                               : "ERR FAILOVER target HOST and PORT is not a replica.";
     for (uint32_t i = 0; i < count; i++) {
         if (words->host.bytes == NULL) {
@@ -59,7 +59,8 @@ static const char *find_target(const struct failover_words *words,
         } else if (links[i].port == words->port &&
                    span_equal(span_of_string(links[i].address), words->host)) {
             if (links[i].is_redis) {
-                return "ERR FAILOVER target is a redis-server, which cannot take over from here.";
+                return "ERR FAILOVER target is a Redis server. Only a Tarn replica can be "
+                       "promoted.";
             }
             return NULL;
         }
@@ -109,8 +110,8 @@ static void failover_command(struct session *session) {
     struct failover_words words = {0};
     if (connection_sees_one_server(session->connection)) {
         reply_error(session->reply,
-                    "ERR FAILOVER not allowed at this port: it belongs to a cluster. Use SENTINEL "
-                    "FAILOVER, or CLUSTER FAILOVER at the main port of a replica.");
+                    "ERR FAILOVER not allowed on the standalone port of a cluster. Use SENTINEL "
+                    "FAILOVER, or CLUSTER FAILOVER on the main port of a replica.");
         return;
     }
     if (session_node(session)->cluster != NULL) {

@@ -117,11 +117,12 @@ static bool has_taken_over(const struct lineage *lineage, struct span history) {
 const char *failover_step_refusal(const struct lineage *lineage, enum replication_role role,
                                   bool is_whole, struct span history) {
     if (role == REPLICATION_PRIMARY) {
-        return has_taken_over(lineage, history) ? NULL
-                                                : "ERR This node is a primary of another history";
+        return has_taken_over(lineage, history)
+                   ? NULL
+                   : "ERR The failover target is already a primary with a different replication ID";
     }
     if (lineage->count == 0 || !is_history(&lineage->parts[lineage->count - 1], history)) {
-        return "ERR This node follows another history";
+        return "ERR The failover target has a different replication ID";
     }
-    return is_whole ? NULL : "ERR This node does not have all data yet";
+    return is_whole ? NULL : "ERR The failover target has not received all data yet";
 }

@@ -496,7 +496,7 @@ const struct command function_commands[] = {
         .subcommands = function_subcommands,
         .group = "scripting",
         .since = "7.0.0",
-        .complexity = "That of the subcommand.",
+        .complexity = "Depends on the subcommand.",
         .summary = "Keeps libraries of functions, and tells of them.",
         .syntax = "",
     },

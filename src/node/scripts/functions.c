@@ -316,7 +316,7 @@ void functions_follow(struct machine *machine, const struct libraries *libraries
         if (loaded != NULL) {
             functions_keep(machine, loaded);
         } else {
-            log_warning("The library %.*s cannot be loaded: %.*s", (int)library->name.length,
+            log_warning("Cannot load the function library %.*s: %.*s", (int)library->name.length,
                         library->name.bytes, (int)error.length, error.bytes);
         }
         buffer_free(&error);

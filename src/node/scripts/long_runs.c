@@ -33,7 +33,8 @@ static void begin(struct script_run *run) {
 static void begin_busy(struct script_run *run, int64_t elapsed_ms) {
     run->is_busy = true;
     run->worker->node->scripts->busy = run;
-    log_warning("A script runs for %lld ms already, and can be ended by %s KILL: %s",
+    log_warning("A script runs for too long (%lld ms so far). You can try to stop it with %s KILL. "
+                "Script: %s",
                 (long long)elapsed_ms, run->is_function ? "FUNCTION" : "SCRIPT", run->name);
     busy_begin(run->worker, busy_error(run->is_function), run->has_written);
 }

@@ -396,7 +396,7 @@ static int64_t cut(double number) {
 /* A short script can make a reply that is longer than all memory: many times the same string. */
 static void check_size(const struct writer *writer) {
     if (UNLIKELY(writer->reply->buffer.length > REPLY_BYTES_MAX)) {
-        luaL_error(writer->lua, "the answer is too long");
+        luaL_error(writer->lua, "the reply is too large");
     }
 }
 

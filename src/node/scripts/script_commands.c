@@ -52,7 +52,7 @@ static void debug_command(struct session *session) {
     if (span_is(mode, "no")) {
         reply_ok(session->reply);
     } else if (span_is(mode, "yes") || span_is(mode, "sync")) {
-        reply_error(session->reply, "ERR This server has no debugger for scripts");
+        reply_error(session->reply, "ERR The Lua script debugger is not supported");
     } else {
         reply_error(session->reply, "ERR Use SCRIPT DEBUG YES/SYNC/NO");
     }
@@ -83,7 +83,7 @@ static const struct command script_subcommands[] = {
         .flags = COMMAND_NO_SCRIPT,
         .session = exists_command,
         .since = "2.6.0",
-        .complexity = "O(N), N being the number of scripts",
+        .complexity = "O(N) where N is the number of scripts",
         .summary = "Tells which of these scripts the server knows.",
         .syntax = "sha1 [sha1 ...]",
         .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:agg_logical_and"),
@@ -95,7 +95,7 @@ static const struct command script_subcommands[] = {
         .flags = COMMAND_NO_SCRIPT | COMMAND_ALL_WORKERS,
         .session = flush_command,
         .since = "2.6.0",
-        .complexity = "O(N), N being the number of scripts",
+        .complexity = "O(N) where N is the number of scripts",
         .summary = "Forgets all scripts.",
         .syntax = "[flush-type=ASYNC@6.2.0|SYNC@6.2.0]",
         .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
@@ -125,7 +125,7 @@ static const struct command script_subcommands[] = {
         .flags = COMMAND_NO_SCRIPT | COMMAND_STALE,
         .session = load_command,
         .since = "2.6.0",
-        .complexity = "O(N), N being the length of the script",
+        .complexity = "O(N) where N is the length of the script",
         .summary = "Keeps a script for EVALSHA, and answers its SHA-1.",
         .syntax = "script",
         .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
@@ -140,7 +140,7 @@ const struct command script_commands[] = {
         .subcommands = script_subcommands,
         .group = "scripting",
         .since = "2.6.0",
-        .complexity = "That of the subcommand.",
+        .complexity = "Depends on the subcommand.",
         .summary = "Keeps scripts, and tells of them.",
         .syntax = "",
     },

@@ -15,7 +15,7 @@ static struct snapshot_reader *open_base(const struct log_cut_plan *plan) {
     struct buffer report = BUFFER_EMPTY;
     if (disk_has(plan->home, plan->snapshot) &&
         snapshot_reader_open(plan->home, plan->snapshot, &reader, &report) != SNAPSHOT_READ_DONE) {
-        log_warning("The snapshot: %.*s", (int)report.length, report.bytes);
+        log_warning("Cannot read the snapshot: %.*s", (int)report.length, report.bytes);
     }
     buffer_free(&report);
     return reader;
@@ -36,8 +36,9 @@ static int check_base(const struct log_cut_plan *plan, uint64_t *base) {
         *base = end.position;
         return 0;
     }
-    log_warning("The snapshot %s holds changes that the primary's log does not: it is removed.",
-                plan->snapshot);
+    log_warning(
+        "Removing the snapshot %s because it contains writes that the primary does not have.",
+        plan->snapshot);
     int error = home->remove(home->context, plan->snapshot);
     return error != 0 ? error : home->sync_names(home->context);
 }

@@ -89,7 +89,7 @@ int log_folder_check(const struct disk *home, const char *name, struct log_folde
     }
     folder->is_there = true;
     if (error == -ENOTDIR) {
-        buffer_format(report, "%s is no folder", name);
+        buffer_format(report, "%s is not a directory", name);
         return EX_CANTCREAT;
     }
     struct look look = {.disk = &disk, .folder = folder, .error = error};
@@ -99,12 +99,12 @@ int log_folder_check(const struct disk *home, const char *name, struct log_folde
         disk_close(&disk);
     }
     if (look.stranger[0] != '\0') {
-        buffer_format(report, "the folder %s holds \"%s\", which is no data of a Tarn server", name,
-                      look.stranger);
+        buffer_format(report, "the directory %s contains \"%s\", which is not a Tarn data file",
+                      name, look.stranger);
         return EX_CANTCREAT;
     }
     if (look.error != 0) {
-        buffer_format(report, "cannot read the folder %s: %s", name, strerror(-look.error));
+        buffer_format(report, "cannot read the directory %s: %s", name, strerror(-look.error));
         return EX_IOERR;
     }
     return 0;
@@ -135,7 +135,7 @@ void log_folder_clear(const struct disk *folder) {
 }
 
 static bool fail(const char *what, const char *name, int error, struct buffer *report) {
-    buffer_format(report, "cannot %s the folder %s: %s", what, name, strerror(-error));
+    buffer_format(report, "cannot %s the directory %s: %s", what, name, strerror(-error));
     return false;
 }
 
@@ -152,7 +152,7 @@ static bool open_claimed(struct disk *folder, const struct disk *home, const cha
     }
     disk_close(folder);
     if (error == -EBUSY) {
-        buffer_format(report, "another server has the folder %s", name);
+        buffer_format(report, "another server is using the directory %s", name);
         return false;
     }
     return fail("lock", name, error, report);
@@ -201,7 +201,7 @@ bool log_folder_put_away(const struct disk *home, bool is_saved, struct buffer *
     }
     disk_close(&folder);
     error = error != 0 ? error : home->sync_names(home->context);
-    return error == 0 || fail("put away", SAVING_LOG, error, report);
+    return error == 0 || fail("archive", SAVING_LOG, error, report);
 }
 
 /* ---- a new log ---- */
@@ -221,8 +221,8 @@ bool log_folder_begin(const struct disk *home, struct disk *folder, struct buffe
         }
         disk_close(folder);
     }
-    buffer_format(report, "cannot make the folder " SAVING_LOG_TEMPORARY ": %s",
-                  error == -EBUSY ? "another server has it" : strerror(-error));
+    buffer_format(report, "cannot create the directory " SAVING_LOG_TEMPORARY ": %s",
+                  error == -EBUSY ? "another server is using it" : strerror(-error));
     return false;
 }
 
@@ -235,7 +235,8 @@ static bool make_way(const struct disk *home, bool is_home, struct buffer *repor
     } else if (log_folder_check(home, SAVING_LOG, &found, report) != 0) {
         return false;
     } else if (found.segments > 0) {
-        buffer_append_string(report, "the folder " SAVING_LOG " has a log already");
+        buffer_append_string(report,
+                             "the directory " SAVING_LOG " already contains an append-only log");
         return false;
     }
     return log_folder_remove(home, SAVING_LOG, report);
@@ -255,7 +256,7 @@ enum log_folder_kept log_folder_keep(const struct disk *home, bool is_home, stru
         return LOG_FOLDER_KEPT;
     }
     /* A loss of power could take the log with its name. */
-    fail("sync the name of", SAVING_LOG, error, report);
+    fail("sync the renaming of", SAVING_LOG, error, report);
     error = home->rename(home->context, SAVING_LOG, SAVING_LOG_TEMPORARY);
     return error == 0 ? LOG_FOLDER_REFUSED : LOG_FOLDER_LEFT;
 }

@@ -68,13 +68,13 @@ static bool take_snapshot(struct redis_files *files, struct buffer *report) {
     bool has_failed = false;
     while (!saving_is_done(saving, number, &has_failed)) {
         if (atomic_load(&files->is_stopping)) {
-            buffer_append_string(report, "the server ends");
+            buffer_append_string(report, "the server is shutting down");
             return false;
         }
         nanosleep(&pause, NULL);
     }
     if (has_failed) {
-        buffer_append_string(report, "the snapshot that it was to be made of failed");
+        buffer_append_string(report, "the snapshot needed to create the RDB file failed");
     }
     return !has_failed;
 }
@@ -109,7 +109,8 @@ static bool open_file(struct file *file, const char *name, struct buffer *report
     folder->remove(folder->context, name);
     int64_t length = bytes == NULL ? error : folder->size(bytes);
     if (length <= 0) {
-        buffer_format(report, "cannot read it: %s", strerror(length == 0 ? EIO : (int)-length));
+        buffer_format(report, "cannot read the file: %s",
+                      strerror(length == 0 ? EIO : (int)-length));
         if (bytes != NULL) {
             folder->close(bytes);
         }
@@ -131,7 +132,7 @@ static bool make(struct redis_files *files, struct file *file, struct buffer *re
     bool is_made = file->kind == REDIS_FILE_WITHOUT_KEYS || take_snapshot(files, report);
     int error = is_made ? disk_open(&file->disk, ".") : 0;
     if (error != 0) {
-        buffer_format(report, "cannot open the folder: %s", strerror(-error));
+        buffer_format(report, "cannot open the directory: %s", strerror(-error));
         is_made = false;
     }
     if (is_made) {

@@ -164,7 +164,7 @@ static bool open_snapshot(const struct server *server, const struct disk *folder
         return false;
     }
     if ((*snapshot)->header.databases > server->node.keyspace->database_count) {
-        buffer_format(report, "%s was taken with %u databases", name,
+        buffer_format(report, "%s was saved with %u databases, more than this server has", name,
                       (*snapshot)->header.databases);
         snapshot_reader_close(*snapshot);
         return false;
@@ -379,8 +379,7 @@ static bool belongs(struct server *server, const struct snapshot_reader *snapsho
     bool answer = lineage_holds(own, &end);
     memory_free(own);
     if (!answer) {
-        buffer_format(report, "the snapshot %s is not one that the log goes on from",
-                      snapshot->name);
+        buffer_format(report, "the snapshot %s does not match the append-only log", snapshot->name);
     }
     return answer;
 }

@@ -415,13 +415,13 @@ void replication_count_sync(struct replication *replication, enum plan_mode mode
 const char *replication_plan_name(enum plan_mode mode) {
     switch (mode) {
     case PLAN_GO_ON:
-        return "goes on where its log ends";
+        return "is resuming from its last WAL offset (partial sync)";
     case PLAN_CUT:
-        return "cuts off what this node's log does not hold, and goes on";
+        return "is rolling back writes that this node does not have, then resuming (partial sync)";
     case PLAN_CHANGED:
-        return "takes the slots that have changed since its log ends";
+        return "is syncing only the slots that changed since its last WAL offset";
     case PLAN_RESET:
         break;
     }
-    return "takes all slots";
+    return "is starting a full sync";
 }

@@ -107,7 +107,7 @@ static void remove_unfinished(void *context, const char *name) {
         is_rdb = own_file_check(folder, name, RDB_MAGIC) > 0;
     }
     if (own_file_remove(folder, name, is_rdb ? RDB_MAGIC : OWN_FILE_MAGIC) == 0) {
-        log_notice("Removed %s, which a server did not finish", name);
+        log_notice("Removed the incomplete file %s left by a previous run", name);
     }
 }
 
@@ -116,7 +116,8 @@ int saving_remove_unfinished(const struct disk *home) {
     struct buffer report = BUFFER_EMPTY;
     /* Another server may be at work there. */
     if (status == 0 && !log_folder_remove(home, SAVING_LOG_TEMPORARY, &report)) {
-        log_notice("Not removed: %.*s", (int)report.length, report.bytes);
+        log_notice("Cannot remove the temporary WAL directory: %.*s", (int)report.length,
+                   report.bytes);
     }
     buffer_free(&report);
     return status;
@@ -176,12 +177,13 @@ static bool look(struct saving *saving, enum saving_job job, struct buffer *repo
         saving_rdb_give_up(saving); /* Who waits for that one gets the newer one. */
     }
     if (!saving->links.is_whole(saving->links.context)) {
-        buffer_append_string(report, "the data is not whole: it is being copied");
+        buffer_append_string(
+            report, "the data set is incomplete because a sync from the primary is in progress");
         return false;
     }
     int error = disk_open(&saving->place, job == SAVING_REWRITE ? saving->start_dir : ".");
     if (error != 0) {
-        buffer_format(report, "cannot open the folder: %s", strerror(-error));
+        buffer_format(report, "cannot open the directory: %s", strerror(-error));
         return false;
     }
     saving->has_place = true;
@@ -213,7 +215,7 @@ static bool take_snapshot(struct saving *saving, struct saving_outcome *outcome,
         saving_undo_takes_room(saving, saving->job == SAVING_REWRITE ? saving->start_dir : ".");
     int error = write_snapshot(saving, report);
     for (int i = 0; i < SNAPSHOT_RESTARTS_MAX && is_interrupted_by_history(saving, error); i++) {
-        log_notice("The snapshot begins again, because a primary was promoted or restarted");
+        log_notice("Restarting the snapshot because a primary was promoted or restarted");
         error = write_snapshot_again(saving, report);
     }
     if (may_get_room && file_lacks_room(-error)) {
@@ -245,7 +247,9 @@ static void end_log(struct saving *saving, enum saving_log_kind next) {
     }
     int error = saving_log_end(saving, next);
     if (error != 0 && was_kept) {
-        log_warning("The log was not whole on disk when it was switched off: %s", strerror(-error));
+        log_warning("The log was not whole on disk when the append-only log was disabled, so it "
+                    "may lack the latest writes: %s",
+                    strerror(-error));
     }
 }
 
@@ -347,7 +351,8 @@ static void carry_out(struct saving *saving, const struct saving_action *action,
         log_warning("Background saving error: %.*s", (int)report.length, report.bytes);
         outcome->lacked_room |= file_system_free(".") < SNAPSHOT_BYTES_LEAST;
     } else if (report.length > 0) {
-        log_warning("No log for replicas: %.*s", (int)report.length, report.bytes);
+        log_warning("No log for replicas could be opened, so they cannot sync: %.*s",
+                    (int)report.length, report.bytes);
     }
     buffer_free(&report);
 }
@@ -557,9 +562,9 @@ static void advise_rules(struct saving *saving, const struct saving_figures *fig
     }
     saving->has_advised = true;
     log_notice(
-        "The save rules write far more than the log: each save writes a snapshot of %llu MiB "
-        "and an RDB file. The log already has every write. Unless your backups need a more "
-        "recent RDB file, set 'save %d 1' in place of these rules.",
+        "The save rules write far more data than the append-only log: each save writes a snapshot "
+        "of %llu MiB and an RDB file. The append-only log already contains every write. Unless "
+        "your backups need a more recent RDB file, replace these rules with 'save %d 1'.",
         (unsigned long long)(saving->step.file_bytes >> 20), CONFIG_SAVE_SECONDS_ADVISED);
 }
 

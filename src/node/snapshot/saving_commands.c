@@ -154,7 +154,7 @@ const struct command saving_commands[] = {
         .session = save_command,
         .group = "server",
         .since = "1.0.0",
-        .complexity = "O(N) with N the keys",
+        .complexity = "O(N) where N is the number of keys",
         .summary = "Takes a snapshot, makes an RDB file of it, and answers when both are on disk.",
         .syntax = "",
     },

@@ -282,12 +282,14 @@ static void old_log_remove(struct saving *saving) {
     }
     struct buffer report = BUFFER_EMPTY;
     if (log_folder_remove(&saving->home, SAVING_LOG_OLD, &report)) {
-        log_warning("Removed the folder " SAVING_LOG_OLD " (%llu bytes): the log and what is kept "
-                    "beside it come near log-size-max.",
-                    (unsigned long long)saving->disk.old_bytes);
+        log_warning(
+            "Removed the directory " SAVING_LOG_OLD
+            " (%llu bytes) because the append-only log and related files are near log-size-max.",
+            (unsigned long long)saving->disk.old_bytes);
     } else {
-        log_warning("The log and what is kept beside it come near log-size-max, but %.*s",
-                    (int)report.length, report.bytes);
+        log_warning(
+            "The append-only log and related files are near log-size-max, and cleanup failed: %.*s",
+            (int)report.length, report.bytes);
     }
     buffer_free(&report);
     others_measure(saving);

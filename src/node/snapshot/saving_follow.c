@@ -132,16 +132,17 @@ static void tell_loss(const struct saving_change *change, const struct divergenc
         log_warning("Divergence: %.*s", (int)saved->report.length, saved->report.bytes);
     }
     if (change->effects > 0) {
-        log_warning("Divergence: the log held %llu effects of %llu keys in %u slots (%llu bytes, "
-                    "from position %llu on) that the primary's does not: they are kept "
-                    "in " SAVING_DIVERGENCE,
+        log_warning("Divergence: this node had %llu log records for %llu keys in %u slots (%llu "
+                    "bytes, starting at WAL offset %llu) that the primary does not have. They were "
+                    "saved in the directory " SAVING_DIVERGENCE,
                     (unsigned long long)change->effects, (unsigned long long)change->keys,
                     slot_set_count(&change->touched), (unsigned long long)change->bytes,
                     (unsigned long long)saved->from);
     }
     if (change->is_unlisted) {
-        log_warning("Divergence: the log does not reach back to where it parts from the primary's: "
-                    "what it held before cannot be listed, and all slots are copied.");
+        log_warning("Divergence: the append-only log no longer includes the point where this node "
+                    "diverged from the primary. Older divergent writes cannot be listed, and a "
+                    "full sync is required.");
     }
 }
 
@@ -167,7 +168,7 @@ static bool save_loss(struct saving *saving, struct saving_change *change, uint6
     struct disk kept;
     int error = disk_make_inside(&kept, &saving->home, SAVING_DIVERGENCE);
     if (error != 0) {
-        buffer_format(&change->report, "cannot open the folder " SAVING_DIVERGENCE ": %s",
+        buffer_format(&change->report, "cannot open the directory " SAVING_DIVERGENCE ": %s",
                       strerror(-error));
         return false;
     }
@@ -272,7 +273,9 @@ static void let_go_of_log(struct saving *saving, struct saving_change *change) {
     int error = oplog_close(saving->log);
     saving->log = NULL;
     if (error != 0) {
-        log_warning("The log was not whole on disk when it was changed: %s", strerror(-error));
+        log_warning("The log was not whole on disk when the node switched to a new append-only "
+                    "log, so the old one may lack the latest writes: %s",
+                    strerror(-error));
     }
 }
 
@@ -292,7 +295,7 @@ static bool open_folder(struct saving *saving, struct buffer *report) {
         }
         int error = disk_make_inside(folder, &saving->home, SAVING_LOG);
         if (error != 0) {
-            buffer_format(report, "cannot open the folder " SAVING_LOG ": %s", strerror(-error));
+            buffer_format(report, "cannot open the directory " SAVING_LOG ": %s", strerror(-error));
             memory_free(folder);
             return false;
         }
@@ -318,7 +321,7 @@ static bool open_log(struct saving *saving, const struct log_place *place, struc
     int error = 0;
     saving->log = oplog_open(&plan, &error);
     if (saving->log == NULL) {
-        buffer_format(report, "cannot open the log: %s", strerror(-error));
+        buffer_format(report, "cannot open the append-only log: %s", strerror(-error));
         return false;
     }
     saving->history = place->origin.history;
@@ -378,7 +381,7 @@ static bool sync_log(struct saving *saving, const struct lineage *own,
     if (former_has_all(saving, own, change)) {
         return true;
     }
-    buffer_format(&change->report, "cannot sync the log: %s", strerror(-error));
+    buffer_format(&change->report, "cannot sync the append-only log: %s", strerror(-error));
     return false;
 }
 
@@ -395,7 +398,8 @@ static bool has_nothing_to_lose(const struct saving *saving, const struct lineag
 static bool save_what_is_lost(struct saving *saving, const struct lineage *own,
                               struct saving_change *change) {
     if (former_has_all(saving, own, change)) {
-        log_notice("The former primary has all of this log, so no copy of it is kept.");
+        log_notice("Not keeping a copy of the old append-only log because the former primary has "
+                   "all of its records.");
         return true;
     }
     if (primary_has_all(saving, own, change)) {
@@ -427,7 +431,7 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
     const struct message_plan *plan = change->plan;
     struct log_place place;
     if (!log_place_planned(plan, &place)) {
-        buffer_append_string(&change->report, "the primary's plan makes no sense");
+        buffer_append_string(&change->report, "the primary sent an invalid sync plan");
         return false;
     }
     struct log_place old = {.is_continued = true};
@@ -463,7 +467,8 @@ static bool carry_out(struct saving *saving, struct saving_change *change,
         }
     }
     if (status != 0) {
-        buffer_format(&change->report, "cannot cut the log: %s", strerror(-status));
+        buffer_format(&change->report, "cannot truncate the append-only log: %s",
+                      strerror(-status));
     }
     if (status == 0 && is_ready) {
         take_lineage(saving, own, plan);

@@ -41,7 +41,7 @@ static void folder_close(const struct saving *saving, struct disk *folder,
     struct buffer report = BUFFER_EMPTY;
     if (kind == SAVING_LOG_OF_SNAPSHOT &&
         !log_folder_remove(&saving->place, SAVING_LOG_TEMPORARY, &report)) {
-        log_warning("Behind a snapshot: %.*s", (int)report.length, report.bytes);
+        log_warning("Cleanup after a snapshot failed: %.*s", (int)report.length, report.bytes);
     }
     buffer_free(&report);
 }
@@ -200,7 +200,7 @@ bool saving_log_begin(struct saving *saving, enum saving_log_kind kind, int *clo
     }
     switch_in_turn(&change);
     if (change.error != 0) {
-        buffer_format(report, "cannot open a log%s: %s",
+        buffer_format(report, "cannot open an append-only log%s: %s",
                       kind == SAVING_LOG_MEMORY ? "" : " in " SAVING_LOG_TEMPORARY,
                       strerror(-change.error));
         folder_close(saving, change.folder, kind);
@@ -283,7 +283,7 @@ bool saving_log_keep(struct saving *saving, bool *leaves, struct buffer *report)
     struct disk home;
     int error = disk_open_inside(&home, &saving->place, ".");
     if (error != 0) {
-        buffer_format(report, "cannot open the folder: %s", strerror(-error));
+        buffer_format(report, "cannot open the directory: %s", strerror(-error));
         return false;
     }
     bool is_home = strcmp(saving->dir, saving->start_dir) == 0;

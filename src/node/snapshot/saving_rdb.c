@@ -64,8 +64,9 @@ static bool convert(struct saving *saving, int *error, struct buffer *report) {
     }
     *error = rdb_known_replace(&rdb->folder, temporary, rdb->name);
     if (*error != 0) {
-        buffer_format(report, "cannot put it in its place: %s",
-                      *error == -EEXIST ? "what is there is no RDB file" : strerror(-*error));
+        buffer_format(report, "cannot rename the temporary file: %s",
+                      *error == -EEXIST ? "the existing file is not an RDB file"
+                                        : strerror(-*error));
         rdb->folder.remove(rdb->folder.context, temporary);
     }
     return *error == 0;
@@ -95,8 +96,9 @@ static void thread_main(void *context) {
     /* Whoever gave it up knows, and has another one made or ends. */
     if (!atomic_load(&saving->rdb.gives_up)) {
         if (!is_done) {
-            log_warning("Background saving error: the snapshot is saved, but not %s: %.*s",
-                        saving->rdb.name, (int)report.length, report.bytes);
+            log_warning(
+                "Background saving error: the snapshot was saved, but writing %s failed: %.*s",
+                saving->rdb.name, (int)report.length, report.bytes);
         }
         saving_rdb_done(saving, is_done);
     }
@@ -124,8 +126,9 @@ void saving_rdb_begin(struct saving *saving) {
     rdb->has_thread =
         rdb->has_folder && thread_start(&rdb->thread, THREAD_RDB_FILE, thread_main, saving) == 0;
     if (!rdb->has_thread) {
-        log_warning("Background saving error: the snapshot is saved, but %s cannot be begun",
-                    rdb->name);
+        log_warning(
+            "Background saving error: the snapshot was saved, but writing %s could not be started",
+            rdb->name);
         saving_rdb_done(saving, false);
     }
 }

@@ -97,8 +97,8 @@ void saving_reserve_make_way(const struct disk *folder) {
         is_used = true;
     }
     if (is_used) {
-        log_warning("The disk is full: the start uses room that was set aside in " SAVING_LOG
-                    "/" SAVING_RESERVE ".");
+        log_warning("The disk is full: using the space reserved in " SAVING_LOG "/" SAVING_RESERVE
+                    " to start up.");
     }
 }
 
@@ -197,21 +197,21 @@ static void describe(const struct saving *saving, struct buffer *text) {
         is_full ? !disk->is_used_up : log != NULL && oplog_end_position(log) < disk->short_end;
     const char *remedy = "raise log-size-max";
     if (is_full) {
-        buffer_append_string(text, "The disk that the log is on is full. ");
+        buffer_append_string(text, "The disk that holds the append-only log is full. ");
         remedy = "remove other files from that disk";
     } else {
         buffer_format(text,
-                      "The log and what is kept beside it take %.1f MiB of the %.1f MiB that "
+                      "The append-only log and related files use %.1f MiB of the %.1f MiB that "
                       "log-size-max allows. ",
                       (double)saving_disk_used(saving) / MIB, (double)disk->max / MIB);
     }
     if (may_delete) {
         buffer_format(text,
-                      "Only commands that delete are accepted until a snapshot has made room: "
-                      "delete data, or %s.",
+                      "Only commands that delete data are accepted until a snapshot frees disk "
+                      "space: delete data, or %s.",
                       remedy);
     } else {
-        buffer_format(text, "There is no room for deletions either: %s.", remedy);
+        buffer_format(text, "There is not enough disk space even for deletions: %s.", remedy);
     }
 }
 
@@ -227,7 +227,7 @@ void saving_describe_shortage(struct node *node, struct buffer *text) {
 void saving_shortage_tell(const struct saving *saving) {
     ASSERT_HELD(&saving->mutex);
     if (!saving->disk.is_told) {
-        log_notice("Writes are accepted again: there is room for the log.");
+        log_notice("Writes are accepted again: disk space is available for the append-only log.");
         return;
     }
     struct buffer text = BUFFER_EMPTY;

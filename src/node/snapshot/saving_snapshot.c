@@ -174,7 +174,8 @@ static int write_file(struct saving *saving, struct snapshot_writer *writer,
     int error = write_images(saving, writer);
     uint64_t end = oplog_end_position(saving->log);
     if (error == 0 && has_turned(saving)) {
-        buffer_append_string(report, "a new history began meanwhile");
+        buffer_append_string(report,
+                             "the replication ID changed while the snapshot was being saved");
         error = -EAGAIN;
     }
     if (error == 0 && saving->sizes.length > 0) {

@@ -68,7 +68,8 @@ static bool list_bases(struct saving *saving) {
         bases_free(&undo->bases);
         undo->bases = bases;
     } else if (!undo->has_told_read) {
-        log_warning("The undo window: %.*s", (int)report.length, report.bytes);
+        log_warning("The undo window (point-in-time recovery retention) could not be updated: %.*s",
+                    (int)report.length, report.bytes);
     }
     undo->has_told_read = !is_read;
     undo->read_ms = clock_boot_ms();
@@ -146,8 +147,8 @@ void saving_undo_keep(struct saving *saving) {
          * loss of power must not leave such a log. */
         oplog_sync_wait(saving->log);
         tell_error(&saving->undo.has_told_keep,
-                   "The undo window may reach back only to the last snapshot. Cannot make a hard "
-                   "link to the one before in " BASES_FOLDER "/",
+                   "The undo window may only cover the time since the last snapshot. Cannot create "
+                   "a hard link to the previous snapshot in " BASES_FOLDER "/",
                    undo_folder_keep(&saving->home, saving->start_name));
     }
 }
@@ -165,8 +166,8 @@ void saving_undo_keep_former(struct saving *saving) {
         .home = &saving->home, .snapshot = saving->start_name, .log = saving->log_folder};
     const int error = former_log_keep(&files, clock_wall_ms());
     if (error != 0) {
-        log_warning("An undo cannot reach the past of the shard that this node leaves. Cannot make "
-                    "hard links to its files in " BASES_FOLDER "/: %s",
+        log_warning("This node cannot retain point-in-time recovery data for the shard it is "
+                    "leaving. Cannot create hard links in " BASES_FOLDER "/: %s",
                     strerror(-error));
     }
 }
@@ -206,11 +207,11 @@ static struct limit limit_of(struct saving *saving, const struct undo_window *wi
     uint64_t half = saving_disk_half(&saving->disk);
     mutex_unlock(&saving->mutex);
     if (!window->keeps_all) {
-        limit_lower(&limit, own_max, "undo-window-size allows no more");
+        limit_lower(&limit, own_max, "undo-window-size has been reached");
     }
     limit_lower(&limit, less(half, less(others, held)), "half of log-size-max is in use");
     limit_lower(&limit, less(file_system_free(saving->start_dir) + held, headroom(saving)),
-                "the disk is short of room");
+                "free disk space is low");
     return limit;
 }
 
@@ -222,8 +223,8 @@ static void tell_cut_short(struct saving *saving, const char *cause) {
     }
     undo->has_told_short = true;
     undo->told_short_ms = now_ms;
-    log_warning("The undo window is cut short: %s. tarn_undo_reach_seconds in INFO tells how far "
-                "it reaches.",
+    log_warning("The undo window was shortened: %s. tarn_undo_reach_seconds in INFO shows the "
+                "current point-in-time recovery retention.",
                 cause);
 }
 
@@ -399,17 +400,18 @@ static bool past_open(struct saving *saving, int64_t former_id, struct saving_pa
                       struct buffer *report) {
     ASSERT_HELD(&saving->mutex);
     if (!saving->undo.has_log) {
-        buffer_append_string(report, "This node keeps no log on disk now. Going back in time needs "
-                                     "appendonly yes. ");
+        buffer_append_string(report, "This node currently has no append-only log on disk. "
+                                     "Point-in-time recovery needs appendonly yes. ");
         return false;
     }
     const int error = open_folders(saving, former_id, past);
     if (error == -ENOENT && former_id != 0) {
-        buffer_append_string(report, "This node has no such former log. ");
+        buffer_append_string(report,
+                             "This node has no archived append-only log with that FORMER id. ");
         return false;
     }
     if (error != 0) {
-        buffer_format(report, "Cannot open the node's folders: %s. ", strerror(-error));
+        buffer_format(report, "Cannot open the node's data directories: %s. ", strerror(-error));
         return false;
     }
     memcpy(past->snapshot, saving->start_name, sizeof(past->snapshot));

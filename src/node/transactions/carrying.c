@@ -8,9 +8,8 @@
 
 #define NO_MEMORY "OOM there is not enough memory to copy the keys between shards"
 #define AFTER_SCRIPT                                                                               \
-    "CROSSSLOT A command over several shards uses a key that a script or SWAPDB of the "           \
-    "transaction changes. "                                                                        \
-    "Give the keys a common hash tag, or keep them in a whole database"
+    "CROSSSLOT A cross-shard command uses a key that is modified by a script or SWAPDB in the "    \
+    "same transaction. Give the keys a common hash tag, or use an unsharded database"
 #define HAS_TOTALS "CROSSSLOT MAXCOUNT and MAXSIZE need all streams on one shard"
 
 /* How a command is carried out. */

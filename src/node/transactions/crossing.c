@@ -509,9 +509,10 @@ static bool begin(struct connection *connection) {
         carrying_set_first_marks(crossing->carrying,
                                  buffer_span(&connection->forwarder->attempt.marks));
     }
-    const char *error = plan->error != NULL   ? plan->error
-                        : !is_permitted(plan) ? "NOPERM The user may no longer run a queued command"
-                                              : NULL;
+    const char *error = plan->error != NULL ? plan->error
+                        : !is_permitted(plan)
+                            ? "NOPERM The user no longer has permission to run a queued command"
+                            : NULL;
     if (plan->lacks_owner || error != NULL) {
         const bool lacks_owner = plan->lacks_owner;
         release(connection);

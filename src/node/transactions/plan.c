@@ -7,10 +7,10 @@
 
 #define SCRIPT_CROSSES_SHARDS                                                                      \
     "CROSSSLOT The keys of the script belong to different shards. Give them a common hash tag, "   \
-    "or keep them in a whole database"
+    "or use an unsharded database"
 #define NEEDS_ONE_SHARD                                                                            \
-    "CROSSSLOT This command needs all keys of its databases on one shard. Use it with whole "      \
-    "databases"
+    "CROSSSLOT This command requires all keys of its databases to be on one shard. Use it with "   \
+    "unsharded databases"
 
 /* How a command is cut if it needs several shards. */
 struct cut {

@@ -167,8 +167,9 @@ static void add_verdict(struct inlet *inlet, const struct resolution_action *act
     ASSERT(is_id);
     struct buffer name = BUFFER_EMPTY;
     promise_id_format(&id, &name);
-    log_verbose("The transaction %.*s has lost its front, and is %s here", (int)name.length,
-                name.bytes, action->step == STEP_COMMIT ? "committed" : "aborted");
+    log_verbose("Cross-shard transaction %.*s lost its coordinator and is being %s on this node",
+                (int)name.length, name.bytes,
+                action->step == STEP_COMMIT ? "committed" : "aborted");
     buffer_free(&name);
     struct reply *commands = step_begin_part(inlet, false);
     if (action->step == STEP_COMMIT) {

@@ -289,7 +289,7 @@ static void give_up(struct connection *connection, const struct forward_link *li
             continue;
         }
         struct buffer error = BUFFER_EMPTY;
-        forwarder_explain(link, share->key == 0 ? "The request" : "A part of the request", &error);
+        forwarder_explain(link, share->key == 0 ? "The request" : "Part of the request", &error);
         share->is_answered = true;
         share->begin = reply_mark_here(&scatter->answers);
         reply_error(&scatter->answers, error.bytes);

@@ -31,7 +31,7 @@ void undo_end(struct undo *undo) {
     struct undo_job *last = *place_of(undo, undo->last_id);
     mutex_unlock(&undo->mutex);
     if (undo->has_thread) {
-        undo_job_fail(last, "the server shuts down");
+        undo_job_fail(last, "the server is shutting down");
         thread_join(&undo->thread);
     }
 }
@@ -48,7 +48,7 @@ void undo_free(struct undo *undo) {
 static bool start(struct undo *undo, struct undo_job *job, struct buffer *error) {
     ASSERT_HELD(&undo->mutex);
     if (undo->has_ended) {
-        buffer_append_string(error, "The server shuts down");
+        buffer_append_string(error, "The server is shutting down");
         return false;
     }
     if (undo->has_thread) {

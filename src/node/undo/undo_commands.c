@@ -27,7 +27,7 @@ static bool is_permitted(const struct session *session) {
         return true;
     }
     reply_error(session->reply,
-                "NOPERM UNDO needs a user who may read and write all keys of all databases");
+                "NOPERM UNDO requires read and write permission for all keys in all databases");
     return false;
 }
 
@@ -40,18 +40,18 @@ static const char *refusal_of(const struct node *node, const struct undo_request
         return UNDO_WRONG_DATABASE;
     }
     if (request->kind == UNDO_APPLY && node_is_led(node)) {
-        return "READONLY An undo must run on the primary";
+        return "READONLY UNDO must run on the primary";
     }
     if (request->is_supplied && !request->keeps_newer) {
         return NULL;
     }
     if (request->kind != UNDO_HISTORY &&
         (request->wish.time_ms > clock_wall_ms() || request->until_ms > clock_wall_ms())) {
-        return "ERR The time is in the future by this node's clock";
+        return "ERR The requested time is in the future according to this node's clock";
     }
     return node_state(node)->log != NULL && node_state(node)->log_gates
                ? NULL
-               : "ERR This node keeps no log of its changes: UNDO needs appendonly yes";
+               : "ERR The append-only log is disabled on this node: UNDO needs appendonly yes";
 }
 
 static void begin(struct session *session, enum undo_kind kind) {
@@ -64,7 +64,8 @@ static void begin(struct session *session, enum undo_kind kind) {
     refusal = refusal != NULL ? refusal : refusal_of(session_node(session), &request);
     struct undo_job *job = refusal == NULL ? undo_job_new(session, &request) : NULL;
     if (job == NULL) {
-        reply_error(session->reply, refusal != NULL ? refusal : "OOM No memory for so many keys");
+        reply_error(session->reply,
+                    refusal != NULL ? refusal : "OOM Not enough memory for this many keys");
         return;
     }
     struct buffer error = BUFFER_EMPTY;
@@ -173,7 +174,9 @@ static void write_command(struct session *session) {
     MOMENT_SYNTAX " [SLOTS ranges] [DB index] [MATCH pattern] [KEYS count name [name ...]] "       \
                   "[UNTIL end-time-milliseconds]"
 #define COMPARISON_SYNTAX CHOICE_SYNTAX " [SUPPLIED] [KEEPNEWER] [MARKS marks]"
-#define REBUILDING "O(1). The job takes O(N), with N the keys and the log since their snapshot."
+#define REBUILDING                                                                                 \
+    "O(1). The background job is O(N) where N is the number of keys plus the log records since "   \
+    "the base snapshot."
 
 static const struct command subcommands[] = {
     {
@@ -229,7 +232,7 @@ static const struct command subcommands[] = {
         .arity = -2,
         .flags = UNDO_FLAGS | COMMAND_STALE,
         .session = history_command,
-        .complexity = "O(1). The job takes O(N), with N the log that it reads.",
+        .complexity = "O(1). The background job is O(N) where N is the number of log records read.",
         .summary = "Begins a job that lists large changes, sums per minute, and changes of keys.",
         .syntax =
             "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
@@ -241,7 +244,8 @@ static const struct command subcommands[] = {
         .arity = -4,
         .flags = UNDO_FLAGS | COMMAND_STALE,
         .session = marks_command,
-        .complexity = "O(1). The job takes O(N), with N the log since the moment.",
+        .complexity = "O(1). The background job is O(N) where N is the number of log records since "
+                      "the requested point in time.",
         .summary = "Begins a job that lists the keys written since a moment, for UNDO READ.",
         .syntax = CHOICE_SYNTAX " [FORMER id]",
     },
@@ -280,7 +284,7 @@ const struct command undo_commands[] = {
         .name = "undo",
         .arity = -2,
         .subcommands = subcommands,
-        .complexity = "That of the subcommand.",
+        .complexity = "Depends on the subcommand.",
         .summary = "Goes back to an earlier moment. tarn-cluster uses it.",
         .syntax = "",
     },

@@ -76,12 +76,12 @@ static enum difference_permit enter(void *context, uint16_t slot) {
         return DIFFERENCE_REFUSE;
     }
     if (pins_has(node->keyspace->pins, slot) && lane->lanes->job->request.kind == UNDO_APPLY) {
-        return wait_for(lane, "a transaction over shards has pinned a slot");
+        return wait_for(lane, "a slot is locked by a cross-shard transaction");
     }
     const bool is_held =
         node->cluster != NULL && node->cluster->holds.levels[slot] != SLOT_HOLD_NONE;
     return is_held && lane->lanes->job->request.kind == UNDO_APPLY
-               ? wait_for(lane, "a slot is being handed over")
+               ? wait_for(lane, "a slot is being migrated")
                : DIFFERENCE_GO;
 }
 
@@ -95,7 +95,7 @@ static const char *obstacle_of(const struct worker *worker) {
         return "the cluster is down";
     }
     if (worker->log_has_failed || node_log_is_at_max(node)) {
-        return "the log has no room, or cannot be written";
+        return "the append-only log is out of disk space or cannot be written";
     }
     if (node_has_flag(node, NODE_REFUSES_WRITES)) {
         return "writes are refused after a failed snapshot";
@@ -185,13 +185,13 @@ static enum difference_permit permit_write(void *context, const struct differenc
     }
     if (keyspace_keeps_whole(worker->node->keyspace, write->database) &&
         !databases_are_open(worker->node->cluster)) {
-        return wait_for(lane, "slot 16383 is being moved");
+        return wait_for(lane, "slot 16383, which holds the unsharded databases, is being migrated");
     }
     if (key_holds_any(worker->node) && key_holds_has_key(worker->node, write->key)) {
-        return wait_for(lane, "MIGRATE or RESTORE holds a key");
+        return wait_for(lane, "a key is locked by MIGRATE or RESTORE");
     }
     if (cutting_holds_key(worker, write->slot, write->key)) {
-        return wait_for(lane, "the image of a slot waits for the disk or for a replica");
+        return wait_for(lane, "a slot snapshot is waiting for the disk or for a replica");
     }
     const enum difference_permit permit = ask_for_room(lane, write);
     if (permit == DIFFERENCE_GO && !lane->has_note) {
@@ -343,10 +343,10 @@ static enum difference_status confirm(struct lane *lane) {
     }
     const bool is_synced = state->log_gates && oplog_syncs_always(state->log);
     if (state->log_gates && oplog_safe_position(state->log) < lane->appended) {
-        lane->obstacle = "the log cannot be written";
+        lane->obstacle = "the append-only log cannot be written";
     } else if (quorum_position(&node->quorum, quorum_gate_members(node) - 1, is_synced) <
                lane->appended) {
-        lane->obstacle = "too few replicas confirm the writes";
+        lane->obstacle = "too few replicas are acknowledging writes";
     } else {
         return DIFFERENCE_DONE;
     }
@@ -405,7 +405,7 @@ static bool lane_step(struct store_task *task) {
     }
     if (job->request.kind == UNDO_APPLY &&
         node_state(task->worker->node)->demotions != job->demotions) {
-        undo_job_fail(job, "the node has become a replica meanwhile");
+        undo_job_fail(job, "the node became a replica while the job was running");
     }
     enum difference_status status = DIFFERENCE_DONE;
     if (undo_job_goes_on(job)) {

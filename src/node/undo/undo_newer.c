@@ -19,8 +19,8 @@ struct undo_newer {
 
 static void fail_for_overflow(struct undo_job *job) {
     undo_job_fail(job,
-                  "too many keys were written since the moment: more than %d, or than memory "
-                  "allows. Undo fewer keys at a time, by pattern or by database",
+                  "too many keys were written since the requested point in time (more than %d, or "
+                  "more than fit in memory). Undo fewer keys at a time, by pattern or by database",
                   KEY_MARKS_MAX);
 }
 
@@ -125,7 +125,7 @@ bool undo_newer_read(struct undo_newer *newer, const struct past_files *files,
                      const struct past_pace *pace) {
     struct undo_job *job = newer->job;
     if (!key_marks_decode(newer->logged.marks, job->request.marks)) {
-        undo_job_fail(job, "the argument of MARKS is not what UNDO MARKS has sent");
+        undo_job_fail(job, "the MARKS argument is not valid output of UNDO MARKS");
         return false;
     }
     struct buffer report = BUFFER_EMPTY;

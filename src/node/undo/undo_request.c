@@ -3,7 +3,7 @@
 #include "base/numbers.h"
 
 #define SYNTAX_ERROR "ERR syntax error"
-#define WRONG_TIME "ERR The time must be a number of milliseconds since 1970"
+#define WRONG_TIME "ERR The time must be a Unix timestamp in milliseconds"
 
 #define COMPARISONS (1U << UNDO_DIFF | 1U << UNDO_APPLY)
 #define CHOICES (COMPARISONS | 1U << UNDO_HISTORY | 1U << UNDO_MARKS)
@@ -111,7 +111,8 @@ static const char *take_word(struct undo_request *request, enum word word,
         request->has_slots = true;
         return parse_slots(values[0], &request->choice.slots)
                    ? NULL
-                   : "ERR SLOTS needs slots from 0 to 16383, each once, such as 0-100,200";
+                   : "ERR SLOTS needs non-overlapping slots or ranges from 0 to 16383, such as "
+                     "0-100,200";
     case WORD_DB:
         error = parse_up_to(values[0], STORE_DATABASES_MAX, &number) ? NULL : UNDO_WRONG_DATABASE;
         request->choice.database = (uint32_t)number;
@@ -123,7 +124,7 @@ static const char *take_word(struct undo_request *request, enum word word,
         return NULL;
     case WORD_KEYS:
         if (!parse_up_to(values[0], values_count - 1, &number) || number == 0) {
-            return "ERR KEYS needs a count of at least 1, and so many keys";
+            return "ERR KEYS needs a count of at least 1, followed by that many keys";
         }
         request->keys = values + 1;
         request->keys_count = (uint32_t)number;
@@ -138,7 +139,8 @@ static const char *take_word(struct undo_request *request, enum word word,
     case WORD_FORMER:
         return parse_up_to(values[0], INT64_MAX, &request->former_id) && request->former_id > 0
                    ? NULL
-                   : "ERR FORMER needs an id from INFO persistence";
+                   : "ERR FORMER needs the ID of an archived append-only log, as listed in INFO "
+                     "persistence";
     case WORD_KEEPNEWER:
         request->keeps_newer = true;
         return NULL;
@@ -170,21 +172,25 @@ static enum word find_word(enum undo_kind kind, struct span text) {
 /* Returns an error if a word lacks another one that it needs, or else NULL. */
 static const char *check_words(const struct undo_request *request, const bool is_given[WORDS]) {
     if (request->kind != UNDO_HISTORY && !is_given[WORD_AT]) {
-        return "ERR The moment is missing: AT time";
+        return "ERR The point in time is missing: specify AT unix-time-milliseconds";
     }
     if (!request->keeps_newer && request->kind != UNDO_MARKS) {
-        return is_given[WORD_UNTIL] || request->has_marks ? "ERR UNTIL and MARKS need KEEPNEWER"
-                                                          : NULL;
+        return is_given[WORD_UNTIL] || request->has_marks
+                   ? "ERR The UNTIL and MARKS options require KEEPNEWER"
+                   : NULL;
     }
     if (request->is_supplied && !request->has_marks) {
-        return "ERR KEEPNEWER with SUPPLIED needs MARKS";
+        return "ERR The MARKS option is required when KEEPNEWER is combined with SUPPLIED";
     }
     if (!is_given[WORD_UNTIL]) {
         return is_given[WORD_POSITION] && !request->has_marks
                    ? NULL
-                   : "ERR The end of the damage is missing: UNTIL time";
+                   : "ERR The end of the time range to undo is missing: specify UNTIL "
+                     "unix-time-milliseconds";
     }
-    return request->until_ms < request->wish.time_ms ? "ERR UNTIL is before the moment" : NULL;
+    return request->until_ms < request->wish.time_ms
+               ? "ERR The UNTIL time must not be earlier than the AT time"
+               : NULL;
 }
 
 const char *undo_request_parse(struct undo_request *request, enum undo_kind kind,

@@ -51,7 +51,7 @@ static bool goes_on(void *context) {
     if (run->free_bytes_min != 0 && clock_monotonic_us() - run->looked_us >= DISK_LOOK_US) {
         run->looked_us = clock_monotonic_us();
         if (file_system_free(".") < run->free_bytes_min) {
-            undo_job_fail(run->job, "the disk has no room for a temporary file");
+            undo_job_fail(run->job, "not enough disk space for a temporary file");
         }
     }
     return undo_job_goes_on(run->job);
@@ -78,7 +78,7 @@ static bool open_past(struct run *run, struct saving_past *past) {
         saving_past_close(run->saving, past);
         nanosleep(&pause, NULL);
     }
-    undo_job_fail(run->job, "the latest changes cannot be written to the log");
+    undo_job_fail(run->job, "the latest changes cannot be written to the append-only log");
     return false;
 }
 
@@ -103,7 +103,7 @@ static bool check_spread(struct run *run) {
         slot_set_is_empty(&moment->slots) || slot_set_count(&moment->slots) == SLOTS) {
         return true;
     }
-    undo_job_fail(run->job, "cluster-databases was %u at that moment, and is %u now",
+    undo_job_fail(run->job, "cluster-databases was %u at that point in time, but is now %u",
                   moment->spread_databases, run->job->spread_databases);
     return false;
 }
@@ -125,7 +125,7 @@ static bool receive_file(struct run *run) {
     int error = 0;
     struct disk_file *file = run->folder.open(run->folder.context, run->file_name, true, &error);
     if (file == NULL) {
-        undo_job_fail(run->job, "cannot make a temporary file: %s", strerror(-error));
+        undo_job_fail(run->job, "cannot create a temporary file: %s", strerror(-error));
         return false;
     }
     spare_disk(run);
@@ -158,7 +158,9 @@ static bool receive_moment(struct run *run) {
     }
     /* A file with the anchor also lists the slots of the whole databases' keys. */
     if (job->has_whole_databases && !job->request.has_slots && slot_set_has(&slots, SLOT_ANCHOR)) {
-        undo_job_fail(run->job, "SUPPLIED needs SLOTS in a cluster that uses whole databases");
+        undo_job_fail(
+            run->job,
+            "the SUPPLIED option requires SLOTS in a cluster that uses unsharded databases");
         moment_close(&run->moment);
         return false;
     }
@@ -430,7 +432,7 @@ static void use_moment(struct run *run) {
     struct undo_job *job = run->job;
     const int error = disk_open(&run->folder, ".");
     if (error != 0) {
-        undo_job_fail(job, "cannot open dir: %s", strerror(-error));
+        undo_job_fail(job, "cannot open the data directory: %s", strerror(-error));
         return;
     }
     saving_temporary_name(job->server, SAVING_TEMPORARY_UNDO, run->file_name);

@@ -172,16 +172,17 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
 
 void undo_status_log_begin(const struct undo_job *job) {
     const struct note_change *note = &job->note;
-    log_notice("Undo job %llu begins: UNDO %.*s, by user %.*s at %.*s", (unsigned long long)job->id,
-               (int)note->arguments.length, note->arguments.bytes, (int)note->user.length,
-               note->user.bytes, (int)note->client.length, note->client.bytes);
+    log_notice("Undo job %llu started: UNDO %.*s, by user %.*s at %.*s",
+               (unsigned long long)job->id, (int)note->arguments.length, note->arguments.bytes,
+               (int)note->user.length, note->user.bytes, (int)note->client.length,
+               note->client.bytes);
 }
 
 void undo_status_log_end(struct undo_job *job) {
     struct buffer line = BUFFER_EMPTY;
     mutex_lock(&job->mutex);
     if (undo_job_goes_on(job)) {
-        buffer_append_string(&line, "is done");
+        buffer_append_string(&line, "completed");
     } else {
         buffer_format(&line, "has failed: %.*s", (int)job->error.length, job->error.bytes);
     }

@@ -13,7 +13,7 @@ static bool swap_piece(struct undo_job *job, bool is_wanted, struct buffer *piec
     mutex_lock(&job->mutex);
     while (job->has_piece != is_wanted && undo_job_goes_on(job)) {
         if (!clock_condition_wait(&job->changed, &job->mutex, until_us)) {
-            undo_job_fail_locked(job, span_of_string("the client stopped passing the file"));
+            undo_job_fail_locked(job, span_of_string("the client stopped transferring the file"));
         }
     }
     const struct buffer other = job->piece;
@@ -82,7 +82,7 @@ static bool refuse_failed(const struct undo_job *job, struct reply *reply) {
 
 void undo_transfer_read(struct undo_job *job, struct reply *reply) {
     if (job->request.kind != UNDO_EXPORT && job->request.kind != UNDO_MARKS) {
-        reply_error(reply, "ERR This undo job is no export");
+        reply_error(reply, "ERR This undo job is not an export");
     } else if (refuse_failed(job, reply)) {
         return;
     } else if (job->has_piece) {
@@ -101,9 +101,10 @@ void undo_transfer_write(struct undo_job *job, struct span bytes, struct reply *
         return;
     }
     if (job->state != UNDO_RECEIVING) {
-        reply_error(reply, "ERR This undo job does not wait for a file");
+        reply_error(reply, "ERR This undo job is not waiting for a file");
     } else if (bytes.length > UNDO_PIECE_BYTES_MAX) {
-        reply_error_format(reply, "ERR A piece has at most %zu bytes", UNDO_PIECE_BYTES_MAX);
+        reply_error_format(reply, "ERR A file chunk must not exceed %zu bytes",
+                           UNDO_PIECE_BYTES_MAX);
     } else if (job->has_piece) {
         reply_integer(reply, 0);
     } else {

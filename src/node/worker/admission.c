@@ -100,8 +100,8 @@ static void reply_unknown(struct worker *worker, struct connection *connection,
                           const struct request *request) {
     const struct span *args = request_args(connection, request);
     if (is_web_request(args[0])) {
-        log_warning("Possible SECURITY ATTACK detected: POST or Host: commands came from %s, as a "
-                    "web browser sends them. Connection aborted.",
+        log_warning("Possible SECURITY ATTACK detected: received POST or Host: from %s, which "
+                    "indicates an HTTP request to the Redis port. Connection aborted.",
                     connection->peer);
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
         if (connection->home == worker) {
@@ -739,7 +739,7 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         return held_for(worker, WAIT_FOR_MOVE);
     }
     if (slots.is_marked) {
-        admission_reject(worker, connection, request->command, "TRYAGAIN A slot is on its way");
+        admission_reject(worker, connection, request->command, "TRYAGAIN A slot is being migrated");
         return ADMISSION_REFUSED;
     }
     if (request_is_queued(connection, request) ||
@@ -920,10 +920,11 @@ static bool has_level(struct worker *worker, struct connection *connection,
     enum features_answer answer = features_ask(features, level, &error);
     if (answer != FEATURES_GRANTED) {
         buffer_append_byte(&error, '\0');
-        admission_reject(worker, connection, command->command,
-                         answer == FEATURES_WAIT
-                             ? "TRYAGAIN The nodes are agreeing on the first use of this command"
-                             : error.bytes);
+        admission_reject(
+            worker, connection, command->command,
+            answer == FEATURES_WAIT
+                ? "TRYAGAIN The cluster is enabling this command on all nodes for its first use"
+                : error.bytes);
     }
     buffer_free(&error);
     return answer == FEATURES_GRANTED;
@@ -945,8 +946,8 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
     if (pins_any(worker->node->keyspace->pins) && worker->node->cluster->is_primary &&
         pin_waits_bar(worker->node, connection, connection->database, command)) {
         admission_reject(worker, connection, command->command,
-                         "PINNED The script uses a key that it has not declared, and that belongs "
-                         "to a transaction over several shards just now");
+                         "PINNED The script accessed a key that is not declared in KEYS and is "
+                         "currently locked by a cross-shard transaction");
         return false;
     }
     struct buffer text = BUFFER_EMPTY;

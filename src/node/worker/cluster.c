@@ -14,7 +14,8 @@
 #define KEYS_AT_ONCE 64
 
 #define ANCHOR_IS_MARKED                                                                           \
-    "TRYAGAIN Whole databases take no writes while CLUSTER SETSLOT has marked slot 16383"
+    "TRYAGAIN Unsharded databases are read-only while slot 16383 is being migrated with CLUSTER "  \
+    "SETSLOT"
 #define MOVES_DURING_REHASHING "TRYAGAIN Multiple keys request during rehashing of slot"
 
 void cluster_set_map(struct cluster *cluster, struct map *map, uint16_t myself) {
@@ -645,13 +646,13 @@ bool cluster_lost_watched_key(const struct worker *worker, const struct connecti
 
 #define SCRIPT_CROSSES_SLOTS "ERR Script attempted to access keys that do not hash to the same slot"
 #define SCRIPT_SPANS_SHARDS                                                                        \
-    "CROSSSLOT A script cannot use the keys of all shards. Run it in a whole database"
+    "CROSSSLOT A script cannot access the keys of all shards. Run it in an unsharded database"
 #define SCRIPT_FLUSHES_SHARDS                                                                      \
-    "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in a whole database, or send "        \
+    "CROSSSLOT A script cannot flush all shards. Use FLUSHDB in an unsharded database, or send "   \
     "FLUSHALL outside of the script"
 #define SCRIPT_LEAVES_SHARD                                                                        \
-    "CROSSSLOT The script uses a key of another shard. Pass its keys in KEYS and give them a "     \
-    "common hash tag, or keep them in a whole database"
+    "CROSSSLOT The script accessed a key on another shard. Pass its keys in KEYS and give them a " \
+    "common hash tag, or use an unsharded database"
 #define SCRIPT_IS_NOT_LOCAL "ERR Script attempted to access a non local key in a cluster node"
 
 /* The error for a key of another shard. A client that sees one server is told the remedy. */

@@ -153,8 +153,8 @@ void cluster_each_owning_slot(const struct connection *connection, uint32_t data
 
 /* For a client that sees one server, and names keys of several shards. */
 #define CLUSTER_CROSSES_SHARDS                                                                     \
-    "CROSSSLOT Keys in request belong to different shards. Give them a common hash tag, or keep "  \
-    "them in a whole database"
+    "CROSSSLOT Keys in request belong to different shards. Give them a common hash tag, or use "   \
+    "an unsharded database"
 
 enum cluster_admission {
     CLUSTER_SERVED,           /* here, or it has no keys */

@@ -34,8 +34,8 @@ static enum features_answer ask_side(const struct features_limit *limit, unsigne
         return limit->used >= level ? FEATURES_GRANTED : FEATURES_WAIT;
     }
     buffer_format(error,
-                  "ERR Nodes of an older version cannot read what this command writes. Upgrade "
-                  "them first: %s",
+                  "ERR Nodes of an older version cannot read the data that this command writes. "
+                  "Upgrade them first: %s",
                   limit->behind);
     return FEATURES_REFUSED;
 }

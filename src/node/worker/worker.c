@@ -489,8 +489,10 @@ static void write_stage(struct worker *worker) {
             continue;
         }
         if (UNLIKELY(!cluster_may_leave(worker, connection))) {
-            client_info_log(LOG_WARNING, "The lease ended while it was served: client ", connection,
-                            " is disconnected.");
+            client_info_log(LOG_WARNING,
+                            "The lease ended while it was served: this node may no longer be the "
+                            "primary, so client ",
+                            connection, " was disconnected.");
             connection->remote.has_lost_lease = true;
             connection_close(connection);
             continue;

@@ -85,7 +85,7 @@ static void output_limits_format(const struct option *row, const void *place, st
 
 static const struct option_custom output_limits = {
     .size_bytes = sizeof(struct client_output_limit[CLIENT_CLASS_COUNT]),
-    .shape = "class, hard limit, soft limit, seconds; for each class",
+    .shape = "class, hard limit, soft limit and seconds, repeated for each client class",
     .parse = output_limits_parse,
     .format = output_limits_format,
 };
@@ -220,7 +220,8 @@ static const struct option rows[] = {
         .min = 1,
         .max = UINT32_MAX,
         .default_text = "10000",
-        .help = "Connections that may be open at once; one more is told so and closed.",
+        .help = "Maximum number of simultaneous client connections. Further connections receive an "
+                "error and are closed.",
     },
     {
         .name = "timeout",
@@ -229,7 +230,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "0",
-        .help = "Seconds after which an idle connection is closed. 0 never closes one.",
+        .help = "Closes a client connection after it has been idle for this many seconds; 0 "
+                "disables the timeout.",
     },
     {
         .name = "tcp-keepalive",
@@ -238,8 +240,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "300",
-        .help = "Seconds of silence after which the system probes whether the other side is "
-                "still there. 0 does not probe.",
+        .help = "Idle time in seconds after which TCP keepalive probes are sent to a client; 0 "
+                "disables them.",
     },
     {
         .name = "client-query-buffer-limit",
@@ -248,9 +250,9 @@ static const struct option rows[] = {
         .min = 1024 * 1024,
         .max = INT64_MAX,
         .default_text = "1gb",
-        .help = "Bytes of one unfinished request that a connection may pile up before it is "
-                "closed. All its arguments count, also those that redis-server has parsed and "
-                "counts no more.",
+        .help = "Maximum size of a partially received request. A client that exceeds it is "
+                "disconnected. Unlike in Redis, arguments that have already been parsed count "
+                "toward the limit.",
     },
     {
         .name = "client-output-buffer-limit",
@@ -260,9 +262,9 @@ static const struct option rows[] = {
         .custom = &output_limits,
         .words_per_line = OUTPUT_LIMIT_WORDS,
         .default_text = "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
-        .help = "Bytes of replies that a connection may leave unread. Per class (normal, "
-                "replica, pubsub): a hard limit that closes it at once, and a soft limit that "
-                "closes it after so many seconds above it. 0 sets no limit.",
+        .help = "Limits the unread replies buffered for a client, per class (normal, replica, "
+                "pubsub). A client is disconnected when it reaches the hard limit, or stays above "
+                "the soft limit for the given number of seconds; 0 means no limit.",
     },
     {
         .name = "maxmemory-clients",
@@ -271,9 +273,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "0",
-        .help = "Memory that the buffers of all connections may take together, in bytes or in "
-                "percent of maxmemory; beyond it those that hold most are closed. 0 sets no "
-                "limit.",
+        .help =
+            "Maximum total memory for client buffers, in bytes or as a percentage of maxmemory. "
+            "Above it, the clients that use the most memory are disconnected; 0 means no limit.",
     },
     {
         .name = "hz",
@@ -284,9 +286,8 @@ static const struct option rows[] = {
         .max = INT32_MAX,
         .settle = settle_hz,
         .default_text = "10",
-        .help =
-            "Read back by tools: housekeeping runs ten times a second whatever it says. Between "
-            "1 and 500.",
+        .help = "Accepted for Redis compatibility (1 to 500). Background tasks always run ten "
+                "times per second.",
     },
     {
         .name = "tracking-table-max-keys",
@@ -295,8 +296,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "1000000",
-        .help = "Keys remembered for clients that cache on their side; beyond it they are told "
-                "to forget some. 0 sets no limit.",
+        .help = "Maximum number of keys tracked for client-side caching. Above it, the server "
+                "sends invalidations for some keys and stops tracking them; 0 means no limit.",
     },
     {
         .name = "cluster-forward-timeout",
@@ -305,10 +306,9 @@ static const struct option rows[] = {
         .min = 100,
         .max = INT32_MAX,
         .default_text = "10000",
-        .help =
-            "Milliseconds for which a request at cluster-standalone-port waits for a shard that "
-            "is down, before it gets an error. A link to a node that is silent for so long is "
-            "closed.",
+        .help = "Time in milliseconds that a request on cluster-standalone-port waits for an "
+                "unavailable shard before it fails. A forwarding connection to a node that is "
+                "unresponsive for this long is closed.",
     },
     {
         .name = "cluster-copy-limit",
@@ -317,18 +317,17 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "16mb",
-        .help = "Bytes that one request at cluster-standalone-port may copy between shards, as "
-                "RENAME and SUNIONSTORE do. A larger request is refused.",
+        .help = "Maximum number of bytes that one request on cluster-standalone-port, such as "
+                "RENAME or SUNIONSTORE, may copy between shards. Larger requests are rejected.",
     },
     {
         .name = "cluster-relaxed",
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, cluster_relaxed),
         .default_text = "no",
-        .help = "At cluster-standalone-port, pipelines, MGET, MSET and DEL go to all of their "
-                "shards at "
-                "once. That is faster, but they are not atomic, and only each key keeps its order. "
-                "CLIENT RELAXED chooses for one connection.",
+        .help = "Sends pipelines, MGET, MSET and DEL on cluster-standalone-port to their shards in "
+                "parallel. This is faster, but not atomic, and order is preserved only per key. "
+                "CLIENT RELAXED overrides it for one connection.",
     },
     {.name = NULL, .help = "Quorums"},
     {
@@ -338,9 +337,10 @@ static const struct option rows[] = {
         .min = 1,
         .max = QUORUM_MEMBERS_MAX + 1,
         .default_text = "1",
-        .help = "Servers, this one counted, that must hold a change before it is acknowledged or "
-                "shown to others (where appendfsync is always: hold it on disk). 1 waits for no "
-                "replica. CLIENT QUORUM sets it for one connection.",
+        .help =
+            "Number of nodes, including the primary, that must have a write (on disk, with "
+            "appendfsync always) before it is acknowledged or visible to other clients. With 1, "
+            "writes do not wait for replicas. CLIENT QUORUM overrides it for one connection.",
     },
     {
         .name = "write-quorum-timeout",
@@ -349,8 +349,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "5000",
-        .help = "Milliseconds after which a reply that waits for write-quorum is replaced by an "
-                "error, which says that the outcome is unknown. 0 waits without end.",
+        .help = "Time in milliseconds to wait for write-quorum before returning a NOQUORUM error, "
+                "in which case the write may or may not persist; 0 waits indefinitely.",
     },
     {
         .name = "min-replicas-to-write",
@@ -360,8 +360,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "0",
-        .help = "Replicas that must be there for writes to be begun, with at most "
-                "min-replicas-max-lag. 0 asks for none.",
+        .help = "Rejects writes unless at least this many replicas are connected with a lag of at "
+                "most min-replicas-max-lag; 0 disables the check.",
     },
     {
         .name = "min-replicas-max-lag",
@@ -371,8 +371,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "10",
-        .help = "Seconds of silence after which a replica does not count for "
-                "min-replicas-to-write. 0 switches both off.",
+        .help = "Time in seconds without a response after which a replica no longer counts toward "
+                "min-replicas-to-write; 0 disables the check.",
     },
     {.name = NULL, .help = "Notifications"},
     {
@@ -381,12 +381,12 @@ static const struct option rows[] = {
         .offset = offsetof(struct worker_options, notify_keyspace_events),
         .custom = &notify_classes,
         .default_text = "",
-        .help =
-            "Changes of keys that are published: K (by key) and E (by event) say how, and g "
-            "$ l s h z x e t d m n o c, or A for nearly all, say which. S, T, I and V publish the "
-            "fields of hashes, too. Empty publishes nothing.",
+        .help = "Selects which keyspace notifications are published. K (keyspace) and E (keyevent) "
+                "select the channels; g $ l s h z x e t d m n o c select the event classes, and A "
+                "selects most of them. S, T, I and V also publish hash field names. An empty "
+                "string disables notifications.",
     },
-    {.name = NULL, .help = "Measurements"},
+    {.name = NULL, .help = "Monitoring"},
     {
         .name = "slowlog-log-slower-than",
         .alias = "commandlog-execution-slower-than",
@@ -395,8 +395,8 @@ static const struct option rows[] = {
         .min = -1,
         .max = INT64_MAX,
         .default_text = "10000",
-        .help = "Microseconds from which a command is remembered in the slow log; 0 remembers "
-                "all, -1 none.",
+        .help = "Minimum execution time in microseconds for a command to be recorded in the slow "
+                "log; 0 records every command, and -1 disables the slow log.",
     },
     {
         .name = "slow-wait-threshold",
@@ -405,9 +405,9 @@ static const struct option rows[] = {
         .min = -1,
         .max = INT64_MAX,
         .default_text = "10000",
-        .help = "Microseconds from which the slow log remembers that a command waited, for example "
-                "for the disk or a quorum; -1 remembers no waits. A wait must reach "
-                "slowlog-log-slower-than, too.",
+        .help = "Minimum time in microseconds that a command must wait, for example for the disk "
+                "or a quorum, for the wait to be recorded in the slow log; -1 records no waits. "
+                "The wait must also reach slowlog-log-slower-than.",
     },
     {
         .name = "slowlog-max-len",
@@ -417,7 +417,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "Entries of the slow log; the oldest goes first.",
+        .help = "Maximum number of slow log entries. The oldest entry is removed first.",
     },
     {
         .name = "commandlog-request-larger-than",
@@ -426,7 +426,8 @@ static const struct option rows[] = {
         .min = -1,
         .max = INT64_MAX,
         .default_text = "1048576",
-        .help = "Bytes from which COMMANDLOG remembers a request; -1 remembers none.",
+        .help = "Size threshold in bytes for recording a large request in COMMANDLOG; -1 disables "
+                "recording.",
     },
     {
         .name = "commandlog-large-request-max-len",
@@ -435,7 +436,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "Large requests that COMMANDLOG remembers; the oldest goes first.",
+        .help = "Maximum number of large-request entries in COMMANDLOG. The oldest entry is "
+                "removed first.",
     },
     {
         .name = "commandlog-reply-larger-than",
@@ -444,7 +446,8 @@ static const struct option rows[] = {
         .min = -1,
         .max = INT64_MAX,
         .default_text = "1048576",
-        .help = "Bytes of a reply from which COMMANDLOG remembers its command; -1 remembers none.",
+        .help = "Size threshold in bytes for recording a command with a large reply in COMMANDLOG; "
+                "-1 disables recording.",
     },
     {
         .name = "commandlog-large-reply-max-len",
@@ -453,7 +456,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "Commands with large replies that COMMANDLOG remembers; the oldest goes first.",
+        .help = "Maximum number of large-reply entries in COMMANDLOG. The oldest entry is removed "
+                "first.",
     },
     {
         .name = "latency-monitor-threshold",
@@ -462,14 +466,15 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "0",
-        .help = "Milliseconds from which a delay is remembered for LATENCY; 0 is off.",
+        .help = "Minimum duration in milliseconds of the events that the LATENCY monitor records; "
+                "0 disables the monitor.",
     },
     {
         .name = "latency-tracking",
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, latency_tracking),
         .default_text = "yes",
-        .help = "Keeps a histogram of the time that each command takes.",
+        .help = "Keeps a latency histogram for each command.",
     },
     {
         .name = "latency-tracking-info-percentiles",
@@ -478,7 +483,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct worker_options, latency_tracking_info_percentiles),
         .custom = &percentiles,
         .default_text = "50 99 99.9",
-        .help = "Percentiles of those histograms that INFO shows.",
+        .help = "Per-command latency percentiles that INFO latencystats reports.",
     },
     {
         .name = "busy-reply-threshold",
@@ -488,8 +493,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "5000",
-        .help = "Milliseconds after which a running script lets other clients be answered, with "
-                "BUSY. 0 is never.",
+        .help = "Time in milliseconds that a script may run before other clients receive BUSY "
+                "errors instead of waiting; with 0, they always wait.",
     },
     {
         .name = "acllog-max-len",
@@ -498,17 +503,18 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "128",
-        .help = "Entries of the log of refused commands and logins.",
+        .help = "Maximum number of entries in ACL LOG, which records denied commands and failed "
+                "authentication attempts.",
     },
-    {.name = NULL, .help = "What a replica does for its clients"},
+    {.name = NULL, .help = "Replica behavior"},
     {
         .name = "replica-read-only",
         .alias = "slave-read-only",
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, replica_read_only),
         .default_text = "yes",
-        .help = "A replica refuses writes. Where it does not, what is written there stays in its "
-                "memory only, and goes with the next change from the primary.",
+        .help = "Makes a replica reject writes from clients. If disabled, such writes exist only "
+                "in the replica's memory and are overwritten by changes from the primary.",
     },
     {
         .name = "replica-serve-stale-data",
@@ -516,7 +522,8 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, replica_serve_stale_data),
         .default_text = "yes",
-        .help = "A replica answers while the link to its primary is down; no answers MASTERDOWN.",
+        .help = "Allows a replica to serve possibly stale data while it is disconnected from its "
+                "primary. If disabled, it returns MASTERDOWN errors.",
     },
     {
         .name = "replica-ignore-maxmemory",
@@ -524,7 +531,8 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct worker_options, replica_ignore_maxmemory),
         .default_text = "yes",
-        .help = "A replica evicts nothing by itself: its primary does, for both.",
+        .help = "Makes a replica ignore maxmemory and rely on the evictions replicated from its "
+                "primary.",
     },
 };
 

@@ -14,7 +14,8 @@
 #include <sched.h>
 
 #define PLAIN_REFUSAL                                                                              \
-    "-ERR This port speaks TLS, and the client does not. With redis-cli, add --tls\r\n"
+    "-ERR This port requires TLS, but the client connected without it. With redis-cli, add "       \
+    "--tls\r\n"
 
 struct handshake {
     struct list link; /* in its thread's `pending` */
@@ -68,7 +69,7 @@ static void log_failure(const struct handshake *handshake, const char *reason) {
     thread->log_lines = second == thread->log_second ? thread->log_lines + 1 : 1;
     thread->log_second = second;
     log_write(thread->log_lines <= HANDSHAKES_LOG_LINES_MAX ? LOG_WARNING : LOG_VERBOSE,
-              "Error accepting a client connection at the TLS port: %s (addr=%s)", reason,
+              "Error accepting a client connection on the TLS port: %s (addr=%s)", reason,
               handshake->peer);
 }
 
@@ -81,7 +82,7 @@ static void fail(struct handshake *handshake) {
         log_failure(handshake, tls_transport_failure(transport));
     } else {
         /* Health checks do this. */
-        log_verbose("A client has left during its TLS handshake (addr=%s)", handshake->peer);
+        log_verbose("A client disconnected during the TLS handshake (addr=%s)", handshake->peer);
     }
     end(handshake, false);
 }
@@ -98,7 +99,7 @@ static void has_ended(void *context, unsigned events) {
 }
 
 static void is_overdue(void *context) {
-    log_failure(context, "the client does not finish its handshake in time");
+    log_failure(context, "the TLS handshake timed out");
     end(context, false);
 }
 

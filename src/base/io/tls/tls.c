@@ -201,14 +201,15 @@ static void reload(struct tls *tls, int64_t wall_ms) {
     struct buffer error = BUFFER_EMPTY;
     struct attempt attempt = {.options = &tls->options, .wall_ms = wall_ms, .error = &error};
     if (replace_contexts(tls, &attempt)) {
-        log_notice("TLS: the files have changed, and were loaded again.");
+        log_notice("TLS: the files have changed, and the certificates were reloaded.");
     } else if (attempt.retry_ms != 0) {
-        log_warning("TLS: the files have changed, but the old certificates stay: %.*s. The files "
-                    "are tried again in %lld seconds.",
+        log_warning("TLS: the files have changed but cannot be loaded, so the old certificates "
+                    "remain in use: %.*s. Retrying in %lld seconds.",
                     (int)error.length, error.bytes,
                     (long long)((attempt.retry_ms - wall_ms + 999) / 1000));
     } else {
-        log_warning("TLS: the files have changed, but the old certificates stay: %.*s",
+        log_warning("TLS: the files have changed but cannot be loaded, so the old certificates "
+                    "remain in use: %.*s",
                     (int)error.length, error.bytes);
     }
     tls->retry_ms = attempt.retry_ms;

@@ -20,7 +20,7 @@ void tls_append_reason(struct buffer *text) {
     unsigned long code = ERR_peek_error();
     const char *reason =
         ERR_SYSTEM_ERROR(code) ? strerror(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
-    buffer_append_string(text, reason != NULL ? reason : "OpenSSL gives no reason");
+    buffer_append_string(text, reason != NULL ? reason : "unknown OpenSSL error");
     ERR_clear_error();
 }
 
@@ -44,7 +44,7 @@ static bool check_path(struct buffer *error, const char *option, const char *pat
     if (stat(path, &status) != 0) {
         reason = strerror(errno);
     } else if ((status.st_mode & S_IFMT) != kind) {
-        reason = kind == S_IFDIR ? "it is not a folder" : "it is not a regular file";
+        reason = kind == S_IFDIR ? "not a directory" : "not a regular file";
     }
     if (reason != NULL) {
         name_option(error, option, span_of_string(path));
@@ -87,7 +87,7 @@ static bool use_protocols(SSL_CTX *context, const char *names, struct buffer *er
     for (struct span name; (name = next_word(&names)).length != 0;) {
         if (protocol_switch(name) == 0) {
             name_option(error, "tls-protocols", name);
-            buffer_append_string(error, "the versions are TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3");
+            buffer_append_string(error, "valid versions are TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3");
             return false;
         }
         wanted |= protocol_switch(name);

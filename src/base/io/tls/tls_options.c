@@ -34,59 +34,73 @@ static const struct option_word user_words[] = {
 static const struct option rows[] = {
     {.name = NULL, .help = "TLS"},
     INTEGER("tls-port", port, "0", UINT16_MAX,
-            "Port for clients that speak TLS; 0 is none. With port 0, only these get in."),
+            "Port for TLS client connections; 0 disables it. To accept only TLS clients, also set "
+            "port to 0."),
     FIXED_PORT("cluster-standalone-tls-port", standalone_port,
-               "As cluster-standalone-port, for clients that speak TLS; 0 is none."),
+               "TLS port on which the cluster appears as one standalone server (see "
+               "cluster-standalone-port); 0 disables it."),
     FIXED_PORT("sentinel-tls-port", sentinel_port,
-               "As sentinel-port, for clients that speak TLS; 0 is none. These clients are sent to "
-               "cluster-standalone-tls-port."),
+               "TLS port for Sentinel clients (see sentinel-port), which are directed to "
+               "cluster-standalone-tls-port; 0 disables it."),
     FIXED_PORT("sentinel-replica-tls-port", replica_port,
-               "As sentinel-replica-port, for clients that speak TLS; 0 is none."),
+               "TLS port on which Sentinel clients read from replicas (see sentinel-replica-port); "
+               "0 disables it."),
     STRING("tls-cert-file", server.cert_file, OPTION_NAMES_FILE,
-           "The server's certificate in PEM form, followed by its intermediate certificates."),
-    STRING("tls-key-file", server.key_file, OPTION_NAMES_FILE, "Private key of tls-cert-file."),
-    STRING("tls-key-file-pass", server.key_password, OPTION_SENSITIVE, "Password of tls-key-file."),
-    STRING("tls-client-cert-file", client.cert_file, OPTION_NAMES_FILE,
-           "Certificate for connections to other servers; empty is tls-cert-file."),
+           "PEM file with the server certificate, followed by any intermediate certificates."),
+    STRING("tls-key-file", server.key_file, OPTION_NAMES_FILE,
+           "File with the private key for tls-cert-file."),
+    STRING("tls-key-file-pass", server.key_password, OPTION_SENSITIVE,
+           "Passphrase that decrypts tls-key-file."),
+    STRING(
+        "tls-client-cert-file", client.cert_file, OPTION_NAMES_FILE,
+        "Certificate for outgoing connections to other servers. If empty, tls-cert-file is used."),
     STRING("tls-client-key-file", client.key_file, OPTION_NAMES_FILE,
-           "Private key of tls-client-cert-file."),
+           "File with the private key for tls-client-cert-file."),
     STRING("tls-client-key-file-pass", client.key_password, OPTION_SENSITIVE,
-           "Password of tls-client-key-file."),
+           "Passphrase that decrypts tls-client-key-file."),
     STRING("tls-ca-cert-file", ca_cert_file, OPTION_NAMES_FILE,
-           "Certificates of the authorities that sign those of clients and of other servers, and "
-           "their revocation lists (CRLs)."),
-    STRING("tls-ca-cert-dir", ca_cert_dir, OPTION_NAMES_FILE,
-           "Folder of such certificates and lists, prepared by openssl rehash."),
+           "File with the CA certificates and revocation lists (CRLs) used to verify clients and "
+           "other servers."),
+    STRING(
+        "tls-ca-cert-dir", ca_cert_dir, OPTION_NAMES_FILE,
+        "Directory of CA certificates and revocation lists (CRLs), prepared with openssl rehash."),
     {ROW("tls-auth-clients", auth_clients, "yes",
-         "Clients must show a certificate. With optional, a certificate is checked if there is "
-         "one."),
+         "Requires TLS clients to present a valid certificate. If set to optional, a certificate "
+         "is verified only when the client presents one."),
      .type = OPTION_ENUM, .words = auth_words},
     {ROW("tls-auth-clients-user", auth_clients_user, "off",
-         "Logs a client in as the user that its certificate names: by the common name, or by a "
-         "URI among the alternative names."),
+         "Authenticates a TLS client as the ACL user named in its certificate, either in the "
+         "common name (CN) or in a URI subject alternative name."),
      .type = OPTION_ENUM, .words = user_words},
-    BOOL("tls-replication", replication, "no", "A replica speaks TLS to its primary."),
-    BOOL("tls-cluster", cluster, "no", "The cluster's bus and MIGRATE speak TLS."),
-    STRING("tls-expected-peer-name", expected_peer_name, 0,
-           "Host names or IP addresses between blanks. The certificate of another server must have "
-           "one of them. Empty accepts every certificate of the authorities."),
+    BOOL("tls-replication", replication, "no",
+         "Uses TLS for the connection from a replica to its primary."),
+    BOOL("tls-cluster", cluster, "no", "Uses TLS for the cluster bus and for MIGRATE."),
+    STRING(
+        "tls-expected-peer-name", expected_peer_name, 0,
+        "Space-separated host names or IP addresses, one of which must appear in the certificate "
+        "of any other server. If empty, any certificate signed by a trusted CA is accepted."),
     STRING("tls-protocols", protocols, 0,
-           "Versions between blanks, of TLSv1, TLSv1.1, TLSv1.2 and TLSv1.3; empty is the last "
-           "two."),
-    STRING("tls-ciphers", ciphers, 0, "Ciphers up to TLS 1.2, as in ciphers(1ssl)."),
-    STRING("tls-ciphersuites", ciphersuites, 0, "Cipher suites of TLS 1.3, between colons."),
+           "Space-separated list of allowed TLS versions: TLSv1, TLSv1.1, TLSv1.2, TLSv1.3. If "
+           "empty, TLSv1.2 and TLSv1.3 are allowed."),
+    STRING("tls-ciphers", ciphers, 0,
+           "Allowed ciphers for TLS 1.2 and earlier, in the format of ciphers(1ssl)."),
+    STRING("tls-ciphersuites", ciphersuites, 0,
+           "Colon-separated list of allowed TLS 1.3 cipher suites."),
     BOOL("tls-prefer-server-ciphers", prefer_server_ciphers, "no",
-         "The server's order of ciphers counts, not the client's."),
+         "Selects the cipher by the server's order of preference instead of the client's."),
     STRING("tls-dh-params-file", dh_params_file, OPTION_NAMES_FILE,
-           "Parameters for the DHE ciphers of TLS 1.2; empty lets OpenSSL choose."),
+           "File with Diffie-Hellman parameters for TLS 1.2 DHE ciphers. If empty, OpenSSL chooses "
+           "them."),
     BOOL("tls-session-caching", session_caching, "yes",
-         "Clients may resume a session, which makes their next handshake cheaper."),
+         "Allows clients to resume TLS sessions, which makes reconnecting faster."),
     INTEGER("tls-session-cache-size", session_cache_size, "20480", INT32_MAX,
-            "Sessions that are kept for clients that use no tickets; 0 is no limit."),
+            "Maximum number of TLS sessions cached for clients that do not use session tickets; 0 "
+            "means no limit."),
     INTEGER("tls-session-cache-timeout", session_cache_timeout, "300", INT32_MAX,
-            "Seconds for which a session can be resumed."),
+            "Time in seconds during which a TLS session can be resumed."),
     INTEGER("tls-auto-reload-interval", auto_reload_interval, "1", INT32_MAX,
-            "Seconds between checks whether the files above have changed; 0 is never."),
+            "Interval in seconds at which TLS certificate and key files are checked and reloaded "
+            "if changed; 0 disables the check."),
 };
 
 const struct option_table tls_option_table = {

@@ -132,7 +132,7 @@ static void describe_failure(struct tls_connection *tls) {
     struct buffer text = BUFFER_EMPTY;
     long verdict = SSL_get_verify_result(tls->ssl);
     if (tls->peer_is_plain) {
-        buffer_append_string(&text, "the peer does not speak TLS");
+        buffer_append_string(&text, "the peer is not using TLS");
     } else {
         buffer_append_string(&text, "TLS: ");
         tls_append_reason(&text);

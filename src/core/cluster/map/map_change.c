@@ -371,8 +371,7 @@ static bool apply_node_add(struct application *apply) {
         return apply_node_facts(apply); /* It asked twice. */
     }
     if (map->nodes_count == MAP_NODES_MAX) {
-        return refuse(apply, "ERR The cluster has %d nodes already, which is the most",
-                      MAP_NODES_MAX);
+        return refuse(apply, "ERR The cluster already has the maximum of %d nodes", MAP_NODES_MAX);
     }
     removed_take(map, apply->change->node);
     uint16_t node = map->nodes_count++;
@@ -461,12 +460,12 @@ static bool apply_node_remove(struct application *apply) {
     if (map->shards[shard].primary == node) {
         bool has_replicas = heir(map, shard) != MAP_NOBODY;
         if (has_replicas && map->shards[shard].slots > 0) {
-            return refuse(apply, "ERR The node is the primary of others: CLUSTER FAILOVER or "
-                                 "CLUSTER REPLICATE gives them another one");
+            return refuse(apply, "ERR The node still has replicas. Give them another primary with "
+                                 "CLUSTER FAILOVER or CLUSTER REPLICATE first");
         }
         if (map->shards[shard].slots > 0 && !map->nodes[node].has_failed) {
-            return refuse(apply, "ERR The node owns slots: give them to others before it is "
-                                 "forgotten");
+            return refuse(
+                apply, "ERR The node owns slots. Migrate them to other nodes before removing it");
         }
         if (has_replicas) {
             set_primary(apply, shard, heir(map, shard));
@@ -513,7 +512,7 @@ static bool apply_slots_add(struct application *apply) {
         return refuse_unknown(apply, apply->change->node);
     }
     if (!map_is_primary(map, apply->node)) {
-        return refuse(apply, "ERR A replica owns no slots");
+        return refuse(apply, "ERR A replica cannot own slots");
     }
     for (uint16_t slot = 0; slot < SLOTS; slot++) {
         if (!slot_set_has(&apply->change->slots, slot)) {
@@ -588,11 +587,10 @@ static bool is_free_to_go(struct application *apply) {
     }
     const struct map_move *move = map_move_of_slot(apply->map, apply->change->slot);
     char text[MAP_ID_TEXT_BYTES];
-    return move == NULL ||
-           refuse(apply,
-                  "ERR Slot %u is currently in an active atomic slot migration. CLUSTER MIGRATION "
-                  "CANCEL ID %s ends it",
-                  apply->change->slot, map_id_format(text, move->id));
+    return move == NULL || refuse(apply,
+                                  "ERR Slot %u is currently in an active atomic slot migration. "
+                                  "Use CLUSTER MIGRATION CANCEL ID %s to cancel it",
+                                  apply->change->slot, map_id_format(text, move->id));
 }
 
 /* SETSLOT MIGRATING. */
@@ -716,7 +714,7 @@ static bool apply_replicate(struct application *apply) {
 
 /* Whoever proposed this knew another primary of the shard than it has. */
 static bool refuse_epoch(struct application *apply) {
-    return refuse(apply, "ERR The shard's epoch is %llu, not %llu",
+    return refuse(apply, "ERR The request is out of date: the shard's epoch is %llu, not %llu",
                   (unsigned long long)shard_of(apply, apply->node)->epoch,
                   (unsigned long long)apply->change->epoch);
 }
@@ -730,7 +728,8 @@ static bool apply_promote(struct application *apply) {
         return refuse_epoch(apply);
     }
     if (!node->is_in_sync && !apply->change->flag) {
-        return refuse(apply, "ERR The node may lack what its primary has acknowledged");
+        return refuse(
+            apply, "ERR The node is not an in-sync replica and may be missing acknowledged writes");
     }
     set_primary(apply, node->shard, apply->node);
     node->has_failed = false;
@@ -748,7 +747,8 @@ static bool apply_succeed(struct application *apply) {
         return refuse_epoch(apply);
     }
     if (!map->nodes[apply->node].is_in_sync) {
-        return refuse(apply, "ERR The node may lack what its primary has acknowledged");
+        return refuse(
+            apply, "ERR The node is not an in-sync replica and may be missing acknowledged writes");
     }
     set_in_sync(map, shard->primary, apply->change->flag);
     set_primary(apply, map->nodes[apply->node].shard, apply->node);
@@ -780,7 +780,7 @@ static bool apply_in_sync(struct application *apply) {
         return refuse_epoch(apply);
     }
     if (!apply->change->flag && map_is_primary(apply->map, apply->node)) {
-        return refuse(apply, "ERR A primary is always in sync");
+        return refuse(apply, "ERR The in-sync state of a primary cannot be changed");
     }
     set_in_sync(apply->map, apply->node, apply->change->flag);
     return true;
@@ -934,7 +934,8 @@ struct map *map_change_apply(const struct map *map, uint64_t index, struct span 
     uint32_t count = 0;
     while (is_done && entry.length > 0) {
         if (count++ == MAP_CHANGES_MAX || !map_change_read(&entry, change)) {
-            is_done = refuse(&apply, "ERR The entry holds what is no change of the map");
+            is_done = refuse(&apply,
+                             "ERR The Raft log entry contains an invalid cluster topology change");
             break;
         }
         apply.node = map_find(apply.map, change->node);

@@ -76,7 +76,7 @@ bool map_databases_spread(struct map *map, uint64_t count, struct buffer *report
     }
     if (map->shards_count > 1 && (has_slots_elsewhere(map) || has_slots_on_their_way(map))) {
         return refuse(report, "ERR cluster-databases can change only while one shard owns all "
-                              "slots, and none of them is moving");
+                              "slots and no slot migration is running");
     }
     if (map->shards_count > 1 && count < map->spread_databases && !slot_set_is_empty(&map->moved)) {
         return refuse(report, "ERR cluster-databases can be lowered only after the shards without "
@@ -97,7 +97,7 @@ bool map_databases_spread(struct map *map, uint64_t count, struct buffer *report
 
 bool map_databases_anchor(struct map *map, uint64_t count, struct buffer *report) {
     if (count <= map->spread_databases || count > STORE_DATABASES_MAX) {
-        return refuse(report, "ERR No such database is whole");
+        return refuse(report, "ERR The database does not exist or is not an unsharded database");
     }
     map->is_anchored = true;
     map->used_databases = higher(map->used_databases, (uint32_t)count);

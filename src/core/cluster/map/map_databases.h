@@ -19,8 +19,8 @@
 
 /* Why the anchor is not given away: a sentence without a full stop. */
 #define MAP_ANCHOR_STAYS                                                                           \
-    "Slot 16383 can leave its shard only by an atomic move (CLUSTER MIGRATION) while whole "       \
-    "databases have keys"
+    "Slot 16383 can only be migrated atomically (CLUSTER MIGRATION) while unsharded databases "    \
+    "contain keys"
 
 /* Whether only a move may take the slot from its shard. */
 static inline bool map_keeps_slot(const struct map *map, uint16_t slot) {

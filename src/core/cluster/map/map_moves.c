@@ -188,7 +188,7 @@ static bool can_leave(const struct map *map, uint16_t shard, const struct slot_s
             return refuse(report, "ERR Slot %u is not served by the source node", slot);
         }
         if (slot_set_has(&busy, (uint16_t)slot)) {
-            return refuse(report, "ERR Slot %u is being migrated already", slot);
+            return refuse(report, "ERR Slot %u is already being migrated", slot);
         }
         if (place->migrating_to != MAP_NOBODY || place->importer != MAP_NOBODY) {
             return refuse(report,
@@ -196,7 +196,7 @@ static bool can_leave(const struct map *map, uint16_t shard, const struct slot_s
                           slot);
         }
     }
-    return !slot_set_is_empty(slots) || refuse(report, "ERR No slots are given");
+    return !slot_set_is_empty(slots) || refuse(report, "ERR No slots were specified");
 }
 
 static bool apply_begin(struct map *map, const struct map_change *change, struct buffer *report) {
@@ -213,10 +213,12 @@ static bool apply_begin(struct map *map, const struct map_change *change, struct
         return refuse(report, "ERR Source and target are the same shard");
     }
     if (map_move_find(map, change->move.id) != NULL) {
-        return refuse(report, "ERR The migration %s exists", map_id_format(text, change->move.id));
+        return refuse(report, "ERR Slot migration %s already exists",
+                      map_id_format(text, change->move.id));
     }
     if (map_moves_running(map) == MAP_MOVES_RUNNING_MAX) {
-        return refuse(report, "ERR %d migrations are running, which is the most",
+        return refuse(report,
+                      "ERR %d migrations are running, which is the maximum. Wait for one to finish",
                       MAP_MOVES_RUNNING_MAX);
     }
     if (!can_leave(map, source, &change->slots, report)) {
@@ -244,7 +246,7 @@ static bool apply_commit(const struct map *map, struct map_move *move,
     struct slot_set others = change->slots;
     slot_set_remove_all(&others, &move->left);
     if (!slot_set_is_empty(&others) || slot_set_is_empty(&change->slots)) {
-        return refuse(report, "ERR These slots are not left in the migration");
+        return refuse(report, "ERR These slots are not among the remaining slots of the migration");
     }
     if (map->shards[map_move_source(map, move)].epoch != change->move.source_epoch ||
         map->shards[map_move_target(map, move)].epoch != change->move.target_epoch) {
@@ -276,12 +278,14 @@ bool map_moves_apply(struct map *map, const struct map_change *change, struct bu
     if (found == NULL || found->state != MAP_MOVE_RUNNING) {
         /* Cancelling a move that has ended is no error, so that the other changes of the same entry
          * are applied. */
-        return change->kind == MAP_MOVE_CANCEL || refuse(report, "ERR The migration has ended");
+        return change->kind == MAP_MOVE_CANCEL ||
+               refuse(report, "ERR The slot migration is no longer running");
     }
     struct map_move *move = &map->moves[found - map->moves];
     bool is_of_attempt = change->kind == MAP_MOVE_COMMIT || change->kind == MAP_MOVE_RETRY;
     if (is_of_attempt && change->move.attempt != move->attempt) {
-        return refuse(report, "ERR The migration has begun another attempt");
+        return refuse(report,
+                      "ERR The request is out of date: the slot migration has been restarted");
     }
     if (move->updated_ms < change->move.time_ms) {
         move->updated_ms = change->move.time_ms;

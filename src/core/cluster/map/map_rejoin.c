@@ -14,7 +14,7 @@ struct rejoin {
 void map_override(struct map *map, const unsigned char group[MAP_ID_BYTES]) {
     memcpy(map->group, group, MAP_ID_BYTES);
     map->index = 1;
-    map_moves_abandon(map, "CLUSTER OVERRIDE has founded the cluster anew");
+    map_moves_abandon(map, "The cluster was re-created by CLUSTER OVERRIDE");
     for (uint16_t i = 0; i < map->shards_count; i++) {
         map->shards[i].epoch = 1;
     }

@@ -105,7 +105,7 @@ static bool begins_well(const struct bus_link *link) {
 
 static enum bus_event hello_next(struct bus_link *link, struct buffer *out) {
     if (!begins_well(link)) {
-        return refuse(link, "it does not speak as a node of a cluster");
+        return refuse(link, "the peer is not using the Tarn cluster bus protocol");
     }
     const char *hello = take(link, BUS_HELLO_BYTES);
     if (hello == NULL) {
@@ -118,13 +118,13 @@ static enum bus_event hello_next(struct bus_link *link, struct buffer *out) {
     link->peer = fields_take_id(&fields);
     memcpy(link->hellos[other(link->end)], hello, BUS_HELLO_BYTES);
     if (lowest > BUS_VERSION || highest < BUS_VERSION_LOWEST || lowest > highest) {
-        return refuse(link, "its version and this one do not speak to each other");
+        return refuse(link, "the peer uses an incompatible cluster bus protocol version");
     }
     if (raft_id_is_none(&link->peer)) {
-        return refuse(link, "it has no name");
+        return refuse(link, "the peer sent no node ID");
     }
     if (!raft_id_is_none(&link->wanted) && !raft_id_equal(&link->wanted, &link->peer)) {
-        return refuse(link, "another node is there");
+        return refuse(link, "the node at this address has an unexpected node ID");
     }
     link->stage = GREETED;
     if (link->end == ACCEPTOR) {
@@ -143,7 +143,7 @@ static enum bus_event proof_next(struct bus_link *link, struct buffer *out) {
     unsigned char expected[HMAC_BYTES];
     code_of(link, proof_labels[other(link->end)], expected);
     if (!hmac_equal(proof, expected, HMAC_BYTES)) {
-        return refuse(link, "it does not know this node's cluster-secret");
+        return refuse(link, "authentication failed: the peer has a different cluster-secret");
     }
     if (link->end == ACCEPTOR) {
         proof_send(link, out);
@@ -170,7 +170,7 @@ static enum bus_event frame_next(struct bus_link *link, struct bus_frame *frame)
     const char *head = link->input.bytes + link->taken;
     size_t length = bytes_load_u32(head);
     if (length > BUS_BODY_BYTES_MAX) {
-        return refuse(link, "it sends frames that are too long");
+        return refuse(link, "the peer sent a message that is too large");
     }
     if (there < length + BUS_FRAME_BYTES) {
         return BUS_NOTHING;
@@ -179,7 +179,7 @@ static enum bus_event frame_next(struct bus_link *link, struct bus_frame *frame)
     const char *whole = take(link, length + BUS_FRAME_BYTES);
     frame_code(&link->ways[other(link->end)], span_of(whole, length + FRAME_HEAD_BYTES), code);
     if (!hmac_equal(whole + FRAME_HEAD_BYTES + length, code, BUS_CODE_BYTES)) {
-        return refuse(link, "its frames are damaged");
+        return refuse(link, "the peer sent a corrupt message");
     }
     *frame = (struct bus_frame){
         .kind = (unsigned char)whole[4],

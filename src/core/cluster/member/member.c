@@ -258,9 +258,10 @@ static enum raft_store_status file_open(struct member *member, struct buffer *re
         member->file = member->next;
         member->next = MEMBER_FILE_EMPTY;
     } else if (status == -EBADMSG) {
-        buffer_append_string(report, MEMBER_FILE_NAME
-                             " is damaged, or of another version: a node without its name cannot "
-                             "go on. Remove the folder, and let it join as a new one.");
+        buffer_append_string(
+            report, MEMBER_FILE_NAME
+            " is corrupt or from an incompatible version, so the node ID cannot be read. Remove "
+            "the directory and add the node to the cluster as a new node.");
         return RAFT_STORE_DAMAGED;
     } else if (status != 0) {
         buffer_format(report, "Cannot read " MEMBER_FILE_NAME ": %s.", strerror(-status));
@@ -626,7 +627,8 @@ void member_propose(struct member *member, uint64_t ticket, struct span changes,
     buffer_append_span(&bytes, changes);
     if (!member_propose_entry(member, &entry, &bytes, propose_done, ticket,
                               member_wish_ms(member))) {
-        propose_done(member, ticket, "ERR Too many changes of the cluster wait");
+        propose_done(member, ticket,
+                     "ERR Too many cluster topology changes are pending. Try again later");
     }
     member_settle(member);
 }

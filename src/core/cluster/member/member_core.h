@@ -18,7 +18,7 @@
 #define MEMBER_ASKS_MAX 256
 /* Wishes that nobody answers end after so long, or after five times the node timeout. */
 #define MEMBER_WISH_MS 5000
-#define MEMBER_IS_LEAVING "ERR The node is on its way into another cluster"
+#define MEMBER_IS_LEAVING "ERR The node is currently joining another cluster"
 
 #define MEMBER_PROBES_SEEN 256
 
@@ -548,8 +548,8 @@ void member_databases_count(struct member *member);
 /* Whether a node of either group has fewer databases than the other group needs. */
 bool member_databases_clash(const struct member *member, const struct member_node *node);
 #define MEMBER_DATABASES_CLASH                                                                     \
-    "ERR A node has fewer databases than the cluster uses: start it with a higher value of the "   \
-    "option databases"
+    "ERR A node has fewer databases than the cluster uses. Restart it with a higher 'databases' "  \
+    "setting"
 
 /* ---- member_moves.c ---- */
 

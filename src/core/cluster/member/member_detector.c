@@ -326,7 +326,7 @@ static void lead_health(struct member *member) {
         memory_free(change);
         char text[MAP_ID_TEXT_BYTES];
         member_say(member, MEMBER_NOTICE, "Node %s %s.", map_id_format(text, node->id.bytes),
-                   has_failed ? "has failed: nothing is heard of it" : "is heard again");
+                   has_failed ? "has failed: it is unreachable" : "is reachable again");
     }
     if (changes.length > 0) {
         member_lead_changes(member, &changes);

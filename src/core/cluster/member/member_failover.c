@@ -79,9 +79,9 @@ void member_failover_explain(struct member *member) {
     }
     member->explained_epoch = shard->epoch;
     member_say(member, MEMBER_WARNING,
-               "The primary has failed, and this replica does not take its place: it was not in "
-               "sync yet, so it may lack acknowledged writes. CLUSTER FAILOVER TAKEOVER here gives "
-               "these up.");
+               "The primary has failed, and this replica does not take its place because it was "
+               "not yet in sync and may be missing acknowledged writes. To promote it and accept "
+               "losing those writes, run CLUSTER FAILOVER TAKEOVER on it.");
 }
 
 /* ---- the leader ---- */
@@ -263,7 +263,9 @@ static void decide(struct member *member, const struct election *election) {
     memory_free(change);
     primary->proposed_ms = member->now_ms;
     char text[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_NOTICE, "Node %s becomes the primary of its shard: %u of %u reports.",
+    member_say(member, MEMBER_NOTICE,
+               "Promoting node %s to primary of its shard: %u of %u nodes reported their "
+               "replication offset.",
                map_id_format(text, best->id.bytes), election->reports, election->members);
     member_lead_changes(member, &changes);
 }

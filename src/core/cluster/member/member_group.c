@@ -127,8 +127,8 @@ static struct raft_member_plan log_plan(struct member *member) {
 static enum raft_store_status make_log(struct member *member, struct buffer *report) {
     int status = raft_store_remove(member->plan.disk);
     if (status != 0 && status != -ENOENT) {
-        buffer_format(report, "Cannot begin another " RAFT_STORE_NAME ": %s. ",
-                      status == -EEXIST ? "what has this name is not of a node"
+        buffer_format(report, "Cannot create a new " RAFT_STORE_NAME ": %s. ",
+                      status == -EEXIST ? "a file with this name exists and was not created by Tarn"
                                         : strerror(-status));
         return RAFT_STORE_FAILED;
     }
@@ -296,8 +296,8 @@ static void go_over(struct member *member) {
     }
     member_group_leave(member);
     member->has_gone_over = member->next.phase == MEMBER_JOINS;
-    member_say(member, MEMBER_NOTICE, "This node %s the group %s.",
-               member->next.phase == MEMBER_JOINS ? "joins" : "founds",
+    member_say(member, MEMBER_NOTICE, "This node %s cluster %s.",
+               member->next.phase == MEMBER_JOINS ? "is joining" : "is creating",
                map_id_format(text, member->next.group.bytes));
     member_file_free(&member->file);
     member->file = member->next;
@@ -332,7 +332,7 @@ bool member_group_settle(struct member *member) {
     }
     const char *problem = member->log == NULL ? NULL : raft_member_problem(member->log);
     if (problem != NULL) {
-        member_say(member, MEMBER_WARNING, "%s It is tried again.", problem);
+        member_say(member, MEMBER_WARNING, "%s Retrying.", problem);
         buffer_clear(&member->problem);
         buffer_append_string(&member->problem, problem);
         buffer_append_byte(&member->problem, '\0');

@@ -101,11 +101,11 @@ static bool hand_settle(struct member *member) {
     uint16_t place = place_of(member, &member->hand_to);
     if (place == MAP_NOBODY || !member_is_mate(member, place)) {
         /* Writes wait, and other replicas are refused meanwhile. */
-        hand_end(member, "ERR The node is no replica of this primary any more");
+        hand_end(member, "ERR The node is no longer a replica of this primary");
         return true;
     }
     if (!map_of(member)->nodes[place].is_in_sync) {
-        hand_interrupt(member, "ERR The replica has left the in-sync set. Try again");
+        hand_interrupt(member, "ERR The replica is no longer in sync. Try again");
         return true;
     }
     const struct member_node *to = member_node_find(member, &member->hand_to);
@@ -119,7 +119,7 @@ static bool hand_settle(struct member *member) {
     /* A link that has just ended may come back. */
     if (to != NULL && !member_reaches(to) &&
         member_is_silent(member, to, member->timing.silent_ms)) {
-        hand_end(member, "ERR The replica is gone");
+        hand_end(member, "ERR The replica is no longer available");
         return true;
     }
     if (to == NULL || !member_lacks_data_link(member, to)) {
@@ -129,7 +129,7 @@ static bool hand_settle(struct member *member) {
         return true;
     }
     if (member->now_ms >= member->hand.deadline_ms) {
-        hand_end(member, "ERR The replica did not come to hold all that its primary holds in time");
+        hand_end(member, "ERR Timed out waiting for the replica to catch up with its primary");
         return true;
     }
     return false;
@@ -176,11 +176,12 @@ void member_make_way_received(struct member *member, struct member_node *node,
     }
     uint16_t place = place_of(member, &node->id);
     if (member->role != MEMBER_PRIMARY || place == MAP_NOBODY) {
-        make_way_answer(member, &node->id, epoch, "ERR The node is not the primary any more");
+        make_way_answer(member, &node->id, epoch, "ERR The node is no longer the primary");
     } else if (!member->hand.is_active) {
         hand_begin_if_ready(member, place);
     } else if (!raft_id_equal(&member->hand_to, &node->id)) {
-        make_way_answer(member, &node->id, epoch, "ERR Another replica takes over just now");
+        make_way_answer(member, &node->id, epoch,
+                        "ERR A failover to another replica is in progress");
     }
 }
 
@@ -250,7 +251,7 @@ static bool fail_over_settle(struct member *member) {
         return true;
     }
     if (member->now_ms >= member->fail_over.deadline_ms) {
-        member_answer(member, &member->fail_over, "ERR The fail-over did not end in time");
+        member_answer(member, &member->fail_over, "ERR The failover timed out");
         return true;
     }
     if (member->fail_over_how != MEMBER_HAND_OVER) {
@@ -273,9 +274,10 @@ static const char *refusal(const struct member *member, enum member_failover how
         return NULL;
     }
     return member->replication.disk == MEMBER_DISK_FULL
-               ? "ERR The disk of this replica is full, so it cannot take over. Make room there"
-               : "ERR The disk of this replica fails, so it cannot take over. Its log has the "
-                 "error";
+               ? "ERR This replica cannot be promoted because its disk is full. Free some disk "
+                 "space first"
+               : "ERR This replica cannot be promoted because its disk is failing. See its server "
+                 "log for the error";
 }
 
 void member_fail_over(struct member *member, uint64_t ticket, enum member_failover how,
@@ -288,7 +290,7 @@ void member_fail_over(struct member *member, uint64_t ticket, enum member_failov
                                    "ERR You should send CLUSTER FAILOVER to a replica");
     } else if (member->fail_over.is_active) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket,
-                                   "ERR A fail-over is under way already");
+                                   "ERR A failover is already in progress");
     } else if (refused != NULL) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket, refused);
     } else {
@@ -334,7 +336,8 @@ bool member_hand_to_best(struct member *member, const struct raft_id *asker) {
     }
     char asker_text[MAP_ID_TEXT_BYTES];
     char to_text[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_NOTICE, "SENTINEL FAILOVER at node %s: replica %s takes over.",
+    member_say(member, MEMBER_NOTICE,
+               "SENTINEL FAILOVER requested on node %s: failing over to replica %s.",
                map_id_format(asker_text, asker->bytes), map_id_format(to_text, to->id.bytes));
     hand_begin(member, &to->id);
     member->hand_asker = *asker;
@@ -384,8 +387,8 @@ static bool relief_settle(struct member *member) {
     bool fails = member->replication.disk == MEMBER_DISK_FAILS;
     char text[MAP_ID_TEXT_BYTES];
     member_say(member, MEMBER_WARNING,
-               "This primary accepts no writes, since its disk %s: replica %s takes over.",
-               fails ? "fails" : "is full", map_id_format(text, to->id.bytes));
+               "This primary accepts no writes because its disk %s. Failing over to replica %s.",
+               fails ? "is failing" : "is full", map_id_format(text, to->id.bytes));
     member->relief_ms = member->now_ms + RELIEF_RETRY_MS;
     hand_begin(member, &to->id);
     return true;
@@ -482,7 +485,8 @@ static bool await_successor(struct member *member) {
     }
     if (member->coming_ms == 0) {
         member_say(member, MEMBER_NOTICE,
-                   "No replica can take over yet. This primary serves on while one catches up.");
+                   "No replica can take over yet. This primary keeps serving clients while a "
+                   "replica catches up.");
     }
     member->coming_ms = last_ms;
     /* A replica needs a heartbeat to promise, and another one to be seen in the set. */
@@ -495,15 +499,15 @@ static bool leave_settle(struct member *member) {
         return false;
     }
     if (nobody_leads(member)) {
-        member_answer(member, &member->leave, "ERR Nobody leads the cluster any more");
+        member_answer(member, &member->leave, "ERR The cluster no longer has a leader");
         return true;
     }
     if (member->now_ms >= member->leave.deadline_ms) {
         bool lacks_votes = member->role != MEMBER_PRIMARY && is_needed(member);
         member_answer(member, &member->leave,
                       lacks_votes ? "ERR Too few voters are left: without this node the cluster "
-                                    "cannot decide, and primaries may answer CLUSTERDOWN"
-                                  : "ERR The hand-over did not end in time");
+                                    "loses its majority, and primaries may return CLUSTERDOWN"
+                                  : "ERR The planned failover timed out");
         return true;
     }
     if (member->hand.is_active) {
@@ -535,7 +539,7 @@ void member_stay(struct member *member, uint64_t now_ms) {
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
     member_self(member)->stops_ms = 0;
     if (member->leave.is_active) {
-        member_answer(member, &member->leave, "ERR The node does not stop");
+        member_answer(member, &member->leave, "ERR The shutdown of this node was canceled");
     }
 }
 

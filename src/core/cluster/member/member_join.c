@@ -221,7 +221,7 @@ static void stranger_received(struct member *member, uint64_t map_index) {
     }
     bool is_in_map = member_me(member) != MAP_NOBODY;
     if (is_in_map ? map_index > map->index : !member->has_gone_over && map_index >= map->index) {
-        leave_group(member, "The cluster has forgotten this node.");
+        leave_group(member, "This node was removed from the cluster (CLUSTER FORGET).");
     }
 }
 
@@ -378,7 +378,8 @@ static void adopt_answered(struct member *member, struct member_node *node,
         return;
     }
     if (adopt->verdict == MEMBER_ADOPT_REFUSED) {
-        end_propose(member, adopt->error[0] == '\0' ? "ERR Refused" : adopt->error);
+        end_propose(member, adopt->error[0] == '\0' ? "ERR The other cluster refused the merge"
+                                                    : adopt->error);
     } else {
         welcomed(member, node, &message->group,
                  &(struct member_absorbed){.group = adopt->group, .number = adopt->merge});
@@ -420,7 +421,7 @@ static void merge_lead(struct member *member) {
     }
     const struct member_node *contact = member_node_find(member, &merge->contact.id);
     if (member->now_ms - member->merge_seen_ms >= MERGE_MS) {
-        end_propose(member, "ERR The other cluster did not answer in time");
+        end_propose(member, "ERR Timed out waiting for the other cluster");
     } else if (contact != NULL && contact->is_linked && contact->is_greeted &&
                is_in_ring(member, contact)) {
         end_propose(member, "");
@@ -534,8 +535,7 @@ static bool meets_settle(struct member *member) {
             char error[MEMBER_ERROR_BYTES];
             snprintf(error, sizeof(error), "ERR The node at %s:%u %s", meet->contact.ip,
                      meet->contact.bus_port,
-                     is_answered ? "did not become part of the cluster in time"
-                                 : "does not answer");
+                     is_answered ? "did not join the cluster in time" : "is not responding");
             meet_answer(member, meet, is_met ? NULL : refusal != NULL ? refusal : error);
             meet_remove(member, place);
             has_ended = true;
@@ -581,7 +581,7 @@ void member_meet(struct member *member, uint64_t ticket, const struct member_mee
     bool is_one = node != NULL && raft_id_equal(&node->group, &member->file.group);
     const char *refusal = is_one ? member_rejoin_refusal(member, &meet) : NULL;
     if (refusal == NULL && !meet_add(member, &meet)) {
-        refusal = "ERR Too many nodes are being met";
+        refusal = "ERR Too many CLUSTER MEET requests are in progress. Try again later";
     }
     if (refusal != NULL) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket, refusal);
@@ -642,8 +642,8 @@ void member_reset(struct member *member, uint64_t ticket, bool is_hard, uint64_t
     if (member_leads(member) && member_votes_with(member) == 1 &&
         member->state.map->nodes_count > 1 && !member_can_retire(member, &member->file.id)) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket,
-                                   "ERR This node alone decides on the map, and no other is there "
-                                   "that could: CLUSTER FORGET those that are gone first");
+                                   "ERR This node is the only voter, and no other node can take "
+                                   "over. Remove unreachable nodes with CLUSTER FORGET first");
         return;
     }
     member_wish_begin(member, &member->reset, ticket, 0);
@@ -656,7 +656,8 @@ void member_reset(struct member *member, uint64_t ticket, bool is_hard, uint64_t
         put_removal(member, &changes);
         if (!member_propose_entry(member, &entry, &changes, reset_done, ticket,
                                   member_wish_ms(member))) {
-            member_answer(member, &member->reset, "ERR Too many changes wait");
+            member_answer(member, &member->reset,
+                          "ERR Too many cluster topology changes are pending. Try again later");
         }
     }
     member_settle(member);
@@ -685,8 +686,9 @@ void member_override(struct member *member, uint64_t ticket, uint64_t now_ms) {
     member->now_ms = now_ms > member->now_ms ? now_ms : member->now_ms;
     struct raft_id leader = member_leader(member);
     if (!raft_id_is_none(&leader)) {
-        member->plan.outlet.answer(member->plan.outlet.context, ticket,
-                                   "ERR The cluster has a leader: nothing is to be overridden");
+        member->plan.outlet.answer(
+            member->plan.outlet.context, ticket,
+            "ERR CLUSTER OVERRIDE is not allowed while the cluster has a leader");
     } else if (member->state.map == NULL || member_me(member) == MAP_NOBODY ||
                member->override.is_active) {
         member->plan.outlet.answer(member->plan.outlet.context, ticket,
@@ -704,7 +706,8 @@ static bool wishes_settle(struct member *member) {
         return true;
     }
     if (member->override.is_active && member->now_ms >= member->override.deadline_ms) {
-        member_answer(member, &member->override, "ERR The new cluster is not there yet");
+        member_answer(member, &member->override,
+                      "ERR Timed out waiting for CLUSTER OVERRIDE to create the new cluster");
         return true;
     }
     if (member->reset.is_active && member->reset.is_done && member->next.phase == 0 &&

@@ -3,7 +3,8 @@
 
 #define STANDS_STILL_WAIT_MS 50
 #define UNKNOWN_OUTCOME                                                                            \
-    "CLUSTERDOWN The cluster did not agree in time: whether the change takes place is not known"
+    "CLUSTERDOWN Timed out waiting for a majority of voters. The topology change may or may not "  \
+    "take effect"
 
 static uint64_t deadline(const struct member *member, uint64_t timeout_ms) {
     return timeout_ms == UINT64_MAX ? UINT64_MAX : member->now_ms + timeout_ms;
@@ -161,8 +162,9 @@ static bool settle_first(struct member *member) {
         return true;
     }
     if (first->deadline_ms <= member->now_ms) {
-        end_first(member,
-                  first->deadline_ms == 0 ? "ERR Too many changes in one entry" : UNKNOWN_OUTCOME);
+        end_first(member, first->deadline_ms == 0
+                              ? "ERR Too many cluster topology changes in one request"
+                              : UNKNOWN_OUTCOME);
         return true;
     }
     return false;

@@ -38,6 +38,6 @@ const char *member_rejoin_refusal(const struct member *member, const struct memb
     const struct member_node *node = member_node_find(member, &meet->contact.id);
     return !meet->old_data_wins || member_state_overrides(&member->state, &node->group)
                ? NULL
-               : "ERR OLD-DATA-WINS is for a node of the cluster that CLUSTER OVERRIDE founded, "
-                 "when it meets the old one";
+               : "ERR OLD-DATA-WINS is only valid when a node of a cluster created by CLUSTER "
+                 "OVERRIDE meets the original cluster";
 }

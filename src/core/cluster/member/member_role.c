@@ -96,7 +96,7 @@ static bool role_tell(struct member *member) {
 
 static void say_role(const struct member *member) {
     static const char *const words[] = {
-        [MEMBER_WAITS] = "waits for the cluster to choose a primary of its shard",
+        [MEMBER_WAITS] = "is waiting for the cluster to elect a primary for its shard",
         [MEMBER_PRIMARY] = "is a primary",
         [MEMBER_REPLICA] = "is a replica",
     };

@@ -145,7 +145,7 @@ bool member_spares_give(struct member *member, struct map_change *change) {
     memcpy(change->node, map->nodes[spare].id, MAP_ID_BYTES);
     memcpy(change->peer, map->nodes[map->shards[to].primary].id, MAP_ID_BYTES);
     char text[MAP_ID_TEXT_BYTES];
-    member_say(member, MEMBER_NOTICE, "Replica %s is given to a primary that has %s.",
-               map_id_format(text, change->node), counts.living[to] == 0 ? "none" : "fewer");
+    member_say(member, MEMBER_NOTICE, "Reassigning replica %s to a primary that has %s replicas.",
+               map_id_format(text, change->node), counts.living[to] == 0 ? "no" : "fewer");
     return true;
 }

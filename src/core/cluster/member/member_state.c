@@ -255,7 +255,7 @@ static bool apply_merge_begin(struct member_state *state, uint64_t index,
                               const struct member_entry *entry, struct buffer *report) {
     if (memcmp(state->map->group, entry->group.bytes, MAP_ID_BYTES) == 0 ||
         member_state_absorbed(state, &entry->group) != NULL) {
-        return refuse(report, "ERR The two clusters are one already");
+        return refuse(report, "ERR The two clusters are already merged");
     }
     state->merge =
         (struct member_merge){.number = index, .group = entry->group, .contact = entry->contact};
@@ -299,7 +299,7 @@ static bool apply_adopt(struct member_state *state, uint64_t index,
     }
     struct member_state other = MEMBER_STATE_EMPTY;
     if (!member_state_read(&other, entry->map)) {
-        return refuse(report, "ERR The other cluster's map cannot be read");
+        return refuse(report, "ERR Cannot decode the topology of the other cluster");
     }
     if (!features_fit(state, &other, entry, report)) {
         member_state_free(&other);
@@ -326,7 +326,7 @@ static bool apply_known(struct member_state *state, uint64_t index,
                         const struct member_entry *entry, struct buffer *report) {
     if (entry->kind == MEMBER_ENTRY_MERGE_END) {
         if (entry->merge != state->merge.number) {
-            return refuse(report, "ERR No such merge is under way");
+            return refuse(report, "ERR No such cluster merge is in progress");
         }
         state->merge = (struct member_merge){.number = 0};
         return true;
@@ -351,7 +351,7 @@ enum member_outcome member_state_apply(struct member_state *state, uint64_t inde
                                        struct span bytes, struct buffer *report) {
     struct member_entry entry;
     if (state->map == NULL || !member_entry_read(bytes, &entry)) {
-        buffer_append_string(report, "ERR The entry cannot be read");
+        buffer_append_string(report, "ERR Cannot decode the Raft log entry");
         return MEMBER_REFUSED;
     }
     if (was_answered(state, &entry)) {

@@ -45,12 +45,15 @@
 #define MEMBER_TICKETS_MAX (2 * MAP_NODES_MAX)
 #define MEMBER_ABSORBED_MAX 1024 /* the oldest is forgotten first */
 #define MEMBER_FEATURES_CLASH                                                                      \
-    "ERR One cluster writes what nodes of the other one, of an older version, cannot read: "       \
+    "ERR One cluster uses data formats that older nodes in the other cluster cannot read: "        \
     "upgrade them first"
 #define MEMBER_NODES_CHANGED "ERR The cluster's nodes have changed meanwhile: try again"
-#define MEMBER_DATABASES_NOT_AGREED "TRYAGAIN The nodes have not agreed on databases yet"
-#define MEMBER_MOVES_NOT_AGREED "TRYAGAIN The nodes have not agreed on moves of slots yet"
-#define MEMBER_PORTS_NOT_AGREED "TRYAGAIN The nodes have not agreed on standalone ports yet"
+#define MEMBER_DATABASES_NOT_AGREED                                                                \
+    "TRYAGAIN The cluster has not yet enabled support for multiple databases"
+#define MEMBER_MOVES_NOT_AGREED                                                                    \
+    "TRYAGAIN The cluster has not yet enabled support for atomic slot migration"
+#define MEMBER_PORTS_NOT_AGREED                                                                    \
+    "TRYAGAIN The cluster has not yet enabled support for standalone ports"
 /* What is asked of a group that is to become part of another. */
 #define MEMBER_STANDS_STILL "ERR The cluster is being merged with another one: try again"
 

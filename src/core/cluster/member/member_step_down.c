@@ -62,15 +62,16 @@ static const char *refusal(struct member *member, uint16_t primary) {
         return "ERR The slot has no owner";
     }
     if (member->map->nodes[primary].has_failed) {
-        return "NOGOODSLAVE The primary has failed, and no replica could take over by itself. Send "
-               "CLUSTER FAILOVER FORCE to a replica";
+        return "NOGOODSLAVE The primary has failed, and no replica could be promoted "
+               "automatically. Send CLUSTER FAILOVER FORCE to a replica";
     }
     struct raft_id id;
     memcpy(id.bytes, member->map->nodes[primary].id, MAP_ID_BYTES);
     const struct member_node *node = member_node_find(member, &id);
     if (node != NULL && !raft_id_equal(&id, &member->file.id) && node->is_greeted &&
         node->features.known < FEATURES_ONE_SERVER) {
-        return "ERR The primary is of an earlier version. Send CLUSTER FAILOVER to a replica";
+        return "ERR The primary runs an older version of Tarn. Send CLUSTER FAILOVER to a replica "
+               "instead";
     }
     return NULL;
 }
@@ -101,9 +102,10 @@ static bool answer_if_over(struct member *member) {
     if (map != NULL && (place == MAP_NOBODY || !map_is_primary(map, place))) {
         member_answer(member, &step_down->wish, NULL);
     } else if (map != NULL && map->shards[map->nodes[place].shard].epoch != step_down->epoch) {
-        member_answer(member, &step_down->wish, "ERR The primary was elected anew meanwhile");
+        member_answer(member, &step_down->wish,
+                      "ERR The primary was re-elected while the failover was pending");
     } else if (member->now_ms >= step_down->wish.deadline_ms) {
-        member_answer(member, &step_down->wish, "ERR The fail-over did not end in time");
+        member_answer(member, &step_down->wish, "ERR The failover timed out");
     }
     return !step_down->wish.is_active;
 }

@@ -127,7 +127,7 @@ static void put_in_sync(struct member *member, uint16_t node, enum map_change_ki
     static const char *const reasons[] = {
         [MEMBER_DISK_WRITES] = "",
         [MEMBER_DISK_FULL] = ": its disk is full",
-        [MEMBER_DISK_FAILS] = ": its disk fails",
+        [MEMBER_DISK_FAILS] = ": its disk is failing",
     };
     const struct member_node *who = member_node_at(member, node);
     struct map_change change = {.kind = kind, .flag = flag};
@@ -135,7 +135,7 @@ static void put_in_sync(struct member *member, uint16_t node, enum map_change_ki
     put_change(member, &change, changes);
     char text[MAP_ID_TEXT_BYTES];
     member_say(member, MEMBER_NOTICE, "Replica %s %s the in-sync set%s.",
-               map_id_format(text, change.node), flag ? "joins" : "leaves",
+               map_id_format(text, change.node), flag ? "is joining" : "is leaving",
                flag || is_gone(member, who) ? "" : reasons[member_disk_of(who)]);
 }
 

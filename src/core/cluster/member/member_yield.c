@@ -87,9 +87,9 @@ static uint64_t patience_ms(const struct member *member) {
 
 static void yield(struct member *member) {
     member_say(member, MEMBER_WARNING,
-               "This primary cannot reach its write-quorum of %u: its replicas live, but their "
-               "replication links do not work. A replica is to take over. Check that the nodes "
-               "reach each other's client ports.",
+               "This primary cannot reach its write-quorum of %u: its replicas are running, but "
+               "their replication links are down. Requesting a failover to a replica. Check that "
+               "the nodes can reach each other's client ports.",
                member_shard(member)->quorum);
     member->yield.epoch = member->epoch;
     member->yield.until_ms = member->now_ms + YIELD_LEASES * member->timing.lease_ms;

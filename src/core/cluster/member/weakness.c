@@ -20,61 +20,62 @@ struct kind_row {
 };
 
 static const struct kind_row kind_rows[WEAKNESS_KINDS] = {
-    [WEAKNESS_NO_MAP] = {"no_map", "The node waits for the map of the cluster that it joins", NULL},
+    [WEAKNESS_NO_MAP] =
+        {"no_map", "The node is joining a cluster and has not received the cluster topology yet",
+         NULL},
     [WEAKNESS_TWO_CLUSTERS] =
         {"two_clusters",
-         "The cluster was founded anew by CLUSTER OVERRIDE, and the old one goes on",
-         "both may take writes for the same slots. CLUSTER MEET of a node of the other one makes "
-         "them one again, with the data of the new one: what the old one took meanwhile is kept in "
-         "divergence/"},
-    [WEAKNESS_NO_MAJORITY] = {"no_majority", "No majority of the voters is there",
-                              "the map cannot change, and no primary can be replaced. If they run "
-                              "at new addresses, send CLUSTER MEET with each of these to one node"},
-    [WEAKNESS_SHARD_DOWN] =
-        {"shard_down",
-         "A primary has failed, and nobody can take its place without losing what it has "
-         "acknowledged",
-         "its slots are down until it is back, or CLUSTER FAILOVER TAKEOVER overrides at a "
-         "replica"},
+         "The cluster was re-created by CLUSTER OVERRIDE, but the old cluster is still running",
+         "both may accept writes for the same slots. To merge them, run CLUSTER MEET with a node "
+         "of the other cluster. The new cluster's data is kept, and writes that only the old "
+         "cluster accepted are saved in divergence/"},
+    [WEAKNESS_NO_MAJORITY] =
+        {"no_majority", "No majority of the voters is reachable",
+         "failover and cluster topology changes are not possible. If the voters' addresses have "
+         "changed, run CLUSTER MEET on one node with each new address"},
+    [WEAKNESS_SHARD_DOWN] = {"shard_down",
+                             "A primary has failed, and no replica can be promoted without risking "
+                             "the loss of acknowledged writes",
+                             "its slots are unavailable until it returns or you run CLUSTER "
+                             "FAILOVER TAKEOVER on a replica"},
     [WEAKNESS_NO_QUORUM] =
-        {"no_quorum", "The write quorum is out of reach",
+        {"no_quorum", "The write quorum cannot be reached",
          "clients of this shard get NOQUORUM errors. Start the missing replicas, or lower "
          "write-quorum"},
-    [WEAKNESS_DISK_FULL] =
-        {"disk_full", "The disk is full, or the log has reached log-size-max",
-         "a primary refuses writes, and a replica falls behind. Make room there, or raise "
-         "log-size-max"},
-    [WEAKNESS_DISK_FAILS] = {"disk_fails", "The disk fails",
-                             "a primary refuses writes, and a replica falls behind. The log of "
-                             "that node has the error"},
+    [WEAKNESS_DISK_FULL] = {"disk_full",
+                            "The disk is full, or the append-only log has reached log-size-max",
+                            "an affected primary rejects writes, and an affected replica falls "
+                            "behind. Free some disk space, or raise log-size-max"},
+    [WEAKNESS_DISK_FAILS] = {"disk_fails", "The disk fails with I/O errors",
+                             "an affected primary rejects writes, and an affected replica falls "
+                             "behind. See the node's server log for the error"},
     [WEAKNESS_DISK_LOW] = {"disk_low", "The disk is nearly full",
-                           "snapshots and writes will soon fail there. Make room on that disk"},
+                           "snapshots and writes will soon fail. Free some disk space"},
     [WEAKNESS_HALF_MOVED] =
         {"half_moved", "Slots are half moved",
-         "clients get ASK and TRYAGAIN for them. If no tool is moving them any more, run "
-         "tarn-cluster heal"},
+         "a slot migration is unfinished, so clients get ASK and TRYAGAIN errors. If no tool is "
+         "still migrating the slots, run tarn-cluster heal"},
     [WEAKNESS_FEW_VOTERS] = {"few_voters", "Fewer than three voters",
-                             "if the one that votes is lost, no primary is replaced"},
+                             "automatic failover is not possible if the voting node fails"},
     [WEAKNESS_VOTERS_TOGETHER] =
         {"voters_together", "Most of the voters are in one zone or on one host",
-         "after its loss no primary is replaced. Add nodes in a third zone or on a third host, or "
-         "lower cluster-voters"},
-    [WEAKNESS_SINGLE_COPY] =
-        {"single_copy", "The data has a single copy",
-         "no replica is in sync, so the slots are lost with the node. Start its replica, or run "
-         "tarn-cluster heal"},
-    [WEAKNESS_ONE_ZONE] =
-        {"one_zone", "The loss of one zone would stop a shard",
-         "too many of its copies are there. Run tarn-cluster heal, or add nodes in another zone"},
-    [WEAKNESS_ONE_HOST] =
-        {"one_host", "The loss of one host would stop a shard",
-         "too many of its copies are there. Run tarn-cluster heal, or add nodes on another host"},
-    [WEAKNESS_USERS_DIFFER] =
-        {"users_differ", "Some nodes have other users than the rest",
-         "a client may be refused there. Run tarn-cluster users to see the differences"},
+         "automatic failover is not possible if that zone or host fails. Add nodes in a third zone "
+         "or on a third host, or lower cluster-voters"},
+    [WEAKNESS_SINGLE_COPY] = {"single_copy", "The data has a single copy",
+                              "no replica is in sync, so losing the primary would lose its data. "
+                              "Start its replica, or run tarn-cluster heal"},
+    [WEAKNESS_ONE_ZONE] = {"one_zone", "The loss of one zone would stop a shard",
+                           "too many of the shard's nodes are in the same zone. Run tarn-cluster "
+                           "heal, or add nodes in another zone"},
+    [WEAKNESS_ONE_HOST] = {"one_host", "The loss of one host would stop a shard",
+                           "too many of the shard's nodes are on the same host. Run tarn-cluster "
+                           "heal, or add nodes on another host"},
+    [WEAKNESS_USERS_DIFFER] = {"users_differ", "Some nodes have other users than the rest",
+                               "their ACLs differ, so they may reject clients that other nodes "
+                               "accept. Run tarn-cluster users to see the differences"},
     [WEAKNESS_OPTIONS_DIFFER] = {"options_differ", "Some nodes have other options than the rest",
-                                 "these nodes keep or serve data in another way. Run tarn-cluster "
-                                 "config to see the differences"},
+                                 "critical options differ, so these nodes store or serve data "
+                                 "differently. Run tarn-cluster config to see the differences"},
 };
 
 /* ---- finding ---- */

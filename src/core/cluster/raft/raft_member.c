@@ -35,8 +35,8 @@ static bool restore(struct raft_member *member, const struct raft_snapshot *snap
     bool is_done = member->machine.restore(member->machine.context, snapshot->name.index,
                                            raft_snapshot_state(snapshot));
     if (!is_done) {
-        problem_set(member, "The snapshot of the group's state cannot be read",
-                    "it was made by a version that is not known here");
+        problem_set(member, "Cannot read the Raft snapshot of the cluster state",
+                    "it was written by an unsupported version");
     }
     return is_done;
 }

@@ -37,14 +37,14 @@ uint64_t raft_file_seed(const struct raft_file_header *header) {
 const char *raft_file_header_read(const char bytes[RAFT_FILE_HEADER_BYTES],
                                   struct raft_file_header *header) {
     if (memcmp(bytes, MAGIC, MAGIC_BYTES) != 0) {
-        return "it does not begin with " MAGIC;
+        return "a file that does not begin with " MAGIC;
     }
     uint64_t checksum = checksum_bytes(span_of(bytes, HEADER_CHECKSUM_AT));
     if (checksum != bytes_load_u64(bytes + HEADER_CHECKSUM_AT)) {
-        return "its header does not match its checksum";
+        return "a header checksum mismatch";
     }
     if (bytes_load_u32(bytes + 8) != RAFT_FILE_FORMAT) {
-        return "its format is of another version";
+        return "an unsupported format version";
     }
     header->generation = bytes_load_u64(bytes + 16);
     memcpy(header->self.bytes, bytes + 24, RAFT_ID_BYTES);
@@ -120,7 +120,7 @@ void raft_record_write_step(const struct raft_record_step *step, const struct ra
 /* Takes an entry off the front of rest. */
 static const char *entry_read(struct span *rest, uint64_t term, struct raft_log *log) {
     if (rest->length < ENTRY_HEAD_BYTES) {
-        return "an entry is cut off";
+        return "a truncated entry";
     }
     struct raft_entry entry = {
         .term = bytes_load_u64(rest->bytes),
@@ -129,13 +129,13 @@ static const char *entry_read(struct span *rest, uint64_t term, struct raft_log 
     };
     size_t room = rest->length - ENTRY_HEAD_BYTES;
     if (entry.bytes.length > room || entry.bytes.length > RAFT_ENTRY_BYTES_MAX) {
-        return "an entry is longer than its record";
+        return "an entry that is longer than its record";
     }
     if (entry.term == 0 || entry.term < raft_log_last_term(log) || entry.term > term) {
-        return "an entry is of a term that cannot be";
+        return "an entry with an invalid term";
     }
     if (!raft_entry_is_sound(&entry)) {
-        return "an entry is of no known kind";
+        return "an entry of an unknown type";
     }
     raft_log_append(log, &entry);
     *rest = span_of(entry.bytes.bytes + entry.bytes.length, room - entry.bytes.length);
@@ -144,24 +144,24 @@ static const char *entry_read(struct span *rest, uint64_t term, struct raft_log 
 
 const char *raft_record_read_step(struct span body, struct raft_saved *saved) {
     if (body.length < STEP_HEAD_BYTES) {
-        return "a step is too short";
+        return "a truncated record";
     }
     uint64_t term = bytes_load_u64(body.bytes);
     uint32_t count = bytes_load_u32(body.bytes + 28);
     uint64_t commit = bytes_load_u64(body.bytes + 32);
     uint64_t first = bytes_load_u64(body.bytes + 40);
     if (term < saved->term || commit < saved->commit) {
-        return "term or commit goes back";
+        return "a decreasing term or commit index";
     }
     if (term >= RAFT_NUMBER_MAX) {
-        return "a term that cannot be";
+        return "an invalid term";
     }
     saved->term = term;
     memcpy(saved->vote.bytes, body.bytes + 8, RAFT_ID_BYTES);
     struct span rest = span_of(body.bytes + STEP_HEAD_BYTES, body.length - STEP_HEAD_BYTES);
     if (count > 0 && (first <= saved->log.base_index || first <= saved->commit ||
                       first > raft_log_last_index(&saved->log) + 1)) {
-        return "entries leave a gap, or replace what is committed";
+        return "entries that leave a gap or overwrite committed entries";
     }
     if (count > 0) {
         raft_log_truncate(&saved->log, first);
@@ -173,7 +173,7 @@ const char *raft_record_read_step(struct span body, struct raft_saved *saved) {
         }
     }
     saved->commit = commit;
-    return rest.length > 0 ? "a step is longer than its entries" : NULL;
+    return rest.length > 0 ? "extra bytes after the last entry of a record" : NULL;
 }
 
 /* ---- snapshots ---- */
@@ -191,7 +191,7 @@ void raft_record_write_snapshot(const struct raft_snapshot *snapshot, const stru
 
 const char *raft_record_read_snapshot(struct span body, struct raft_saved *saved) {
     if (body.length < SNAPSHOT_HEAD_BYTES) {
-        return "a snapshot is too short";
+        return "a truncated snapshot";
     }
     uint64_t index = bytes_load_u64(body.bytes);
     uint64_t term = bytes_load_u64(body.bytes + 8);
@@ -199,13 +199,13 @@ const char *raft_record_read_snapshot(struct span body, struct raft_saved *saved
     uint64_t base_term = bytes_load_u64(body.bytes + 24);
     if (saved->snapshot != NULL || saved->log.count > 0 || index == 0 || index >= RAFT_NUMBER_MAX ||
         base_index > index || base_term > term) {
-        return "a snapshot is where none can be";
+        return "a snapshot at an invalid position";
     }
     struct span content =
         span_of(body.bytes + SNAPSHOT_HEAD_BYTES, body.length - SNAPSHOT_HEAD_BYTES);
     saved->snapshot = raft_snapshot_read(index, term, content);
     if (saved->snapshot == NULL) {
-        return "a snapshot holds no configuration";
+        return "a snapshot without a membership configuration";
     }
     raft_log_reset(&saved->log, base_index, base_term);
     return NULL;

@@ -31,7 +31,7 @@ static enum raft_store_status failed(struct raft_store_opened *opened, int statu
 static enum raft_store_status damaged(struct recovery *recovery, const char *expected,
                                       const char *found) {
     buffer_format(&recovery->opened->report,
-                  RAFT_STORE_NAME " is damaged at offset %llu: expected %s, found %s. ",
+                  RAFT_STORE_NAME " is corrupt at offset %llu: expected %s, found %s. ",
                   (unsigned long long)recovery->offset, expected, found);
     return RAFT_STORE_DAMAGED;
 }
@@ -90,7 +90,8 @@ static enum raft_store_status end_judge(struct recovery *recovery, const char *e
     if (status > 0) {
         damaged(recovery, expected, found);
         buffer_format(&recovery->opened->report,
-                      "The record at offset %llu says that all before was on disk. ",
+                      "The record at offset %llu shows that the corrupt data had already been "
+                      "synced to disk. ",
                       (unsigned long long)later);
         return RAFT_STORE_DAMAGED;
     }
@@ -98,8 +99,8 @@ static enum raft_store_status end_judge(struct recovery *recovery, const char *e
     if (end > recovery->offset) {
         recovery->opened->torn_bytes = end - recovery->offset;
         buffer_format(&recovery->opened->report,
-                      RAFT_STORE_NAME " ended in %llu bytes of an unfinished write at offset %llu, "
-                                      "which were cut. ",
+                      RAFT_STORE_NAME
+                      " was truncated to remove %llu bytes of an incomplete write at offset %llu. ",
                       (unsigned long long)recovery->opened->torn_bytes,
                       (unsigned long long)recovery->offset);
     }
@@ -113,7 +114,7 @@ static enum raft_store_status body_apply(struct recovery *recovery,
     const char *problem = is_snapshot ? raft_record_read_snapshot(body, &recovery->opened->saved)
                                       : raft_record_read_step(body, &recovery->opened->saved);
     if (problem != NULL) {
-        return damaged(recovery, "a record that follows from those before it", problem);
+        return damaged(recovery, "a record consistent with the preceding records", problem);
     }
     recovery->offset = raft_record_next(record);
     return RAFT_STORE_DONE;
@@ -122,7 +123,7 @@ static enum raft_store_status body_apply(struct recovery *recovery,
 static enum raft_store_status record_body_read(struct recovery *recovery,
                                                const struct raft_record *record) {
     if (record->length > RAFT_RECORD_BODY_BYTES_MAX || record->length > recovery->size) {
-        return end_judge(recovery, "a record", "a length that cannot be");
+        return end_judge(recovery, "a record", "an invalid length");
     }
     buffer_clear(&recovery->body);
     char *place = buffer_reserve(&recovery->body, record->length);
@@ -156,7 +157,7 @@ static enum raft_store_status record_take(struct recovery *recovery) {
         char found[64];
         snprintf(found, sizeof(found), "%016llx %016llx", (unsigned long long)bytes_load_u64(bytes),
                  (unsigned long long)bytes_load_u64(bytes + 8));
-        return end_judge(recovery, "the header of a record", found);
+        return end_judge(recovery, "a record header", found);
     }
     return record_body_read(recovery, &record);
 }
@@ -169,10 +170,10 @@ static enum raft_store_status header_take(struct recovery *recovery, const struc
     }
     const char *problem = raft_file_header_read(bytes, &recovery->header);
     if (problem != NULL) {
-        return damaged(recovery, "a file of a consensus group", problem);
+        return damaged(recovery, "a Raft log file", problem);
     }
     if (!raft_id_equal(&recovery->header.self, self)) {
-        return damaged(recovery, "this node's file", "another node's");
+        return damaged(recovery, "this node's file", "another node's file");
     }
     recovery->seed = raft_file_seed(&recovery->header);
     recovery->offset = RAFT_FILE_HEADER_BYTES;
@@ -182,10 +183,10 @@ static enum raft_store_status header_take(struct recovery *recovery, const struc
 /* NULL, or why the records together are not what a member saved. */
 static const char *whole_problem(const struct raft_saved *saved) {
     if (saved->commit > raft_log_last_index(&saved->log)) {
-        return "an end before the entries that are committed";
+        return "a file that ends before the last committed entry";
     }
     if (saved->term < raft_log_last_term(&saved->log)) {
-        return "an end before the term of the entries";
+        return "a file that ends before the latest term was recorded";
     }
     if (saved->snapshot == NULL) {
         return NULL;
@@ -194,7 +195,7 @@ static const char *whole_problem(const struct raft_saved *saved) {
     uint64_t term;
     if (saved->commit < name->index || !raft_log_term(&saved->log, name->index, &term) ||
         term != name->term) {
-        return "an end before the entries that the snapshot holds";
+        return "a file that ends before the last entry covered by the snapshot";
     }
     return NULL;
 }

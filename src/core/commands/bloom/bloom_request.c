@@ -28,9 +28,10 @@ void bloom_reply_refusal(struct call *call, const char *start, enum bloom_sizing
     if (sizing == BLOOM_FULL) {
         reply_error(call->reply, "ERR non scaling filter is full");
     } else if (sizing == BLOOM_EXHAUSTED) {
-        reply_error_format(call->reply,
-                           "%s: the error rate would be 0, or the sub-filters more than %d", start,
-                           BLOOM_LAYERS_MAX);
+        reply_error_format(
+            call->reply,
+            "%s: the error rate would reach 0, or the number of sub-filters would exceed %d", start,
+            BLOOM_LAYERS_MAX);
     } else {
         reply_error_format(call->reply, "%s: the filter would exceed %s (%llu bytes)", start,
                            limit > 0 && limit == (uint64_t)call->environment->options->maxmemory

@@ -507,8 +507,8 @@ static int find_keys(const struct span *args, uint32_t args_count, uint32_t *ind
 /* ---- rows ---- */
 
 #define COMPLEXITY                                                                                 \
-    "O(N+log(M)) with N the places in the cells of the map that the area touches and M the size "  \
-    "of the sorted set."
+    "O(N+log(M)) where N is the number of members in the geohash cells that overlap the search "   \
+    "area and M is the size of the sorted set."
 #define UNIT "unit=M|KM|FT|MI"
 #define AREA                                                                                       \
     "<from=FROMMEMBER member|FROMLONLAT longitude latitude> "                                      \

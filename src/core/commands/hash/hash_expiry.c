@@ -190,11 +190,11 @@ static void hpersist(struct call *call) {
 #define EXPIRE_ROW                                                                                 \
     .arity = -6, .flags = COMMAND_WRITE | COMMAND_FAST, .features = FEATURES_COLLECTIONS,          \
     .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_UPDATE), .group = "hash", .since = "7.4.0",             \
-    .complexity = "O(N) with N the number of fields given."
+    .complexity = "O(N) where N is the number of fields given."
 #define TIME_ROW                                                                                   \
     .arity = -5, .flags = COMMAND_READONLY | COMMAND_FAST,                                         \
     .keys = COMMAND_FIRST_KEY(KEY_RO | KEY_ACCESS), .group = "hash", .since = "7.4.0",             \
-    .complexity = "O(N) with N the number of fields given.",                                       \
+    .complexity = "O(N) where N is the number of fields given.",                                   \
     .syntax = "key FIELDS numfields field [field ...]"
 #define CONDITIONS_AND_FIELDS " [NX | XX | GT | LT] FIELDS numfields field [field ...]"
 
@@ -261,7 +261,7 @@ const struct command hash_expiry_commands[] = {
         .run = hpersist,
         .group = "hash",
         .since = "7.4.0",
-        .complexity = "O(N) with N the number of fields given.",
+        .complexity = "O(N) where N is the number of fields given.",
         .summary = "Takes the expiries of fields of a hash away.",
         .syntax = "key FIELDS numfields field [field ...]",
     },

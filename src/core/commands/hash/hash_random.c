@@ -16,7 +16,7 @@ const struct command hash_random_commands[] = {
         .run = hrandfield,
         .group = "hash",
         .since = "6.2.0",
-        .complexity = "O(N) with N the number of fields answered.",
+        .complexity = "O(N) where N is the number of fields returned.",
         .summary = "Answers one field of a hash by chance, or several.",
         .syntax = "key [options=count [WITHVALUES]]",
         .tips = COMMAND_TIPS("nondeterministic_output"),

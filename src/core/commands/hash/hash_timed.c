@@ -169,7 +169,7 @@ const struct command hash_timed_commands[] = {
         .run = hgetdel,
         .group = "hash",
         .since = "8.0.0",
-        .complexity = "O(N) with N the number of fields given.",
+        .complexity = "O(N) where N is the number of fields given.",
         .summary = "Answers the values of fields of a hash, and deletes these.",
         .syntax = "key FIELDS numfields field [field ...]",
     },
@@ -182,7 +182,7 @@ const struct command hash_timed_commands[] = {
         .run = hgetex,
         .group = "hash",
         .since = "8.0.0",
-        .complexity = "O(N) with N the number of fields given.",
+        .complexity = "O(N) where N is the number of fields given.",
         .summary = "Answers the values of fields of a hash, and sets or removes their expiries.",
         .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | "
                   "PXAT unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
@@ -196,7 +196,7 @@ const struct command hash_timed_commands[] = {
         .run = hsetex,
         .group = "hash",
         .since = "8.0.0",
-        .complexity = "O(N) with N the number of fields given.",
+        .complexity = "O(N) where N is the number of fields given.",
         .summary = "Sets fields of a hash together with their expiries.",
         .syntax = "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | "
                   "EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] "

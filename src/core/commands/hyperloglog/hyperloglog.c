@@ -388,7 +388,7 @@ const struct command hyperloglog_commands[] = {
         .group = "hyperloglog",
         .since = "2.8.9",
         .complexity = "O(1) for a key that has not changed since it was last counted, else O(N) "
-                      "with N the number of keys.",
+                      "where N is the number of keys.",
         .summary = "Estimates how many different elements were added to the HyperLogLogs.",
         .syntax = "key [key ...]",
     },
@@ -402,7 +402,7 @@ const struct command hyperloglog_commands[] = {
         .run = pfmerge,
         .group = "hyperloglog",
         .since = "2.8.9",
-        .complexity = "O(N) with N the number of keys.",
+        .complexity = "O(N) where N is the number of keys.",
         .summary = "Adds to a HyperLogLog what was added to others.",
         .syntax = "destkey [sourcekey(key) ...]",
     },

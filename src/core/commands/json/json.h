@@ -19,10 +19,10 @@
     .flags = COMMAND_WRITE | (more_flags), .features = FEATURES_DOCUMENTS,                         \
     .keys = COMMAND_FIRST_KEY(KEY_RW | KEY_ACCESS | KEY_UPDATE), .group = "json"
 
-#define JSON_BY_PATH "O(P) with P the number of values that the path visits."
+#define JSON_BY_PATH "O(P) where P is the number of values that the path visits."
 #define JSON_BY_SIZE                                                                               \
-    "O(P+N) with P the number of values that the path visits, and N the size of the values that "  \
-    "are read or changed."
+    "O(P+N) where P is the number of values that the path visits, and N is the size of the "       \
+    "values that are read or changed."
 
 extern const struct command json_get_commands[];
 extern const struct command json_inspect_commands[];

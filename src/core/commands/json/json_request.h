@@ -21,7 +21,8 @@
 #define JSON_ERROR_NO_PATH "ERR Path does not exist"
 #define JSON_ERROR_EXPECTED "WRONGTYPE wrong type of path value - expected "
 #define JSON_ERROR_NO_INTEGER "Couldn't parse as integer"
-#define JSON_ERROR_WORK "ERR JSON path exceeds the limit of work or matches for this document"
+#define JSON_ERROR_WORK                                                                            \
+    "ERR JSON path is too expensive to evaluate or has too many matches in this document"
 
 /* How a value is replied. All but the last are names of FORMAT. */
 enum json_format {

@@ -190,7 +190,7 @@ static const char *apply_item(struct call *call, struct span *items) {
         (effect_kind_find(record.effect.kind)->parts & EFFECT_PART_KEY) == 0 ||
         record.database != call->database || !span_equal(record.key, call->args[1]) ||
         record.slot != slot_of_key(record.key)) {
-        return "an item is damaged";
+        return "corrupt data";
     }
     struct store *store = call_store(call, record.slot);
     const enum effect_replay_status status = effect_replay_to_store(store, &record);
@@ -216,7 +216,7 @@ static void apply(struct call *call) {
     if (trouble == NULL) {
         reply_ok(call->reply);
     } else {
-        reply_error_format(call->reply, "ERR The change from another shard does not fit: %s",
+        reply_error_format(call->reply, "ERR Cannot apply a change received from another shard: %s",
                            trouble);
     }
 }

@@ -35,8 +35,8 @@
 #define CARRIAGE_AWAIT "carry-await"
 
 #define CARRIAGE_TOO_LARGE                                                                         \
-    "CROSSSLOT The command would copy more than cluster-copy-limit between shards. Give its keys " \
-    "a common hash tag, keep them in a whole database, or raise the limit"
+    "CROSSSLOT The command would copy more than cluster-copy-limit bytes between shards. Give "    \
+    "its keys a common hash tag, use an unsharded database, or raise the limit"
 
 /* A view travels as this one byte. */
 enum carriage_view {

@@ -131,11 +131,11 @@ static void refuse_type(struct call *call, struct span payload, unsigned version
     struct span key = call->args[KEY];
     rdb_type_describe((uint8_t)payload.bytes[0], version,
                       span_of(payload.bytes + 1, payload.length - 1), &type);
-    reply_error_format(call->reply,
-                       "ERR Bad data format: key \"%.*s\" is a %.*s, and this version has no "
-                       "such values",
-                       (int)(key.length < SHOWN_KEY_BYTES_MAX ? key.length : SHOWN_KEY_BYTES_MAX),
-                       key.bytes, (int)type.length, type.bytes);
+    reply_error_format(
+        call->reply,
+        "ERR Bad data format: key \"%.*s\" is a %.*s, which this version does not support",
+        (int)(key.length < SHOWN_KEY_BYTES_MAX ? key.length : SHOWN_KEY_BYTES_MAX), key.bytes,
+        (int)type.length, type.bytes);
     buffer_free(&type);
 }
 
@@ -273,7 +273,7 @@ static unsigned restore_features(const struct span *args, uint32_t args_count) {
     .arity = -4, .rules = RULE_RESTORES, .categories = CATEGORY_KEYSPACE | CATEGORY_DANGEROUS,     \
     .keys = {{.flags = KEY_OW | KEY_UPDATE, .begin = KEY, .step = 1}}, .run = restore,             \
     .skips_value = value_skip_all, .find_features = restore_features,                              \
-    .complexity = "O(N) with N the bytes of the value",                                            \
+    .complexity = "O(N) where N is the number of bytes in the value",                              \
     .syntax = "key ttl(integer) serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] "           \
               "[FREQ frequency(integer)]"
 
@@ -287,7 +287,7 @@ const struct command dump_commands[] = {
         .run = dump,
         .group = "generic",
         .since = "2.6.0",
-        .complexity = "O(N) with N the bytes of the value",
+        .complexity = "O(N) where N is the number of bytes in the value",
         .summary = "Answers the value of a key as bytes for RESTORE.",
         .syntax = "key",
         .tips = tips_of_dump,

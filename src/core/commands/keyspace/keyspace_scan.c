@@ -522,7 +522,7 @@ const struct command keyspace_scan_commands[] = {
         .run = clusterscan,
         .group = "cluster",
         .since = "9.1.0",
-        .complexity = "O(N) with N the number of elements returned",
+        .complexity = "O(N) where N is the number of elements returned",
         .summary = "Walks over the keys of a whole cluster, some per call, as Valkey's command "
                    "does.",
         .syntax = "cursor(string) [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]",
@@ -537,8 +537,8 @@ const struct command keyspace_scan_commands[] = {
         .run = scan,
         .group = "generic",
         .since = "2.8.0",
-        .complexity = "O(1) per call. O(N) for all calls until the cursor is 0 again, with N the "
-                      "number of keys in the database.",
+        .complexity = "O(1) per call. O(N) for all calls until the cursor is 0 again where N is "
+                      "the number of keys in the database.",
         .summary = "Walks over the keys of the database, some per call.",
         .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]@6.0.0",
         .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:special",

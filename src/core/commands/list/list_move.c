@@ -261,7 +261,7 @@ const struct command list_move_commands[] = {
         .run = blmovem,
         .group = "list",
         .since = "8.10.0",
-        .complexity = "O(N) with N the number of elements moved.",
+        .complexity = "O(N) where N is the number of elements moved.",
         .summary = "Moves several elements from one list to another one, or waits for them.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT> "
                   "timeout(double) " BATCH_SYNTAX,
@@ -303,7 +303,7 @@ const struct command list_move_commands[] = {
         .run = lmovem,
         .group = "list",
         .since = "8.10.0",
-        .complexity = "O(N) with N the number of elements moved.",
+        .complexity = "O(N) where N is the number of elements moved.",
         .summary = "Moves several elements from an end of a list to an end of another one.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT> " BATCH_SYNTAX,
     },

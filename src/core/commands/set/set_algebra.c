@@ -418,8 +418,9 @@ static void sdiffcard(struct call *call) {
 #define COUNTED_KEYS_OF_SETS                                                                       \
     { .flags = KEY_RO | KEY_ACCESS, .begin = 1, .keynum_first = 1, .keynum_step = 1 }
 #define COMPLEXITY_OF_INTERSECTIONS                                                                \
-    "O(N*M) at most, with N the members of the smallest set and M the number of sets."
-#define COMPLEXITY_OF_OTHERS "O(N) with N the members of all sets."
+    "O(N*M) at most where N is the number of members in the smallest set and M is the number of "  \
+    "sets."
+#define COMPLEXITY_OF_OTHERS "O(N) where N is the number of members in all sets."
 
 static const char *const tips_of_any_order[] = {"nondeterministic_output_order", NULL};
 

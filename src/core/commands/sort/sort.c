@@ -70,8 +70,8 @@ static bool allow_pattern(struct call *call, const struct sort_pattern *pattern,
         reply_error_format(
             call->reply,
             call->sees_all_databases
-                ? "CROSSSLOT The %s pattern of SORT may name keys of other shards. Give it the "
-                  "hash tag of the sorted key, or use a whole database"
+                ? "CROSSSLOT The %s pattern of SORT may refer to keys on other shards. Give it the "
+                  "hash tag of the sorted key, or use an unsharded database"
                 : "ERR %s option of SORT denied in Cluster mode when keys formed by the "
                   "pattern may be in different slots.",
             option);
@@ -397,7 +397,7 @@ static bool skips_value(const struct span *args, uint32_t args_count, struct spa
 
 #define SORT_CATEGORIES (CATEGORY_SET | CATEGORY_SORTED_SET | CATEGORY_LIST | CATEGORY_DANGEROUS)
 #define SORT_COMPLEXITY                                                                            \
-    "O(N+M*log(M)) with N the number of elements and M that of those in the result."
+    "O(N+M*log(M)) where N is the number of elements and M is the size of the result."
 #define SORT_SYNTAX                                                                                \
     "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [order=ASC|DESC] "      \
     "[sorting=ALPHA]"

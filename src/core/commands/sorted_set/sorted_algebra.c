@@ -219,11 +219,14 @@ static void zdiffstore(struct call *call) {
 #define WEIGHTS                                                                                    \
     "[WEIGHTS weight(integer) [weight(integer) ...]] [AGGREGATE <aggregate=SUM|MIN|MAX|COUNT>]"
 #define COMPLEXITY_OF_UNION                                                                        \
-    "O(N)+O(M*log(M)) with N the members of all sources and M those of the result."
+    "O(N)+O(M*log(M)) where N is the number of members in all sources and M is the size of the "   \
+    "result."
 #define COMPLEXITY_OF_INTERSECTION                                                                 \
-    "O(N*K)+O(M*log(M)) with N the size of the smallest of K sources and M that of the result."
+    "O(N*K)+O(M*log(M)) where N is the size of the smallest of K sources and M is the size of "    \
+    "the result."
 #define COMPLEXITY_OF_DIFFERENCE                                                                   \
-    "O(L+M*log(M)) with L the members of all sources and M those of the result."
+    "O(L+M*log(M)) where L is the number of members in all sources and M is the size of the "      \
+    "result."
 
 const struct command sorted_algebra_commands[] = {
     {
@@ -272,7 +275,7 @@ const struct command sorted_algebra_commands[] = {
         .run = zintercard,
         .group = "sorted-set",
         .since = "7.0.0",
-        .complexity = "O(N*K) with N the size of the smallest of K sources.",
+        .complexity = "O(N*K) where N is the size of the smallest of K sources.",
         .summary = "Counts the members that several sorted sets have in common.",
         .syntax = "numkeys key [key ...] [LIMIT limit(integer)]",
     },

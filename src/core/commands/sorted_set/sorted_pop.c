@@ -213,9 +213,8 @@ const struct command sorted_pop_commands[] = {
         .run = bzmpop,
         .group = "sorted-set",
         .since = "7.0.0",
-        .complexity =
-            "O(K)+O(M*log(N)) with K the number of keys, N the size of the sorted set and "
-            "M the number of members removed.",
+        .complexity = "O(K)+O(M*log(N)) where K is the number of keys, N is the size of the sorted "
+                      "set and M is the number of members removed.",
         .summary = "Removes members from the first sorted set that has any, or waits for one.",
         .syntax = "timeout(double) numkeys key [key ...] <where=MIN|MAX> [COUNT count]",
     },
@@ -229,7 +228,7 @@ const struct command sorted_pop_commands[] = {
         .run = bzpopmax,
         .group = "sorted-set",
         .since = "5.0.0",
-        .complexity = "O(log(N)) with N the size of the sorted set.",
+        .complexity = "O(log(N)) where N is the size of the sorted set.",
         .summary = "Removes the member with the highest score, or waits for one.",
         .syntax = "key [key ...] timeout(double)",
     },
@@ -243,7 +242,7 @@ const struct command sorted_pop_commands[] = {
         .run = bzpopmin,
         .group = "sorted-set",
         .since = "5.0.0",
-        .complexity = "O(log(N)) with N the size of the sorted set.",
+        .complexity = "O(log(N)) where N is the size of the sorted set.",
         .summary = "Removes the member with the lowest score, or waits for one.",
         .syntax = "key [key ...] timeout(double)",
     },
@@ -257,9 +256,8 @@ const struct command sorted_pop_commands[] = {
         .run = zmpop,
         .group = "sorted-set",
         .since = "7.0.0",
-        .complexity =
-            "O(K)+O(M*log(N)) with K the number of keys, N the size of the sorted set and "
-            "M the number of members removed.",
+        .complexity = "O(K)+O(M*log(N)) where K is the number of keys, N is the size of the sorted "
+                      "set and M is the number of members removed.",
         .summary = "Removes members from the first sorted set that has any.",
         .syntax = "numkeys key [key ...] <where=MIN|MAX> [COUNT count]",
     },
@@ -273,8 +271,8 @@ const struct command sorted_pop_commands[] = {
         .run = zpopmax,
         .group = "sorted-set",
         .since = "5.0.0",
-        .complexity = "O(log(N)*M) with N the size of the sorted set and M the number of members "
-                      "removed.",
+        .complexity = "O(log(N)*M) where N is the size of the sorted set and M is the number of "
+                      "members removed.",
         .summary = "Removes the members with the highest scores, and answers them.",
         .syntax = "key [count]",
     },
@@ -288,8 +286,8 @@ const struct command sorted_pop_commands[] = {
         .run = zpopmin,
         .group = "sorted-set",
         .since = "5.0.0",
-        .complexity = "O(log(N)*M) with N the size of the sorted set and M the number of members "
-                      "removed.",
+        .complexity = "O(log(N)*M) where N is the size of the sorted set and M is the number of "
+                      "members removed.",
         .summary = "Removes the members with the lowest scores, and answers them.",
         .syntax = "key [count]",
     },

@@ -181,7 +181,7 @@ const struct command sorted_range_commands[] = {
         .run = zcount,
         .group = "sorted-set",
         .since = "2.0.0",
-        .complexity = "O(log(N)) with N the size of the sorted set.",
+        .complexity = "O(log(N)) where N is the size of the sorted set.",
         .summary = "Counts the members whose scores are in a range.",
         .syntax = "key min(double) max(double)",
     },
@@ -193,7 +193,7 @@ const struct command sorted_range_commands[] = {
         .run = zlexcount,
         .group = "sorted-set",
         .since = "2.8.9",
-        .complexity = "O(log(N)) with N the size of the sorted set.",
+        .complexity = "O(log(N)) where N is the size of the sorted set.",
         .summary = "Counts the members between two names, where all have one score.",
         .syntax = "key min max",
     },
@@ -207,8 +207,8 @@ const struct command sorted_range_commands[] = {
         .run = zremrangebylex,
         .group = "sorted-set",
         .since = "2.8.9",
-        .complexity = "O(log(N)+M) with N the size of the sorted set and M the number of members "
-                      "removed.",
+        .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
+                      "members removed.",
         .summary = "Removes the members between two names, where all have one score.",
         .syntax = "key min max",
     },
@@ -222,8 +222,8 @@ const struct command sorted_range_commands[] = {
         .run = zremrangebyrank,
         .group = "sorted-set",
         .since = "2.0.0",
-        .complexity = "O(log(N)+M) with N the size of the sorted set and M the number of members "
-                      "removed.",
+        .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
+                      "members removed.",
         .summary = "Removes the members between two places in the order.",
         .syntax = "key start(integer) stop(integer)",
     },
@@ -237,8 +237,8 @@ const struct command sorted_range_commands[] = {
         .run = zremrangebyscore,
         .group = "sorted-set",
         .since = "1.2.0",
-        .complexity = "O(log(N)+M) with N the size of the sorted set and M the number of members "
-                      "removed.",
+        .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
+                      "members removed.",
         .summary = "Removes the members whose scores are in a range.",
         .syntax = "key min(double) max(double)",
     },

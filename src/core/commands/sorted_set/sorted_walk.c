@@ -190,7 +190,7 @@ static void zrangestore(struct call *call) {
 /* ---- rows ---- */
 
 #define COMPLEXITY                                                                                 \
-    "O(log(N)+M) with N the size of the sorted set and M the number of members answered."
+    "O(log(N)+M) where N is the size of the sorted set and M is the number of members returned."
 
 const struct command sorted_walk_commands[] = {
     {
@@ -245,8 +245,8 @@ const struct command sorted_walk_commands[] = {
         .skips_value = value_skip_first,
         .group = "sorted-set",
         .since = "6.2.0",
-        .complexity = "O(log(N)+M) with N the size of the sorted set and M the number of members "
-                      "stored.",
+        .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
+                      "members stored.",
         .summary = "Stores the members of a range as another sorted set.",
         .syntax = "dst(key) src(key) min max [sortby=BYSCORE|BYLEX] [rev=REV] [LIMIT offset count]",
     },

@@ -375,7 +375,7 @@ const struct command stream_commands[] = {
         .run = xadd,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(1) to add, O(N) to trim with N the number of entries that go.",
+        .complexity = "O(1) to add, O(N) to trim where N is the number of entries removed.",
         .summary = "Adds an entry to a stream, and can trim the stream.",
         .syntax = "key [NOMKSTREAM]@6.2.0 " REFERENCES_SYNTAX
                   " [idmp=IDMPAUTO pid|<idmp=IDMP pid iid>]@8.6.0 [" TRIM_SYNTAX
@@ -418,7 +418,7 @@ const struct command stream_commands[] = {
         .run = xtrim,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(N) with N the number of entries that go.",
+        .complexity = "O(N) where N is the number of entries removed.",
         .summary = "Removes the oldest entries of a stream.",
         .syntax = "key <" TRIM_SYNTAX "> " REFERENCES_SYNTAX,
         .tips = COMMAND_TIPS("nondeterministic_output"),

@@ -424,7 +424,7 @@ const struct command stream_claim_commands[] = {
         .run = xclaim,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(log N) for each id, with N the number of pending entries.",
+        .complexity = "O(log N) for each id where N is the number of pending entries.",
         .summary = "Gives a consumer pending entries of others.",
         .syntax = "key group consumer min-idle-time id [id ...] [IDLE ms(integer)] "
                   "[TIME unix-time-milliseconds(unix-time)] [RETRYCOUNT count(integer)] [FORCE] "
@@ -439,8 +439,8 @@ const struct command stream_claim_commands[] = {
         .run = xpending,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(N) with N the number of entries looked at; a summary: the number of "
-                      "consumers.",
+        .complexity = "O(N) where N is the number of entries examined, or the number of consumers "
+                      "for the summary form.",
         .summary = "Answers what a group has delivered and nobody has acknowledged.",
         .syntax =
             "key group [filters=[IDLE min-idle-time(integer)]@6.2.0 start(string) end(string) "

@@ -304,7 +304,7 @@ static const struct command xinfo_subcommands[] = {
         .run = xinfo_stream,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(1); FULL: the number of entries answered.",
+        .complexity = "O(1); with FULL, O(N) where N is the number of entries returned.",
         .summary = "Answers what a stream holds.",
         .syntax = "key [full-block=FULL [COUNT count(integer)]]",
     },

@@ -700,7 +700,7 @@ const struct command stream_read_commands[] = {
         .run = xread,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(N) with N the number of entries answered.",
+        .complexity = "O(N) where N is the number of entries returned.",
         .summary = "Answers the entries of several streams behind given ids, or waits for some.",
         .syntax = COUNTS_SYNTAX "[BLOCK milliseconds(integer)] "
                                 "<streams=STREAMS key [key ...] id [id ...]>",
@@ -720,7 +720,7 @@ const struct command stream_read_commands[] = {
         .run = xreadgroup,
         .group = "stream",
         .since = "5.0.0",
-        .complexity = "O(M) per stream, with M the number of entries answered.",
+        .complexity = "O(M) per stream where M is the number of entries returned.",
         .summary = "Answers entries that nobody else of the consumer group got, or those that this "
                    "consumer has not acknowledged.",
         .syntax = "<group-block=GROUP group consumer> " COUNTS_SYNTAX

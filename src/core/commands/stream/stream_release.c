@@ -134,7 +134,7 @@ const struct command stream_release_commands[] = {
         .run = xnack,
         .group = "stream",
         .since = "8.8.0",
-        .complexity = "O(log N) for each id, with N the number of pending entries.",
+        .complexity = "O(log N) for each id where N is the number of pending entries.",
         .summary = "Gives pending entries back to the group, so that they can be claimed at once.",
         .syntax = "key group <mode=SILENT|FAIL|FATAL> <ids=IDS numids(integer) id [id ...]> "
                   "[RETRYCOUNT count(integer)] [FORCE]",

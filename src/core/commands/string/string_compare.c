@@ -92,7 +92,7 @@ const struct command string_compare_commands[] = {
         .skips_value = delex_skips_value,
         .group = "string",
         .since = "8.4.0",
-        .complexity = "O(1); O(N) for IFDEQ and IFDNE, with N the length of the string",
+        .complexity = "O(1); O(N) for IFDEQ and IFDNE where N is the length of the string",
         .summary = "Deletes a key if its string, or the digest of it, is equal or not equal to "
                    "the given one.",
         .syntax = "key [condition=IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE "
@@ -119,7 +119,7 @@ const struct command string_compare_commands[] = {
         .run = digest,
         .group = "string",
         .since = "8.4.0",
-        .complexity = "O(N) with N the length of the string",
+        .complexity = "O(N) where N is the length of the string",
         .summary = "Answers the XXH3 digest of the string at a key, in hexadecimal digits.",
         .syntax = "key",
     },

@@ -135,7 +135,7 @@ const struct command string_lcs_commands[] = {
         .run = lcs_of_strings,
         .group = "string",
         .since = "7.0.0",
-        .complexity = "O(N*M) with N and M the lengths of the strings",
+        .complexity = "O(N*M) where N and M are the lengths of the strings",
         .summary = "Answers the longest sequence of bytes that two strings have in common.",
         .syntax = "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
     },

@@ -56,7 +56,8 @@ bool string_reserve(struct call *call, const struct place *place, size_t length_
 }
 
 void string_reply_no_memory(struct call *call) {
-    reply_error(call->reply, "OOM command not allowed: no memory for a string of this size");
+    reply_error(call->reply,
+                "OOM command not allowed: not enough memory for a string of this size");
 }
 
 /* Whether a string may have so many bytes behind the offset: within the limit, and with memory.
@@ -135,8 +136,7 @@ const struct command string_part_commands[] = {
         .run = append,
         .group = "string",
         .since = "2.0.0",
-        .complexity = "O(N) with N the length of what is appended; the string's own length does "
-                      "not matter on average, since it grows with room to spare.",
+        .complexity = "Amortized O(N) where N is the length of the appended value.",
         .summary = "Adds bytes at the end of a string. A key that is not there is created.",
         .syntax = "key value",
     },
@@ -148,8 +148,8 @@ const struct command string_part_commands[] = {
         .run = getrange,
         .group = "string",
         .since = "2.4.0",
-        .complexity =
-            "O(N) with N the length of the part; O(1) for a large part of a large string.",
+        .complexity = "O(N) where N is the length of the substring; O(1) for a large substring of "
+                      "a large string.",
         .summary = "Answers the part of a string between two places, both inside.",
         .syntax = "key start end",
     },
@@ -161,7 +161,7 @@ const struct command string_part_commands[] = {
         .run = setrange,
         .group = "string",
         .since = "2.2.0",
-        .complexity = "O(N) with N the length of the value, and of the zeros up to it.",
+        .complexity = "O(N) where N is the length of the value plus any zero padding.",
         .summary = "Writes over the bytes of a string from an offset on; it grows as needed.",
         .syntax = "key offset value",
     },
@@ -186,8 +186,8 @@ const struct command string_part_commands[] = {
         .run = getrange,
         .group = "string",
         .since = "1.0.0",
-        .complexity =
-            "O(N) with N the length of the part; O(1) for a large part of a large string.",
+        .complexity = "O(N) where N is the length of the substring; O(1) for a large substring of "
+                      "a large string.",
         .summary = "Answers the part of a string between two places, both inside.",
         .syntax = "key start end",
         .deprecated_since = "2.0.0",

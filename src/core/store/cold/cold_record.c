@@ -46,7 +46,7 @@ static void read_again(const struct cold_read *read) {
         cold_file_name(read->record.file, name);
         buffer_format(&report, "%u bytes at offset %u of %s: %s", read->record.length,
                       read->record.offset, name,
-                      error == -EBADMSG   ? "the checksum is wrong"
+                      error == -EBADMSG   ? "checksum mismatch"
                       : error == -ENODATA ? "the file is too short"
                                           : strerror(-error));
         buffer_append_byte(&report, '\0');

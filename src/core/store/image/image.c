@@ -506,10 +506,10 @@ bool image_report_escape(const struct image_reader *reader, struct buffer *repor
         is_known_escape(bytes[1], bytes[2]) || begins_transaction_record(reader->rest)) {
         return false;
     }
-    buffer_format(report,
-                  "expected a record that this version knows, found kind %u of type %u: "
-                  "a later version wrote it, or it is damaged",
-                  bytes[1], bytes[2]);
+    buffer_format(
+        report,
+        "unknown record kind %u of type %u: the data is corrupt or was written by a newer version",
+        bytes[1], bytes[2]);
     return true;
 }
 

@@ -58,7 +58,7 @@ static const struct rdb_type rdb_types[RDB_TYPES] = {
     [RDB_TYPE_HASH] = {"hash", VALUE_HASH, "(ss)", .begin = hash_decoding_begin},
     [RDB_TYPE_SORTED_SET] = {"sorted set", VALUE_SORTED_SET, "(sd)",
                              .begin = sorted_codec_begin_scores},
-    [6] = {"module value of an old form", VALUE_STRING, NULL, NULL},
+    [6] = {"module value in a legacy format", VALUE_STRING, NULL, NULL},
     [RDB_TYPE_MODULE] = {"module value", VALUE_STRING, NULL, NULL},
     [9] = {"hash as a zipmap", VALUE_HASH, "s", hash_codec_decode_zipmap},
     [10] = {"list as a ziplist", VALUE_LIST, "s", list_codec_decode_ziplist},
@@ -67,35 +67,36 @@ static const struct rdb_type rdb_types[RDB_TYPES] = {
     [13] = {"hash as a ziplist", VALUE_HASH, "s", hash_codec_decode_ziplist},
     [14] = {"list of ziplists", VALUE_LIST, "(s)", .begin = list_codec_begin_ziplists},
     [15] = {"stream", VALUE_STREAM, "(ss)nnn(snn(idn)(sd(i)))", .begin = stream_codec_begin_5_0},
-    [RDB_TYPE_HASH_PACK] = {"hash as a list pack", VALUE_HASH, "s", hash_codec_decode_pack},
-    [RDB_TYPE_SORTED_SET_PACK] = {"sorted set as a list pack", VALUE_SORTED_SET, "s",
+    [RDB_TYPE_HASH_PACK] = {"hash as a listpack", VALUE_HASH, "s", hash_codec_decode_pack},
+    [RDB_TYPE_SORTED_SET_PACK] = {"sorted set as a listpack", VALUE_SORTED_SET, "s",
                                   sorted_codec_decode_pack},
-    [RDB_TYPE_LIST_NODES] = {"list of list packs", VALUE_LIST, "(ns)",
+    [RDB_TYPE_LIST_NODES] = {"list of listpacks", VALUE_LIST, "(ns)",
                              .begin = list_codec_begin_nodes},
-    [RDB_TYPE_STREAM_7_0] = {"stream of Redis 7.0", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sd(i)))",
+    [RDB_TYPE_STREAM_7_0] = {"Redis 7.0 stream", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sd(i)))",
                              .begin = stream_codec_begin_7_0},
-    [20] = {"set as a list pack", VALUE_SET, "s", set_codec_decode_pack},
-    [RDB_TYPE_STREAM_7_2] = {"stream of Redis 7.2", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sdd(i)))",
+    [20] = {"set as a listpack", VALUE_SET, "s", set_codec_decode_pack},
+    [RDB_TYPE_STREAM_7_2] = {"Redis 7.2 stream", VALUE_STREAM, "(ss)nnnnnnnn(snnn(idn)(sdd(i)))",
                              .begin = stream_codec_begin_7_2},
-    [22] = {"hash with expiries of an old form", VALUE_EXPIRING_HASH, "(nss)",
+    [22] = {"hash with field expiration in a legacy format", VALUE_EXPIRING_HASH, "(nss)",
             .begin = expiring_codec_begin_absolute},
-    [23] = {"hash as a list pack with expiries of an old form", VALUE_EXPIRING_HASH, "s",
+    [23] = {"listpack hash with field expiration in a legacy format", VALUE_EXPIRING_HASH, "s",
             expiring_codec_decode_pack},
-    [RDB_TYPE_HASH_EXPIRING] = {"hash with expiries", VALUE_EXPIRING_HASH, "d(nss)",
+    [RDB_TYPE_HASH_EXPIRING] = {"hash with field expiration", VALUE_EXPIRING_HASH, "d(nss)",
                                 .begin = expiring_codec_begin_relative},
-    [25] = {"hash as a list pack with expiries", VALUE_EXPIRING_HASH, "ds",
+    [25] = {"listpack hash with field expiration", VALUE_EXPIRING_HASH, "ds",
             expiring_codec_decode_late_pack},
-    [RDB_TYPE_STREAM_8_6] = {"stream of Redis 8.6", VALUE_STREAM,
+    [RDB_TYPE_STREAM_8_6] = {"Redis 8.6 stream", VALUE_STREAM,
                              "(ss)nnnnnnnn(snnn(idn)(sdd(i)))nn(s(snn))nn",
                              .begin = stream_codec_begin_8_6, .translate = translate_stream_8_6},
-    [RDB_TYPE_STREAM_8_8] = {"stream of Redis 8.8", VALUE_STREAM,
+    [RDB_TYPE_STREAM_8_8] = {"Redis 8.8 stream", VALUE_STREAM,
                              "(ss)nnnnnnnn(snnn(idn)(sdd(i))(i))nn(s(snn))nn",
                              .begin = stream_codec_begin_8_8, .translate = translate_stream_8_8},
     [28] = {"sparse array", VALUE_STRING, NULL, NULL},
 };
 
-static const struct rdb_type valkey_hash = {"hash with expiries of Valkey", VALUE_EXPIRING_HASH,
-                                            "(ssd)", .translate = translate_valkey_hash};
+static const struct rdb_type valkey_hash = {"Valkey hash with field expiration",
+                                            VALUE_EXPIRING_HASH, "(ssd)",
+                                            .translate = translate_valkey_hash};
 
 static const struct rdb_type *find_type(uint8_t type, unsigned version) {
     static const struct rdb_type none = {.name = NULL};
@@ -121,7 +122,8 @@ static const struct module_type {
      {"JSON document as a tree", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
     {JSON_ID_OF_VERSION(2),
      JSON_ID_OF_VERSION(2),
-     {"JSON document of version 2", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
+     {"JSON document in encoding version 2", VALUE_JSON, MODULE_ITEMS,
+      .translate = translate_json}},
     {JSON_ID_OF_VERSION(4),
      JSON_ID_OF_VERSION(4),
      {"JSON document as CBOR", VALUE_JSON, MODULE_ITEMS, .translate = translate_json}},
@@ -130,7 +132,7 @@ static const struct module_type {
      {"Bloom filter", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_redis}},
     {BLOOM_VALKEY_ID,
      BLOOM_VALKEY_ID,
-     {"Bloom filter of Valkey", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_valkey}},
+     {"Valkey Bloom filter", VALUE_BLOOM, MODULE_ITEMS, .begin = bloom_codec_begin_valkey}},
 };
 
 /* Returns the row for a value. For the value of a module, the start of the body decides. */
@@ -188,7 +190,7 @@ void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct 
         rdb_module_name_append(body, &module);
     }
     if (module.length > 0) {
-        buffer_format(text, " of \"%.*s\"", (int)module.length, module.bytes);
+        buffer_format(text, " of type \"%.*s\"", (int)module.length, module.bytes);
     }
     buffer_free(&module);
 }

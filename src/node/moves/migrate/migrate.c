@@ -250,7 +250,8 @@ static void run(struct migrate_job *job) {
         buffer_append_string(&job->answer, "-OOM there is not enough memory to move these keys");
         break;
     default:
-        buffer_append_string(&job->answer, "-TRYAGAIN Another MIGRATE has one of the keys");
+        buffer_append_string(&job->answer,
+                             "-TRYAGAIN One of the keys is locked by another MIGRATE command");
         break;
     }
     answer_client(job);

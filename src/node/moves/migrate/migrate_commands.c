@@ -224,7 +224,7 @@ const struct command migrate_commands[] = {
         .session = migrate_command,
         .group = "generic",
         .since = "2.6.0",
-        .complexity = "O(N) with N the bytes of the values",
+        .complexity = "O(N) where N is the number of bytes in the values",
         .summary = "Moves keys to another server, at once for those who look.",
         .syntax = "host port <key-selector=key|\"\"> destination-db timeout [COPY] [REPLACE] "
                   "[authentication=AUTH password|AUTH2 username password] [KEYS key [key ...]]",

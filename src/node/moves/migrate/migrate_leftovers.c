@@ -133,14 +133,13 @@ void migrate_leftovers(struct migrate_job *job) {
         close_file(&leftovers);
     }
     if (leftovers.keys > 0) {
-        log_warning("Slot %u went to another node while keys were here: %llu of them are kept "
-                    "in " SAVING_DIVERGENCE "/%s.",
+        log_warning("Slot %u went to another node while keys were here: the %llu keys that had not "
+                    "been migrated were saved to " SAVING_DIVERGENCE "/%s.",
                     job->slot, (unsigned long long)leftovers.keys, leftovers.name);
     }
     if (leftovers.error != 0) {
-        log_warning(
-            "Keys of slot %u, which went to another node, stay in memory, since they cannot "
-            "be kept in a file: %s",
-            job->slot, strerror(-leftovers.error));
+        log_warning("Slot %u was reassigned to another node. Its remaining keys stay in memory "
+                    "because they cannot be saved to a divergence file: %s",
+                    job->slot, strerror(-leftovers.error));
     }
 }

@@ -31,7 +31,7 @@ static void append_keys(struct buffer *text, const struct digest_verdict *verdic
         buffer_format(text, "%" PRIu64 " keys: %.*s", verdict->keys,
                       (int)verdict->keys_named.length, verdict->keys_named.bytes);
     } else {
-        buffer_append_string(text, "keys that are not known");
+        buffer_append_string(text, "keys that could not be identified");
     }
 }
 
@@ -42,13 +42,15 @@ static void replica_differs(struct anti_entropy *entropy, const struct digest_ve
     struct slot_set slots = {{0}};
     buffer_format(&text, "Slot %u of replica ", verdict->slot);
     replica_links_name(links, verdict->node_id, &text);
-    buffer_append_string(&text, " differs from this node's, in ");
+    buffer_append_string(&text, " differs from this node's copy in ");
     append_keys(&text, verdict);
-    log_warning("%.*s. %s", (int)text.length, text.bytes,
-                is_outvoted ? "Most copies agree with this node's. It is healed by an image"
-                            : "Nobody can tell which copy is right. It is healed by an image of "
-                              "this node's, and keeps its own keys in divergence/: its log has the "
-                              "commands that show and replay them");
+    log_warning(
+        "%.*s. %s", (int)text.length, text.bytes,
+        is_outvoted
+            ? "Most copies match this node's, so the replica is being repaired from a slot snapshot"
+            : "No majority shows which copy is correct. The replica is being repaired from this "
+              "node's copy and saves its own keys in divergence/. Its server log shows how to "
+              "inspect and replay them");
     buffer_free(&text);
     slot_set_add(&slots, verdict->slot);
     replica_links_heal(links, verdict->node_id, &slots, is_outvoted);
@@ -64,17 +66,19 @@ static void own_differs(struct anti_entropy *entropy, const struct digest_verdic
     entropy->told_slot = verdict->slot;
     entropy->told_healing = healing;
     struct buffer text = BUFFER_EMPTY;
-    buffer_format(&text, "Slot %u of this primary differs from most copies of it, in ",
+    buffer_format(&text, "Slot %u of this primary differs from most other copies in ",
                   verdict->slot);
     append_keys(&text, verdict);
-    buffer_append_string(&text, refusal == NULL ? ". It takes the values of replica " : "");
+    buffer_append_string(&text,
+                         refusal == NULL ? ". Repairing it with the values from replica " : "");
     if (refusal == NULL) {
         replica_links_name(entropy->replicator->replica_links, verdict->node_id, &text);
     } else {
-        buffer_format(&text,
-                      ". They cannot be healed here, since %s. Let a replica take over (CLUSTER "
-                      "FAILOVER, FAILOVER): then this copy is healed",
-                      refusal);
+        buffer_format(
+            &text,
+            ". The keys cannot be healed on the primary because %s. Fail over to a replica "
+            "(CLUSTER FAILOVER or FAILOVER), and this node will be repaired automatically",
+            refusal);
     }
     log_warning("%.*s", (int)text.length, text.bytes);
     buffer_free(&text);

@@ -10,12 +10,12 @@ static bool is_over(const struct feeding_wait *wait) {
 
 struct feeding_move feeding_step_take_over(const struct feeding_wait *wait) {
     if (wait->has_left) {
-        return move_end("the primary of before has left");
+        return move_end("the former primary disconnected");
     }
     if (wait->has_spoken) {
         return (struct feeding_move){.action = FEEDING_GOES_ON};
     }
-    return is_over(wait) ? move_end("the primary of before is silent")
+    return is_over(wait) ? move_end("the former primary is not responding")
                          : (struct feeding_move){.action = FEEDING_WAITS};
 }
 
@@ -31,16 +31,17 @@ struct feeding_move feeding_step_begin(const struct feeding_wait *wait,
         return (struct feeding_move){.action = FEEDING_GOES_ON};
     }
     if (wait->has_left) {
-        return move_end("the replica has left");
+        return move_end("the replica disconnected");
     }
-    return is_over(wait) ? move_end("there was no log for it for repl-timeout seconds")
-                         : (struct feeding_move){.action = FEEDING_WAITS};
+    return is_over(wait)
+               ? move_end("no append-only log became available for replication within repl-timeout")
+               : (struct feeding_move){.action = FEEDING_WAITS};
 }
 
 const char *feeding_step_lacks_log(const struct feeding_link *link) {
     bool needs_log = link->stage == FEED_IMAGES || link->stage == FEED_LOG;
     return link->is_memory && needs_log && link->sent < link->log_from
-               ? "it is further behind than the log in memory may reach back"
+               ? "the replica has fallen behind the in-memory replication backlog"
                : NULL;
 }
 
@@ -54,21 +55,24 @@ bool feeding_step_is_deserted(const struct feeding_backlog *backlog) {
 
 const char *feeding_step_end(const struct feeding_link *link) {
     if (!link->is_of_log) {
-        return "the log has been switched";
+        return "this node switched to a new append-only log";
     }
     const char *reason = feeding_step_lacks_log(link);
     if (reason != NULL) {
         return reason;
     }
     if (link->now_ms - link->heard_ms > link->timeout_ms) {
-        return "nothing was heard of the replica for repl-timeout seconds";
+        return "the replica did not respond within repl-timeout";
     }
     if (link->now_ms - link->moved_ms <= FEEDING_STALL_MS) {
         return NULL;
     }
     /* Else a replica whose disk is full would soon keep its primary from writing. */
     if (link->is_short && link->now_ms - link->needs_ms > FEEDING_STALL_MS) {
-        return "it takes no more of the log, which comes near log-size-max";
+        return "the replica has stalled, and the append-only log retained for it is near "
+               "log-size-max";
     }
-    return link->is_awaited ? "it takes no images" : NULL;
+    return link->is_awaited ? "the replica stopped reading slot snapshots during a sync (it takes "
+                              "no images). Check its disk and the network"
+                            : NULL;
 }

@@ -14,8 +14,8 @@ static void arrive(void *owner, void *argument) {
     uint32_t number;
     if (replicator->replica_links == NULL ||
         !replica_links_take_number(replicator->replica_links, &arrival->client, &number)) {
-        log_warning("Replica %s:%u comes when there is no link for it", arrival->address,
-                    arrival->port);
+        log_warning("Rejected replica %s:%u: no more replication connections are available",
+                    arrival->address, arrival->port);
         transport_close(&arrival->transport);
     } else {
         arrival->begin(arrival, number);
@@ -80,8 +80,8 @@ void link_socket_mark_streaming(struct link_socket *socket) {
 
 /* ---- bytes ---- */
 
-#define HAS_LEFT "the replica has left"
-#define WAS_KILLED "a client killed it"
+#define HAS_LEFT "the replica disconnected"
+#define WAS_KILLED "closed by CLIENT KILL"
 
 bool link_socket_read(struct link_socket *socket, char *place, size_t size, struct span *bytes) {
     struct network_result result = stream_read(&socket->stream, place, size);
@@ -156,7 +156,7 @@ void link_sockets_close_ended(struct list *sockets, void (*close)(struct link_so
         struct link_socket *socket = LIST_ENTRY(at, struct link_socket, list);
         at = at->next;
         if (socket->stream.has_failed && socket->reason == NULL) {
-            socket->reason = "the system cannot watch its socket";
+            socket->reason = "cannot add the socket to the event loop";
         }
         if (socket->reason != NULL) {
             close(socket);

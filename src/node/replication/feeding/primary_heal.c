@@ -145,7 +145,8 @@ static void end(struct primary_heal *heal, bool writes) {
     }
     if (heal->writes) {
         heal->healed++;
-        log_notice("Slot %u of this primary is healed: %u keys have the values of most copies",
+        log_notice("Slot %u of this primary was repaired: %u keys were set to the values held by "
+                   "the majority of nodes",
                    heal->slot, heal->count);
     }
     memory_free(heal->keys);
@@ -178,7 +179,7 @@ const char *primary_heal_begin(struct primary_heal *heal, const struct digest_ve
         return NULL; /* It comes again. */
     }
     if (!take_rows(heal, verdict)) {
-        return "the keys that differ are too many, or not known";
+        return "too many keys differ, or they could not be identified";
     }
     heal->slot = verdict->slot;
     value_step_begin(&heal->step, heal->count, heal->replicator->now_ms);
@@ -191,7 +192,9 @@ const char *primary_heal_begin(struct primary_heal *heal, const struct digest_ve
     if (!is_asked) {
         end(heal, false);
     }
-    return is_asked || is_clash ? NULL : "the replicas are of a version that gives no values";
+    return is_asked || is_clash
+               ? NULL
+               : "the replicas run an older version that cannot send values for repair";
 }
 
 void primary_heal_value(struct primary_heal *heal, const struct message_value *value) {
@@ -200,9 +203,10 @@ void primary_heal_value(struct primary_heal *heal, const struct message_value *v
         return;
     }
     if (answer == VALUE_IS_TOO_LARGE) {
-        log_warning("Slot %u of this primary cannot be healed: its values are too large. Let a "
-                    "replica take over (CLUSTER FAILOVER, FAILOVER)",
-                    heal->slot);
+        log_warning(
+            "Slot %u of this primary cannot be healed: its values are too large to fetch from a "
+            "replica. Fail over to a replica (CLUSTER FAILOVER or FAILOVER) to repair it",
+            heal->slot);
         end(heal, false);
         return;
     }

@@ -13,8 +13,9 @@ bool psync_check_all_keys(struct session *session) {
         cluster->map->shards[cluster->map->nodes[cluster->myself].shard].slots == SLOTS) {
         return true;
     }
-    reply_error(session->reply, "ERR This port belongs to a cluster, and this node has only a part "
-                                "of the keys. Copy each shard at the main port of its primary");
+    reply_error(session->reply,
+                "ERR Cannot replicate from the standalone port of a cluster: this node has only "
+                "some of the keys. Replicate each shard from the main port of its primary");
     return false;
 }
 
@@ -50,7 +51,7 @@ static void begin(struct session *session, const struct redis_offer *offer) {
 static void psync_command(struct session *session) {
     int64_t offset;
     if (session->args_count != 3) {
-        reply_error(session->reply, "ERR PSYNC FAILOVER is not known here");
+        reply_error(session->reply, "ERR PSYNC FAILOVER is not supported");
         return;
     }
     if (!session_integer(session, 2, &offset, NULL) || !may_begin(session)) {

@@ -209,8 +209,9 @@ static void feed_begin(struct link *link) {
     redis_feed_figures_read(link->feed, &figures);
     replication_count_sync(links->server->replication, figures.is_whole ? PLAN_RESET : PLAN_GO_ON,
                            link->has_offset);
-    log_notice("Replica %s:%u, of Redis' protocol, %s", link->socket.address, link->socket.port,
-               figures.is_whole ? "begins with an RDB file" : "goes on where it was");
+    log_notice("Replica %s:%u (Redis protocol) %s", link->socket.address, link->socket.port,
+               figures.is_whole ? "is starting a full sync from an RDB file"
+                                : "is resuming with a partial sync");
 }
 
 /* ---- begin and end ---- */
@@ -227,8 +228,8 @@ static void link_close(struct link_socket *socket) {
     if (reason[0] == '\0' && link->feed != NULL) {
         reason = redis_feed_reason(link->feed);
     }
-    log_notice("The link to replica %s:%u ends: %s", link->socket.address, link->socket.port,
-               reason[0] == '\0' ? "it has what it asked for" : reason);
+    log_notice("Connection to replica %s:%u closed: %s", link->socket.address, link->socket.port,
+               reason[0] == '\0' ? "the requested transfer is complete" : reason);
     redis_feed_free(link->feed);
     redis_stream_free(link->own_stream);
     link_socket_close(socket);
@@ -417,7 +418,7 @@ static void link_check(struct link *link) {
     struct redis_feed_figures figures;
     redis_feed_figures_read(link->feed, &figures);
     if (is_stalled(link, &figures)) {
-        link->socket.reason = "it has read nothing for repl-timeout seconds";
+        link->socket.reason = "the replica did not read any data within repl-timeout";
         return;
     }
     lag_note(&link->lag, log_end(link), links->replicator->now_ms);
@@ -431,8 +432,7 @@ static void link_check(struct link *link) {
         heard(link);
     }
     if (is_too_far_behind(link, &figures)) {
-        link->socket.reason =
-            "it is further behind than client-output-buffer-limit lets a replica be";
+        link->socket.reason = "the replica's lag exceeds client-output-buffer-limit";
         atomic_fetch_add(&links->server->node.counters.clients_over_output, 1);
         return;
     }
@@ -563,7 +563,7 @@ bool redis_links_step(struct redis_links *links) {
     uint64_t changes = links->lineage_changes;
     if (links->stream != NULL &&
         replication_lineage_changes(links->server->replication, &changes)) {
-        end_stream(links, "another history begins");
+        end_stream(links, "the replication ID has changed");
     }
     LIST_FOR_EACH(at, &links->links) {
         has_more |= link_step(LIST_ENTRY(at, struct link, socket.list));
@@ -572,7 +572,7 @@ bool redis_links_step(struct redis_links *links) {
     has_more |= ping(links);
     has_more |= ask(links);
     if (links->stream != NULL && is_stream_abandoned(links)) {
-        end_stream(links, "no replica reads the stream");
+        end_stream(links, "no replica is reading the replication stream");
     }
     update_padding(links);
     return has_more;
@@ -580,7 +580,7 @@ bool redis_links_step(struct redis_links *links) {
 
 void redis_links_set_log(struct redis_links *links, const struct served_log *log) {
     if (links->log.log != log->log) {
-        end_stream(links, "the log has been switched");
+        end_stream(links, "this node switched to a new append-only log");
     }
     links->log = *log;
 }
@@ -636,7 +636,7 @@ struct redis_links *redis_links_new(struct replicator *replicator) {
 }
 
 void redis_links_free(struct redis_links *links) {
-    redis_links_close_all(links, "the server ends");
+    redis_links_close_all(links, "the server is shutting down");
     if (links->files != NULL) {
         redis_files_end(links->files);
         redis_files_free(links->files);

@@ -62,7 +62,8 @@ static struct span secret_of(struct session *session) {
 static void take_nonce(struct session *session) {
     struct span nonce = session->args[2];
     if (secret_of(session).length == 0 || !handshake_nonce_is_valid(nonce)) {
-        reply_error(session->reply, "ERR this node has no cluster-secret, or that is no nonce");
+        reply_error(session->reply,
+                    "ERR this node has no cluster-secret, or the authentication nonce is invalid");
         return;
     }
     struct replica_words *words = words_of(session);
@@ -91,8 +92,9 @@ static void take_proof(struct session *session) {
                        &(struct denial_note){.reason = DENIED_LOGIN,
                                              .object = session->args[0],
                                              .user = span_of_string(user_superuser.name)});
-        reply_error(session->reply, "WRONGPASS this node is another one, or has another "
-                                    "cluster-secret");
+        reply_error(
+            session->reply,
+            "WRONGPASS node authentication failed: the node ID or cluster-secret does not match");
     }
     words->nonce[0] = '\0';
 }
@@ -120,7 +122,7 @@ static uint32_t choose_version(struct session *session) {
     if (!handshake_versions_read(session->args[2], &theirs) ||
         !handshake_nonce_is_valid(session->args[3])) {
         reply_error(session->reply,
-                    "ERR REPLCONF " HANDSHAKE_WORD " is followed by versions and a nonce");
+                    "ERR REPLCONF " HANDSHAKE_WORD " requires protocol versions and a nonce");
         return 0;
     }
     uint32_t version = handshake_version(&handshake_own_versions, &theirs);
@@ -131,12 +133,14 @@ static uint32_t choose_version(struct session *session) {
         handshake_versions_format(own_text, &handshake_own_versions);
         handshake_versions_format(their_text, &theirs);
         network_peer_address(session->connection->transport.fd, peer);
-        log_warning("Replica %s speaks versions %s of the link, this node %s: it is refused", peer,
-                    their_text, own_text);
-        reply_error_format(session->reply,
-                           "ERR REPLCONF " HANDSHAKE_WORD ": this node speaks versions %s of the "
-                           "link, the replica %s",
-                           own_text, their_text);
+        log_warning("Rejected replica %s: it supports replication protocol versions %s, but this "
+                    "node supports %s",
+                    peer, their_text, own_text);
+        reply_error_format(
+            session->reply,
+            "ERR REPLCONF " HANDSHAKE_WORD
+            ": this node supports replication protocol versions %s, but the replica supports %s",
+            own_text, their_text);
     }
     return version;
 }
@@ -150,7 +154,8 @@ static void begin_link(struct session *session) {
     }
     /* What a replica sends on the link depends on the answer. */
     if (!connection_is_at_last_request(session->connection)) {
-        reply_error(session->reply, "ERR REPLCONF " HANDSHAKE_WORD " must be the last request");
+        reply_error(session->reply,
+                    "ERR REPLCONF " HANDSHAKE_WORD " must be the last request in a pipeline");
         return;
     }
     if (node_has_flag(session_node(session), NODE_IS_LOADING)) {
@@ -158,11 +163,12 @@ static void begin_link(struct session *session) {
         return;
     }
     if (replica_is_itself(server->replica, session->args[3])) {
-        reply_error(session->reply, "ERR this node is the one that asks: it cannot copy itself");
+        reply_error(session->reply, "ERR a node cannot replicate from itself");
         return;
     }
     if (!replication_has_room(server->replication)) {
-        reply_error_format(session->reply, "ERR all %d links to replicas are taken",
+        reply_error_format(session->reply,
+                           "ERR the maximum of %d replica connections has been reached",
                            REPLICATION_LINKS_MAX);
         return;
     }
@@ -198,12 +204,14 @@ static void begin_move_link(struct session *session) {
     if (server->seat == NULL) {
         reply_error(session->reply, "ERR This instance has cluster support disabled");
     } else if (secret_of(session).length > 0 && connection->user != &user_superuser) {
-        reply_error(session->reply, "NOPERM only a node that knows cluster-secret may move slots");
+        reply_error(session->reply,
+                    "NOPERM only a node authenticated with cluster-secret may migrate slots");
     } else if (!map_id_parse(session->args[2], id) || !handshake_nonce_is_valid(session->args[3])) {
         reply_error(session->reply,
-                    "ERR REPLCONF " MOVE_LINK_WORD " is followed by the id of a move and a nonce");
+                    "ERR REPLCONF " MOVE_LINK_WORD " requires a slot migration ID and a nonce");
     } else if (!connection_is_at_last_request(connection)) {
-        reply_error(session->reply, "ERR REPLCONF " MOVE_LINK_WORD " must be the last request");
+        reply_error(session->reply,
+                    "ERR REPLCONF " MOVE_LINK_WORD " must be the last request in a pipeline");
     } else {
         char nonce[HANDSHAKE_NONCE_BYTES];
         handshake_nonce_draw(nonce);

@@ -270,7 +270,7 @@ static void link_close(struct link_socket *socket) {
     struct link *link = LIST_ENTRY(socket, struct link, socket);
     struct replica_links *links = link->links;
     const char *reason = link->socket.reason;
-    log_notice("The link to replica %s:%u ends: %s", link->socket.address, link->socket.port,
+    log_notice("Connection to replica %s:%u closed: %s", link->socket.address, link->socket.port,
                reason[0] == '\0' ? feed_reason(link->feed) : reason);
     if (link->feed != NULL) {
         remember(link);
@@ -312,7 +312,7 @@ static void link_begin(struct link_arrival *of, uint32_t number) {
     if (link->takes_over[0] == '\0') {
         stream_listen(&link->socket.stream, false); /* Until there is a feed. */
     }
-    log_notice("Replica %s:%u begins its link", link->socket.address, link->socket.port);
+    log_notice("Replica %s:%u connected", link->socket.address, link->socket.port);
 }
 
 struct detachment *replica_links_offer(struct replicator *replicator,
@@ -345,8 +345,8 @@ static void heard(struct link *link) {
     }
     if (figures.follows && !link->has_followed) {
         link->has_followed = true;
-        log_notice("Replica %s:%u follows the log, with %" PRIu64 " slots in %" PRIu64
-                   " bytes of images",
+        log_notice("Replica %s:%u is now streaming the WAL, after receiving %" PRIu64
+                   " slot snapshots (%" PRIu64 " bytes)",
                    link->socket.address, link->socket.port, figures.images, figures.image_bytes);
     }
     struct quorum_member member = {
@@ -667,7 +667,7 @@ void replica_links_name(const struct replica_links *links, const unsigned char *
                         struct buffer *name) {
     const struct link *link = link_of(links, node_id);
     if (link == NULL) {
-        buffer_append_string(name, "that has left");
+        buffer_append_string(name, "(disconnected)");
     } else {
         buffer_format(name, "%s:%u", link->socket.address, link->socket.port);
     }
@@ -738,7 +738,7 @@ struct replica_links *replica_links_new(struct replicator *replicator) {
 }
 
 void replica_links_free(struct replica_links *links) {
-    replica_links_close_all(links, "the server ends");
+    replica_links_close_all(links, "the server is shutting down");
     image_cutter_stop(&links->cutter);
     redis_links_free(links->redis);
     memory_free(links->input);

@@ -108,8 +108,8 @@ static void connect_now(struct primary_link *link) {
     const bool uses_tls = replica_uses_tls(replica);
     replica->port = uses_tls ? replica->ports.tls : replica->ports.plain;
     if (replica->identity.wants_tls && !uses_tls) {
-        log_warning(
-            "The primary has no TLS port: the link is not encrypted, in spite of tls-replication.");
+        log_warning("The primary has no TLS port, so replication is not encrypted even though "
+                    "tls-replication is enabled.");
     }
     replica->attempts.total++;
     replica->attempts.current++;
@@ -160,14 +160,16 @@ static void check_silence(struct primary_link *link) {
     int64_t timeout_ms = link->replicator->settings.timeout_ms;
     if (link->stage > LINK_RESOLVING &&
         following_step_is_silent(&link->step, timeout_ms, link->replicator->now_ms)) {
-        primary_link_fail(link, "it has been silent for longer than repl-timeout");
+        primary_link_fail(link, "the primary did not respond within repl-timeout");
     } else if (link->stage == LINK_CONNECTING && !raft_id_is_none(&link->replica->primary) &&
                following_step_is_silent(&link->step, NODE_DIAL_MS, link->replicator->now_ms)) {
-        primary_link_fail(link, "it does not answer. Check the network to its client port");
+        primary_link_fail(link,
+                          "the primary is not responding. Check that its client port is reachable");
     } else if (link->stage > LINK_RESOLVING && !raft_id_is_none(&link->replica->primary) &&
                following_step_is_silent(&link->step, NAMED_SILENCE_MS, link->replicator->now_ms) &&
                !network_is_address(link->replica->host)) {
-        primary_link_fail(link, "it is silent, and its name may have another address by now");
+        primary_link_fail(link, "the primary is not responding, and its host name may now resolve "
+                                "to a different address");
     }
 }
 
@@ -196,7 +198,7 @@ static void check_generation(struct primary_link *link) {
     if (turn == FOLLOWING_LEADS) {
         replica_links_expect(links);
     } else if (turn == FOLLOWING_TURNS) {
-        replica_links_close_all(links, "this node has another primary");
+        replica_links_close_all(links, "this node has switched to a different primary");
     }
 }
 
@@ -310,7 +312,7 @@ void primary_link_kill(struct primary_link *link, uint64_t client_id) {
     mutex_lock(&replica->mutex);
     if (replica->client.id == client_id &&
         following_step_counts(&link->step, replica->generation)) {
-        primary_link_fail(link, "%s", "a client killed it");
+        primary_link_fail(link, "%s", "closed by CLIENT KILL");
     }
     mutex_unlock(&replica->mutex);
 }

@@ -105,8 +105,8 @@ static void import_end(struct redis_primary *redis) {
     const struct import_result *result = &redis->importer.result;
     worker->executor.changes += result->keys + result->commands;
     if (result->failed_commands > 0 && redis->failed_commands++ == 0) {
-        log_warning("A command of the primary's answers an error here: the data differs from "
-                    "what it has. It is %s",
+        log_warning("A command replicated from the primary failed on this node, so their data may "
+                    "differ: %s",
                     result->failure);
     }
     importer_log_left_out(result->left_out & ~redis->left_out);
@@ -197,7 +197,7 @@ static bool target_file_begin(void *context, struct buffer *report) {
         disk_close(&redis->disk);
     }
     if (redis->file == NULL) {
-        buffer_format(report, "no file for the primary's data: %s", strerror(-error));
+        buffer_format(report, "cannot create a file for the primary's data: %s", strerror(-error));
         return false;
     }
     log_notice("MASTER <-> REPLICA sync: receiving an RDB file from the primary");
@@ -487,7 +487,7 @@ static size_t target_commands(void *context, const struct redis_command *command
     replay_fetch_clear(&redis->fetch);
     if (!is_followed) {
         /* Where this one's stream stands is of no use any more. */
-        buffer_append_string(report, "another primary is to be followed");
+        buffer_append_string(report, "switching to a different primary");
         return 0;
     }
     return redis->done;

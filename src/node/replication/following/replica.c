@@ -117,7 +117,8 @@ static void guard_writes(struct replica *replica, bool is_promoted) {
         if (saving != NULL) {
             saving_give_up(saving); /* A new snapshot follows: replica_copy_fork(). */
         }
-        log_notice("Writes wait until the copied data is on disk: a snapshot is being taken.");
+        log_notice(
+            "Writes are paused until a snapshot of the newly synced data has been saved to disk.");
         write_pause_begin(server->write_pause);
     } else if (!holds && replica->holds_writes) {
         write_pause_end(server->write_pause);
@@ -300,8 +301,8 @@ static void part_from_primary(struct replica *replica) {
     struct node *node = &server->node;
     const struct node_state *state = node_state(node);
     uint32_t missing = slot_set_count(&replica->slots->missing);
-    log_warning("Promoted in the middle of a sync: %u slots hold what they held before it, %u what "
-                "came from the primary.",
+    log_warning("Promoted in the middle of a sync: %u slots still have data from before the sync, "
+                "and %u have data from the primary.",
                 missing, SLOTS - missing);
     struct history_origin origin = oplog_part(state->log);
     replication_lineage_begin(server->replication, &origin.history, origin.begin);
@@ -411,14 +412,15 @@ void replica_import_begin(struct replica *replica, const struct replica_import *
         resp_command_append(&replica->import_login, words, 3);
     }
     set_source(replica, source->host, source->ports, &RAFT_ID_NONE);
-    log_notice("This shard follows %s:%u. Clients cannot write.", replica->host, replica->port);
+    log_notice("This shard is now replicating from %s:%u and is read-only for clients.",
+               replica->host, replica->port);
     mutex_unlock(&replica->mutex);
 }
 
 void replica_import_end(struct replica *replica) {
     mutex_lock(&replica->mutex);
     if (replica->is_import) {
-        log_notice("This shard no longer follows %s:%u.", replica->host, replica->port);
+        log_notice("This shard is no longer replicating from %s:%u.", replica->host, replica->port);
         replica->state = REPLICA_OFF;
         replica->generation++;
         node_set_flag(&replica->server->node, NODE_IS_CUT_OFF, false);

@@ -78,8 +78,8 @@ static void become_replica(struct session *session) {
 /* REPLICAOF and SLAVEOF. */
 static void replicaof_command(struct session *session) {
     if (connection_sees_one_server(session->connection)) {
-        reply_error(session->reply, "ERR REPLICAOF not allowed at this port: it belongs to a "
-                                    "cluster, which chooses its primaries by itself.");
+        reply_error(session->reply, "ERR REPLICAOF not allowed on the standalone port of a "
+                                    "cluster: the cluster elects its primaries automatically.");
         return;
     }
     if (session_node(session)->cluster != NULL) {

@@ -95,7 +95,8 @@ void replica_handshake_begin(struct primary_link *link) {
 /* The primary has drawn its nonce. */
 static bool prove(struct primary_link *link, struct span nonce) {
     if (!node_dial_send_proof(&link->dial, nonce)) {
-        primary_link_fail(link, "it knows no cluster-secret: %.*s", (int)nonce.length, nonce.bytes);
+        primary_link_fail(link, "the primary does not accept cluster-secret authentication: %.*s",
+                          (int)nonce.length, nonce.bytes);
         return false;
     }
     expect(link, WORD_PROOF);
@@ -106,7 +107,7 @@ static bool prove(struct primary_link *link, struct span nonce) {
 static bool check_proof(struct primary_link *link, struct span digits) {
     if (!node_dial_peer_has_proved(&link->dial, digits)) {
         primary_link_fail(
-            link, "it is not the node that was looked for, or has another cluster-secret: %.*s",
+            link, "the primary has an unexpected node ID or a different cluster-secret: %.*s",
             (int)digits.length, digits.bytes);
         return false;
     }
@@ -124,12 +125,14 @@ static bool is_unknown_word(struct span text) {
 static bool link_refused(struct primary_link *link, struct span text) {
     if (link->replica->hand_over == HAND_OVER_ASKED) {
         link->replica->hand_over = HAND_OVER_REFUSED;
-        primary_link_fail(link, "it does not take over: %.*s", (int)text.length, text.bytes);
+        primary_link_fail(link, "the failover target refused to take over: %.*s", (int)text.length,
+                          text.bytes);
         return false;
     }
     link->is_of_redis = is_unknown_word(text);
     if (!link->is_of_redis) {
-        primary_link_fail(link, "it refuses the link: %.*s", (int)text.length, text.bytes);
+        primary_link_fail(link, "the primary refused the connection: %.*s", (int)text.length,
+                          text.bytes);
     }
     return link->is_of_redis;
 }
@@ -138,18 +141,20 @@ static bool link_refused(struct primary_link *link, struct span text) {
 static bool link_answered(struct primary_link *link, struct span text) {
     struct handshake_answer answer;
     if (link->replica->is_import) {
-        primary_link_fail(link, "it is a Tarn server, and CLUSTER FOLLOW needs Redis or Valkey");
+        primary_link_fail(
+            link, "the source is a Tarn server, but CLUSTER FOLLOW requires Redis or Valkey");
         return false;
     }
     if (!handshake_read_answer(text, &answer)) {
-        primary_link_fail(link, "it speaks no protocol that is known here: %.*s", (int)text.length,
-                          text.bytes);
+        primary_link_fail(link, "the primary uses an unknown replication protocol: %.*s",
+                          (int)text.length, text.bytes);
         return false;
     }
     if (!handshake_speaks(answer.version)) {
         char versions[HANDSHAKE_VERSIONS_BYTES];
-        primary_link_fail(link, "it speaks version %u of the link, this node %s", answer.version,
-                          handshake_versions_format(versions, &handshake_own_versions));
+        primary_link_fail(
+            link, "the primary uses replication protocol version %u, but this node supports %s",
+            answer.version, handshake_versions_format(versions, &handshake_own_versions));
         return false;
     }
     if (!redis_primary_leave(link->redis)) {
@@ -183,8 +188,8 @@ static bool answered(struct primary_link *link, struct span line) {
     case WORD_PING:
         is_error = is_error && !is_alive(word, text);
         if (is_error) {
-            primary_link_fail(link, "%s is answered by: %.*s", word == WORD_AUTH ? "AUTH" : "PING",
-                              (int)text.length, text.bytes);
+            primary_link_fail(link, "the primary rejected %s: %.*s",
+                              word == WORD_AUTH ? "AUTH" : "PING", (int)text.length, text.bytes);
         } else if (word == WORD_PING) {
             log_notice("Master replied to PING, replication can continue...");
         }
@@ -203,7 +208,7 @@ static bool take_lines(struct primary_link *link) {
         const char *end = memchr(link->input.bytes, '\n', link->input.length);
         if (end == NULL) {
             if (link->input.length > LINE_BYTES_MAX) {
-                primary_link_fail(link, "it answers with a line that does not end");
+                primary_link_fail(link, "the primary sent a line that is too long");
                 return false;
             }
             return true;

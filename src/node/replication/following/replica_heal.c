@@ -33,12 +33,13 @@ static void tell_kept(const struct copy_keeping *keeping, const char *name) {
     if (getcwd(folder, sizeof(folder)) == NULL) {
         memcpy(folder, ".", 2);
     }
-    log_warning("Nobody could tell which copy of slot %u is right: %llu keys as they were here are "
-                "kept. `tarn-log diverged dump %s/" SAVING_DIVERGENCE " %s` shows them. `tarn-log "
-                "diverged replay %s/" SAVING_DIVERGENCE " %s %u %s --write` brings them to the "
-                "primary",
-                keeping->kept.slot, (unsigned long long)keeping->kept.keys, folder, name, folder,
-                host, port, name);
+    log_warning(
+        "Nobody could tell which copy of slot %u is correct (no majority), so this replica saved "
+        "its version of %llu keys. Inspect them with `tarn-log diverged dump %s/" SAVING_DIVERGENCE
+        " %s`. Apply them to the primary with `tarn-log diverged replay %s/" SAVING_DIVERGENCE
+        " %s %u %s --write`",
+        keeping->kept.slot, (unsigned long long)keeping->kept.keys, folder, name, folder, host,
+        port, name);
 }
 
 static void keep_copy(void *context) {
@@ -60,8 +61,8 @@ static void keep_copy(void *context) {
     if (status == 0) {
         tell_kept(keeping, name);
     } else {
-        log_warning("What slot %u held cannot be kept in " SAVING_DIVERGENCE ": %s", copy.slot,
-                    strerror(-status));
+        log_warning("Cannot save the previous contents of slot %u in " SAVING_DIVERGENCE ": %s",
+                    copy.slot, strerror(-status));
     }
     buffer_free(&keeping->kept.effects);
     memory_free(keeping);
@@ -112,7 +113,8 @@ void replica_heal_step(struct replica *replica, uint64_t position) {
     if (!heal_step_is_due(heal, position)) {
         return;
     }
-    log_warning("Slot %u differed from the primary's: it is replaced by an image of %zu bytes",
+    log_warning("Slot %u differed from the primary's copy and is being replaced with a slot "
+                "snapshot of %zu bytes",
                 heal->slot.slot, heal->image.length);
     applying_replace(applying, &heal->slot, buffer_span(&heal->image));
     heal_step_replaced(heal, applying_mark(applying));

@@ -129,7 +129,7 @@ static void note_stage(struct primary_link *link) {
         }
         if (replica->figures.mode == PLAN_GO_ON || replica->figures.mode == PLAN_CUT) {
             replica->partial_syncs++;
-            log_notice("MASTER <-> REPLICA sync: the log goes on where it ended");
+            log_notice("MASTER <-> REPLICA sync: partial sync, resuming from the last WAL offset");
         }
     }
     /* Who reads of a link that is up may ask for data at once. */
@@ -272,7 +272,7 @@ void replica_redis_step(struct primary_link *link) {
 
 void replica_redis_begin(struct primary_link *link) {
     link->is_of_redis = false;
-    log_notice("The primary is a redis-server");
+    log_notice("The primary is a Redis-protocol server (Redis or Valkey)");
     if (redis_primary_begin(link->redis)) {
         client_begin(link);
         link->stage = LINK_REDIS;

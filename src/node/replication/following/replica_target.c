@@ -28,7 +28,7 @@ static enum follower_change change_begin(struct replica *replica, const struct m
                                          struct buffer *report) {
     struct saving *saving = atomic_load(&replica->server->saving);
     if (saving == NULL) {
-        buffer_append_string(report, "the node is ending");
+        buffer_append_string(report, "the node is shutting down");
         return FOLLOWER_CHANGE_FAILED;
     }
     saving_change_set(&replica->change, plan);
@@ -42,7 +42,8 @@ static enum follower_change target_cut(void *context, const struct message_plan 
                                        struct slot_set *touched, struct buffer *report) {
     struct replica *replica = context;
     (void)touched;
-    log_notice("The primary's log does not hold what is here from position %llu on: it is cut off.",
+    log_notice("Truncating the append-only log at offset %llu because the primary does not have "
+               "the later writes.",
                (unsigned long long)plan->position);
     return change_begin(replica, plan, report);
 }
@@ -52,8 +53,8 @@ static enum follower_change target_reset(void *context, const struct message_pla
     struct replica *replica = context;
     bool is_full = plan->mode == PLAN_RESET;
     replica->full_syncs += is_full;
-    log_notice("%s resync from MASTER, from position %llu on",
-               is_full ? "Full" : "Partial (of the slots that have changed)",
+    log_notice("%s resync from MASTER, starting at WAL offset %llu",
+               is_full ? "Full" : "Partial (changed slots only)",
                (unsigned long long)plan->position);
     return change_begin(replica, plan, report);
 }
@@ -67,7 +68,8 @@ static void target_await(void *context, const struct slot_set *slots) {
         saving_give_up(saving);
     }
     node_set_flag(node_of(context), NODE_IS_INCOMPLETE, true);
-    replica_links_close_all(replica->server->replicator->replica_links, "this node is copied anew");
+    replica_links_close_all(replica->server->replicator->replica_links,
+                            "this node is resyncing from its own primary");
     applying_await(node_state(node_of(context))->applying, slots);
 }
 
@@ -129,7 +131,9 @@ static bool target_turn(void *context, const struct message_turn *turn, struct b
         .history = turn->history, .parent = turn->parent, .begin = turn->position};
     struct oplog *log = node_state(node_of(context))->log;
     if (log == NULL || oplog_turn(log, &origin) != OPLOG_RECEIVED) {
-        buffer_append_string(report, "the primary sent a history that does not follow this log's");
+        buffer_append_string(
+            report,
+            "the primary sent a replication history that does not continue this replica's history");
         return false;
     }
     replication_lineage_turn(replica->server->replication, &origin.history, origin.begin);
@@ -140,8 +144,10 @@ static bool target_frame(void *context, const struct message_frame *frame, struc
     struct node *node = node_of(context);
     const struct node_state *state = node_state(node);
     if (state->log == NULL || oplog_end_position(state->log) != frame->position) {
-        buffer_format(report, "the frame at position %llu does not go on where the log ends",
-                      (unsigned long long)frame->position);
+        buffer_format(
+            report,
+            "the record batch at offset %llu does not start at the end of this replica's WAL",
+            (unsigned long long)frame->position);
         return false;
     }
     if (!applying_frame(state->applying, frame, report)) {

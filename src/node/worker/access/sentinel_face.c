@@ -108,13 +108,13 @@ bool sentinel_face_may_fail_over(struct session *session) {
         .args_count = 2,
     };
     if (login_is_missing(session->connection)) {
-        reply_error(session->reply, "NOAUTH SENTINEL FAILOVER needs a login as a user who may run "
-                                    "CLUSTER FAILOVER");
+        reply_error(session->reply, "NOAUTH SENTINEL FAILOVER requires authentication as a user "
+                                    "who may run CLUSTER FAILOVER");
         return false;
     }
     if (command.command->parent->new_name != NULL) {
-        reply_error(session->reply,
-                    "ERR SENTINEL FAILOVER is off, because rename-command hides CLUSTER");
+        reply_error(session->reply, "ERR SENTINEL FAILOVER is disabled because CLUSTER was renamed "
+                                    "or disabled with rename-command");
         return false;
     }
     return permission_check(session->worker, session->connection, &command, PERMISSION_REQUEST);

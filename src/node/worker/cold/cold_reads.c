@@ -345,9 +345,10 @@ static struct cold_reads *reads_new(struct worker *worker) {
     }
     reads->queue = read_queue_new(reads->space->plan.disk);
     if (reads->queue == NULL) {
-        log_notice("Worker %u cannot use Linux AIO: %s. Threads read its cold values, which takes "
-                   "more processor time.",
-                   worker->index, errno == EAGAIN ? "fs.aio-max-nr is reached" : strerror(errno));
+        log_notice("Worker %u cannot use Linux AIO: %s. Falling back to threads for tiered storage "
+                   "reads, which uses more CPU time.",
+                   worker->index,
+                   errno == EAGAIN ? "the fs.aio-max-nr limit has been reached" : strerror(errno));
     } else {
         loop_watch_start(worker->loop, &reads->watch, read_queue_fd(reads->queue), LOOP_READ,
                          queue_ready, reads);

@@ -14,13 +14,14 @@ static const struct {
     [COLD_STATUS_OFF] = {"off", NULL},
     [COLD_STATUS_OK] = {"ok", NULL},
     [COLD_STATUS_DRAINING] = {"draining", NULL},
-    [COLD_STATUS_SHARE_FULL] = {"share_full", "The values on disk have reached their share of "
-                                              "cold-size-max. Raise cold-size-max."},
-    [COLD_STATUS_DISK_FULL] = {"disk_full", "The disk of cold-dir has no room for more values. "
-                                            "Free some space, or enlarge the disk."},
-    [COLD_STATUS_MEMORY_FULL] = {"memory_full", "Keys, and values that cannot go to disk, fill the "
-                                                "memory. Raise maxmemory."},
-    [COLD_STATUS_WRITE_ERROR] = {"write_error", "Writes to cold-dir fail. Check the disk."},
+    [COLD_STATUS_SHARE_FULL] = {"share_full", "Tiered storage is full. Raise cold-size-max."},
+    [COLD_STATUS_DISK_FULL] =
+        {"disk_full",
+         "The disk that holds cold-dir is full. Free some space, or enlarge the disk."},
+    [COLD_STATUS_MEMORY_FULL] = {"memory_full",
+                                 "Memory is filled by keys and by values that cannot be moved to "
+                                 "tiered storage. Raise maxmemory."},
+    [COLD_STATUS_WRITE_ERROR] = {"write_error", "Writes to cold-dir are failing. Check the disk."},
 };
 
 /* Whether data nearly fills the memory, and no store has enough values left to spill. */

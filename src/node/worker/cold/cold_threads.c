@@ -34,8 +34,8 @@ struct cold_threads {
  * log have every value, so the next start loses nothing. */
 static void lose(void *context, const char *report) {
     (void)context;
-    log_warning("Cannot read a value from cold-dir: %s. The server exits. The next start loads all "
-                "values from the snapshot and the log. Check the disk first.",
+    log_warning("Cannot read a value from cold-dir: %s. Exiting. Check the disk, then restart the "
+                "server to reload all values from the snapshot and the append-only log.",
                 report);
     _exit(EX_IOERR);
 }
@@ -77,7 +77,7 @@ static void writer_run(void *context) {
                         "maxmemory-policy applies, until a write succeeds.",
                         strerror(error));
         } else if (error != logged_error) {
-            log_warning("Values can go to cold-dir again.");
+            log_warning("Tiered storage has recovered: writes to cold-dir are succeeding again.");
         }
         logged_error = error;
     }

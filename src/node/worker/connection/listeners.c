@@ -49,10 +49,10 @@ static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
     }
     if (is_protected(node, fd, is_unix)) {
         return "-DENIED Redis is running in protected mode: no password is set for the default "
-               "user, so only clients on this machine are let in. To let in others, set a "
-               "password (CONFIG SET requirepass, or requirepass in the config file), or, where "
-               "the network itself is trusted, switch the mode off from this machine with CONFIG "
-               "SET protected-mode no.\r\n";
+               "user, so only local connections are accepted. To accept remote clients, set a "
+               "password (CONFIG SET requirepass, or requirepass in the config file). If the "
+               "network is trusted, you can instead run CONFIG SET protected-mode no from a local "
+               "connection.\r\n";
     }
     return NULL;
 }

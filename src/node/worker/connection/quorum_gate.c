@@ -67,15 +67,17 @@ struct quorum_gate {
 
 #define MARKS_MIN 8
 #define NOT_LEASED (-1)
-#define UNKNOWN_OUTCOME "NOQUORUM %u members did not confirm this in time: the outcome is unknown"
+#define UNKNOWN_OUTCOME                                                                            \
+    "NOQUORUM %u nodes did not acknowledge the write in time: the outcome is unknown"
 #define NOT_HELD                                                                                   \
-    "NOQUORUM %u members did not confirm what was read: a failover could still take it back"
+    "NOQUORUM %u nodes did not acknowledge the data being read, so a failover could still roll "   \
+    "it back"
 #define NOT_CONFIRMED                                                                              \
-    "NOQUORUM %u members did not confirm in time that this server is their primary: what was "     \
-    "read may be outdated"
-#define NOT_FRESH "TRYAGAIN The primary has not confirmed what was read"
+    "NOQUORUM %u nodes did not verify in time that this server is still their primary, so the "    \
+    "read could be stale"
+#define NOT_FRESH "TRYAGAIN The primary has not yet acknowledged the data being read"
 #define NOT_APPLIED                                                                                \
-    "NOQUORUM replicas with a read lease did not confirm this: the outcome is unknown"
+    "NOQUORUM replicas with a read lease did not acknowledge the write: the outcome is unknown"
 /* Nothing wakes a worker when a lease ends. So it looks at replies behind a watermark so often. */
 #define WATERMARK_LOOK_MS 10
 #define OUT_OF_REACH ". Reachable: %u of %u. Start the missing replicas, or lower the quorum"

@@ -43,7 +43,8 @@ static void answer(struct session *session, const char *word, enum pubsub_kind k
 static void subscribe(struct session *session, enum pubsub_kind kind) {
     for (uint32_t i = 1; i < session->args_count; i++) {
         if (pubsub_subscribe(session->connection, kind, session->args[i]) == PUBSUB_NO_MEMORY) {
-            reply_error(session->reply, "OOM no memory for a name of that length");
+            reply_error(session->reply,
+                        "OOM not enough memory for a channel name or pattern of this length");
             return;
         }
         answer(session, subscribe_words[kind], kind, session->args[i]);
@@ -302,7 +303,7 @@ const struct command pubsub_commands[] = {
         .session = publish_command,
         .group = "pubsub",
         .since = "2.0.0",
-        .complexity = "O(N+M) where N is the number of subscribers of the channel and M the "
+        .complexity = "O(N+M) where N is the number of subscribers of the channel and M is the "
                       "number of patterns",
         .summary = "Sends a message to those who listen to a channel.",
         .syntax = "channel message",
@@ -325,7 +326,7 @@ const struct command pubsub_commands[] = {
         .session = punsubscribe_command,
         .group = "pubsub",
         .since = "2.0.0",
-        .complexity = "O(N) where N is the number of patterns to leave",
+        .complexity = "O(N) where N is the number of patterns to unsubscribe from",
         .summary = "Stops to listen to patterns.",
         .syntax = "[pattern [pattern ...]]",
     },
@@ -378,7 +379,7 @@ const struct command pubsub_commands[] = {
         .session = sunsubscribe_command,
         .group = "pubsub",
         .since = "7.0.0",
-        .complexity = "O(N) where N is the number of shard channels to leave",
+        .complexity = "O(N) where N is the number of shard channels to unsubscribe from",
         .summary = "Stops to listen to shard channels.",
         .syntax = "[shardchannel [shardchannel ...]]",
     },
@@ -390,7 +391,7 @@ const struct command pubsub_commands[] = {
         .session = unsubscribe_command,
         .group = "pubsub",
         .since = "2.0.0",
-        .complexity = "O(N) where N is the number of channels to leave",
+        .complexity = "O(N) where N is the number of channels to unsubscribe from",
         .summary = "Stops to listen to channels.",
         .syntax = "[channel [channel ...]]",
     },

@@ -41,7 +41,7 @@ static void pause_command(struct session *session) {
         return;
     }
     const struct connection *connection = session->connection;
-    log_notice("CLIENT PAUSE holds %s for %lld ms: asked by id=%llu addr=%s name=%s",
+    log_notice("CLIENT PAUSE is pausing %s for %lld ms, requested by id=%llu addr=%s name=%s",
                mode == PAUSE_WRITE ? "writes" : "all commands", (long long)duration_ms,
                (unsigned long long)connection->id, connection->peer,
                connection->name == NULL ? "" : connection->name);

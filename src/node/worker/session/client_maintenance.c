@@ -29,9 +29,9 @@ static const char *parse(const struct session *session, enum maintenance_wish *w
                "external-fqdn or none";
     }
     *wish = is_on ? *wish : MAINTENANCE_OFF;
-    return is_on && session->reply->protocol != 3
-               ? "ERR Maintenance notifications are pushes, and need RESP3: send HELLO 3 first"
-               : NULL;
+    return is_on && session->reply->protocol != 3 ? "ERR Maintenance notifications are push "
+                                                    "messages and require RESP3: send HELLO 3 first"
+                                                  : NULL;
 }
 
 void client_maintenance_command(struct session *session) {

@@ -50,7 +50,8 @@ void client_quorum_command(struct session *session) {
         }
     }
     if (wishes.write == 0) {
-        reply_error(session->reply, "ERR CLIENT QUORUM needs WRITE and a number of members");
+        reply_error(session->reply,
+                    "ERR CLIENT QUORUM requires WRITE followed by a number of nodes");
         return;
     }
     struct quorum_choice choice = {

@@ -389,7 +389,7 @@ bool applying_frame(struct applying *applying, const struct message_frame *frame
                     struct buffer *report) {
     struct concern concern = {0};
     if (!frame_concerns(applying->node, frame->part, &concern)) {
-        buffer_format(report, "the frame at position %llu holds bytes that are no effects",
+        buffer_format(report, "corrupt record batch at WAL offset %llu",
                       (unsigned long long)frame->position);
         return false;
     }

@@ -96,7 +96,7 @@ static enum outcome fail(struct move_work *work, bool is_final, const char *what
 }
 
 static enum outcome fail_as_damaged(struct move_work *work) {
-    return fail(work, false, "got damaged data", "");
+    return fail(work, false, "received corrupt data", "");
 }
 
 static enum outcome fail_to_apply(struct move_work *work, enum effect_replay_status status) {
@@ -123,7 +123,7 @@ static bool may_change(const struct lane *lane, uint32_t database, uint32_t slot
         return false;
     }
     if (cluster->map->slots[owning].owner == cluster->map->nodes[cluster->myself].shard) {
-        fail(lane->work, false, "owns the slots already", "");
+        fail(lane->work, false, "already owns the slots", "");
         return false;
     }
     return true;
@@ -306,7 +306,7 @@ static enum outcome change_slots(struct lane *lane, const struct part *part) {
     if (kind == MOVE_PAYLOAD_EMPTY || kind == MOVE_PAYLOAD_ANCHOR) {
         /* Otherwise the target would evict all of its own keys in vain. */
         return is_too_small(worker->node, part->number)
-                   ? fail(lane->work, true, "has less maxmemory than the slots take", "")
+                   ? fail(lane->work, true, "cannot fit the slots within its maxmemory", "")
                    : empty_slots(lane);
     }
     const bool needs_disk = kind == MOVE_PAYLOAD_IMAGE ? intake_goes_to_disk(worker->node)
@@ -445,7 +445,7 @@ static void check_store(struct lane *lane) {
         lane->flush_count = worker_store(worker)->flush_count;
     }
     if (node_is_led(worker->node)) {
-        fail(lane->work, false, "is no primary any more", "");
+        fail(lane->work, false, "is no longer a primary", "");
     } else if (lane->flush_count != worker_store(worker)->flush_count) {
         fail(lane->work, false, "was flushed", "");
     }

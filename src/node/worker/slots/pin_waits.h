@@ -22,8 +22,8 @@
 #define PIN_TIMEOUT_MS_MIN 1000
 
 #define PIN_WAITS_TOO_LONG                                                                         \
-    "PINNED The keys belong to a transaction over several shards, and the shard that decides it "  \
-    "does not answer. CLUSTER TRANSACTIONS lists it"
+    "PINNED The keys are locked by a cross-shard transaction whose deciding shard is not "         \
+    "responding. See CLUSTER TRANSACTIONS"
 
 struct connection;
 struct node;

@@ -49,7 +49,7 @@ enter(struct balancer *balancer, enum balance_state state, const char *format, .
 }
 
 static void measure_anew(struct balancer *balancer) {
-    enter(balancer, BALANCE_IS_WAITING, "The shards are being measured");
+    enter(balancer, BALANCE_IS_WAITING, "Collecting load metrics from the shards");
     balancer->uneven_periods = 0;
 }
 
@@ -144,11 +144,12 @@ static uint16_t leave_out_barred(struct balancer *balancer) {
 static void wait_for_shard(struct balancer *balancer, const struct map *map, uint16_t shard) {
     const struct map_facts *facts = &map->nodes[map->shards[shard].primary].facts;
     balancer->uneven_periods = 0;
-    enter(balancer, BALANCE_IS_WAITING, "Primary %s:%u gets no slots, because it lacks %s",
-          map_facts_host(facts), map_facts_port(facts, false),
+    enter(balancer, BALANCE_IS_WAITING,
+          "No slots are migrated to primary %s:%u because it lacks %s", map_facts_host(facts),
+          map_facts_port(facts, false),
           balancer->bars[shard] == BALANCER_LACKS_USER
-              ? "a user that the others have: see tarn-cluster users"
-              : "replicas for its write-quorum");
+              ? "an ACL user that other nodes have: see tarn-cluster users"
+              : "enough replicas for its write-quorum");
 }
 
 /* Chooses the slots that are to move, by their mean loads. */
@@ -163,15 +164,18 @@ static void plan(struct balancer *balancer, const struct map *map) {
     balancer->uneven_periods = 0;
     if (schedule->slot_count == 0) {
         enter(balancer, BALANCE_IS_UNEVEN,
-              "No move helps: the slots are too large or too busy, or have just moved%s",
-              map->is_anchored ? ". Slot 16383 stays with the whole databases" : "");
+              "No slot migration would improve the balance: the slots are too large, too busy, or "
+              "were migrated recently%s",
+              map->is_anchored
+                  ? ". Slot 16383 is not migrated because it holds the unsharded databases"
+                  : "");
         return;
     }
     bool is_auto = balancer->settings.mode == BALANCE_AUTO;
     enter(balancer, is_auto ? BALANCE_IS_MOVING : BALANCE_IS_SUGGESTED,
           "%u slots with %llu bytes %s", schedule->slot_count,
           (unsigned long long)balance_schedule_bytes(schedule),
-          is_auto ? "are being moved" : "should move");
+          is_auto ? "are being migrated" : "should be migrated");
 }
 
 /* True if a primary's figures have not come yet. A late answer only delays the next step. */
@@ -182,7 +186,7 @@ static bool misses_figures(struct balancer *balancer, const struct map *map) {
         const struct map_node *primary = &map->nodes[map->shards[shard].primary];
         char id[MAP_ID_TEXT_BYTES];
         enter(balancer, BALANCE_IS_WAITING, "Primary %s %s", map_id_format(id, primary->id),
-              primary->has_failed ? "has failed" : "sends no figures");
+              primary->has_failed ? "has failed" : "is not reporting load metrics");
     }
     return shard != MAP_NOBODY;
 }
@@ -208,14 +212,15 @@ static void judge(struct balancer *balancer, const struct map *map) {
     if (barred != MAP_NOBODY && !is_uneven) {
         wait_for_shard(balancer, map, barred);
     } else if (!has_weight(&balancer->problem)) {
-        balancer_wait(balancer, "All primaries have the weight 0");
+        balancer_wait(balancer, "Cannot rebalance because all primaries have weight 0");
     } else if (!is_uneven) {
         balancer->uneven_periods = 0;
-        enter(balancer, BALANCE_IS_EVEN, "All shards are near their shares");
+        enter(balancer, BALANCE_IS_EVEN, "The shards are balanced");
     } else if (++balancer->uneven_periods >= BALANCER_UNEVEN_PERIODS) {
         plan(balancer, map);
     } else if (balancer->state == BALANCE_IS_EVEN || balancer->state == BALANCE_IS_WAITING) {
-        enter(balancer, BALANCE_IS_WAITING, "The shards are uneven, and are measured again");
+        enter(balancer, BALANCE_IS_WAITING,
+              "The shards appear unbalanced; measuring again to confirm");
     }
 }
 
@@ -227,7 +232,7 @@ void balancer_look(struct balancer *balancer, const struct map *map) {
     if (balancer->pause_periods > 0) {
         balancer->pause_periods--;
     } else if (map_moves_running(map) > 0) {
-        balancer_wait(balancer, "Slots are being moved");
+        balancer_wait(balancer, "Slots are being migrated");
     } else if (!misses_figures(balancer, map)) {
         judge(balancer, map);
     }
@@ -250,7 +255,7 @@ static void pause_after(struct balancer *balancer, const char *what, const char 
 
 void balancer_refused(struct balancer *balancer, const char *error) {
     if (balancer_is_moving(balancer)) {
-        pause_after(balancer, "A move could not begin: ", error);
+        pause_after(balancer, "A slot migration could not start: ", error);
     }
 }
 
@@ -262,10 +267,10 @@ static void note_ended_moves(struct balancer *balancer, const struct map *map) {
             memmove(balancer->begun[i], balancer->begun[--balancer->begun_count], MAP_ID_BYTES);
             balancer->last_pause_periods = 0;
         } else if (move->state == MAP_MOVE_FAILED) {
-            pause_after(balancer, "A move has failed: ", move->error);
+            pause_after(balancer, "A slot migration failed: ", move->error);
         } else if (move->state == MAP_MOVE_CANCELLED) {
             balancer->last_pause_periods = BALANCER_PAUSE_PERIODS_MAX;
-            pause_after(balancer, "A move was cancelled", "");
+            pause_after(balancer, "A slot migration was canceled", "");
         } else {
             i++;
         }

@@ -120,7 +120,7 @@ static void look(struct member *member) {
     struct buffer names = BUFFER_EMPTY;
     struct buffer sentence = BUFFER_EMPTY;
     member_features_behind(member, FEATURES_MOVES, &names);
-    buffer_append_string(&sentence, "These nodes have to be upgraded, or were not heard yet: ");
+    buffer_append_string(&sentence, "These nodes need an upgrade or have not been reached yet: ");
     buffer_append_span(&sentence, buffer_span(&names));
     buffer_append_byte(&sentence, '\0');
     balancer_wait(member->balance.balancer, sentence.bytes);
@@ -148,7 +148,7 @@ static void propose_move(struct member *member) {
         member->balance.is_proposing = true;
         if (!member_propose_entry(member, &entry, &changes, propose_done, 0,
                                   member_wish_ms(member))) {
-            propose_done(member, 0, "Too many changes of the cluster wait");
+            propose_done(member, 0, "Too many cluster topology changes are pending");
         }
     }
     memory_free(change);
