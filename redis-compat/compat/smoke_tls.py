@@ -43,7 +43,7 @@ def tls_tools(program: str) -> None:
     with _started(program) as (port, folder):
         options = ["-p", port, *_cli_options(folder)]
         expect(tool_run(["redis-cli", *options], b"SET a b\nGET a\n"), "^OK\nb\n$")
-        expect(tool_run(["redis-cli", "-p", port, "PING"]), "This port speaks TLS")
+        expect(tool_run(["redis-cli", "-p", port, "PING"]), "This port requires TLS")
         expect(tool_run(["redis-benchmark", *options, "-q", "-t", "set,get", "-n", "400", "-c", "5", "-P", "16",
                          "-d", "50000"]), "GET: .* requests per second")
         tool_run(["/usr/bin/python3", "-B", os.path.join(TOP, "compat", "check_redis_py.py"), port],

@@ -144,7 +144,7 @@ START_TEST(rules_for_absent_commands_have_a_limit) {
         snprintf(command, sizeof(command), "ACL SETUSER ann +vadd|%0400d", i);
         answer = client_ask(client, command);
     }
-    ck_assert_ptr_nonnull(strstr(answer.bytes, "The rules for commands are too long"));
+    ck_assert_ptr_nonnull(strstr(answer.bytes, "The ACL command rules are too long"));
     redisFree(client);
     server_stop(&server);
 }

@@ -214,7 +214,7 @@ START_TEST(rdb_file_that_fails_is_told_and_puts_nothing_at_risk) {
     EXPECT(client, "-ERR", "SAVE");
     expect_field(client, "rdb_last_bgsave_status:err");
     expect_field(client, "rdb_changes_since_last_save:1");
-    server_expect_log(&server, "the snapshot is saved, but not dump.rdb");
+    server_expect_log(&server, "the snapshot was saved, but writing dump.rdb failed");
     server_sleep_ms(300); /* Writes would be refused by now. */
     EXPECT(client, "+OK", "SET key 2");
     EXPECT(client, "-ERR Errors trying to SHUTDOWN. Check logs.", "SHUTDOWN SAVE");

@@ -49,7 +49,7 @@ static int count_keys(const struct server *node) {
 static void await_keys(const struct server *node, int least, int most) {
     int count = 0;
     for (struct patience patience = PATIENCE_WITH(.interval_ms = 100);;) {
-        node_expect_soon(node, "All shards are near their shares", "CLUSTER REBALANCE");
+        node_expect_soon(node, "The shards are balanced", "CLUSTER REBALANCE");
         count = count_keys(node);
         if (count >= least && count <= most) {
             return;
@@ -71,12 +71,12 @@ static void begin(struct server *nodes) {
 START_TEST(each_node_shows_the_suggested_moves) {
     struct server nodes[NODES];
     begin(nodes);
-    node_expect_soon(&nodes[0], "set cluster-rebalance on all nodes", "CLUSTER REBALANCE");
+    node_expect_soon(&nodes[0], "Set cluster-rebalance on all nodes", "CLUSTER REBALANCE");
     set_all(nodes, "CONFIG SET cluster-rebalance suggest");
     char target[64];
     snprintf(target, sizeof(target), "target %.40s", node_id(&nodes[1]).bytes);
     for (int i = 0; i < NODES; i++) {
-        node_expect_soon(&nodes[i], "should move", "CLUSTER REBALANCE");
+        node_expect_soon(&nodes[i], "should be migrated", "CLUSTER REBALANCE");
         node_expect_soon(&nodes[i], target, "CLUSTER REBALANCE");
     }
     node_expect_soon(&nodes[0], " 0-16383", "CLUSTER NODES");

@@ -91,7 +91,7 @@ START_TEST(two_nodes_without_a_link_speak_through_the_third) {
     drop_packets(&shard, "add", cut, 0);
     server_expect_log(&shard.nodes[0], "does not work: messages go through node");
     server_expect_log(&shard.nodes[cut], "does not work: messages go through node");
-    server_expect_log(&shard.nodes[0], "nothing is heard of the node"); /* TCP has given up. */
+    server_expect_log(&shard.nodes[0], "the node is not responding"); /* TCP has given up. */
     expect_of_any(&shard, 0, "+OK", "SET key value");
     node_expect_soon(node_at(&shard, cut), "cluster_state:ok", "CLUSTER INFO");
 

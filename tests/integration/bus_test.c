@@ -141,7 +141,7 @@ START_TEST(a_node_that_was_stopped_for_a_while_is_missed_and_heard_again) {
              nodes[2].port + SERVER_BUS_DISTANCE);
     snprintf(part, sizeof(part), "%s master,fail", address);
     node_expect_soon(&nodes[0], part, "CLUSTER NODES");
-    server_expect_log(&nodes[0], "nothing is heard of the node");
+    server_expect_log(&nodes[0], "the node is not responding");
     ck_assert_str_eq(node_ask(&nodes[1], "CLUSTER ADDSLOTS 9").bytes, "+OK");
     server_resume(&nodes[2]);
     node_expect_soon(&nodes[2], " connected 9\n", "CLUSTER NODES");
@@ -235,10 +235,10 @@ START_TEST(a_cluster_that_has_lost_most_of_its_voters_is_founded_anew) {
     nodes_meet(nodes, 3);
     nodes_expect_voters(nodes, 3);
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER OVERRIDE").bytes,
-                     "-ERR The cluster has a leader: nothing is to be overridden");
+                     "-ERR CLUSTER OVERRIDE is not allowed while the cluster has a leader");
     kill_both(&nodes[1], &nodes[2]);
     node_expect_soon(&nodes[0], "tarn_cluster_weakness:No majority", "INFO cluster");
-    server_expect_log(&nodes[0], "Cluster: No majority of the voters is there");
+    server_expect_log(&nodes[0], "Cluster: No majority of the voters is reachable");
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER OVERRIDE").bytes, "+OK");
     ck_assert_str_eq(node_ask(&nodes[0], "CLUSTER ADDSLOTS 77").bytes, "+OK");
 
@@ -361,7 +361,7 @@ START_TEST(strangers_are_refused_with_few_words) {
         ck_assert_int_eq(send(fd, "PING\r\n", 6, 0), 6);
         ck_assert_uint_eq(drain(fd), 0);
     }
-    server_expect_log(&nodes[0], "it does not speak as a node of a cluster");
+    server_expect_log(&nodes[0], "the peer is not using the Tarn cluster bus protocol");
     ck_assert_uint_lt(server_log_count(&nodes[0], "refused the node"), STRANGERS / 4);
     nodes_stop(nodes, 2);
 }
@@ -395,8 +395,8 @@ START_TEST(only_who_knows_the_secret_is_met) {
     redisContext *client = server_connect(&nodes[2]);
     snprintf(command, sizeof(command), "CLUSTER MEET 127.0.0.1 %d", nodes[0].port);
     client_send(client, command);
-    server_expect_log(&nodes[0], "it does not know this node's cluster-secret");
-    server_expect_log(&nodes[2], "perhaps it has another cluster-secret");
+    server_expect_log(&nodes[0], "authentication failed: the peer has a different cluster-secret");
+    server_expect_log(&nodes[2], "possibly because it has a different cluster-secret");
     ck_assert_uint_eq(server_log_count(&nodes[0], "word"), 0);
     nodes_expect_count(nodes, 2, 2);
     nodes_expect_count(&nodes[2], 1, 1);
@@ -495,7 +495,7 @@ START_TEST(a_mad_node_harms_nobody) {
         buffer_free(&bytes);
         mad_free(&link);
     }
-    server_expect_log(&nodes[0], "the link to the node at 127.0.0.1");
+    server_expect_log(&nodes[0], "the connection to the node at 127.0.0.1");
     nodes_expect_count(nodes, 2, 2);
     expect_agreement(nodes, 2);
     ck_assert_str_eq(node_ask(&nodes[0], "SET key value").bytes, "+OK");

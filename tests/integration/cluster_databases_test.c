@@ -13,7 +13,7 @@
  * anchor. */
 #define A_SLOT "15495"
 #define ANCHOR "16383"
-#define STAYS "Slot 16383 can leave its shard only by an atomic move"
+#define STAYS "Slot 16383 can only be migrated atomically"
 #define OPTIONS "--enable-debug-command yes --cluster-allow-replica-migration no "
 
 /* Starts two shards that spread two databases. */

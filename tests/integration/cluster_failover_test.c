@@ -246,7 +246,7 @@ START_TEST(a_primary_that_is_to_end_makes_way_first) {
     kill(nodes[0].pid, SIGTERM);
     ck_assert_int_eq(waitpid(nodes[0].pid, NULL, 0), nodes[0].pid);
     recorder_expect_more(&recorder, 100);
-    server_expect_log(&nodes[0], "Left to others what this node does in the cluster: done");
+    server_expect_log(&nodes[0], "Transfer of this node's cluster roles before shutdown: done");
     recorder_end(&recorder);
     ck_assert_msg(!recorder.has_error, "%s", recorder.error);
     server_remove_folder(nodes[0].folder);

@@ -356,7 +356,7 @@ START_TEST(failed_writes_and_one_failed_read_lose_no_value) {
     cold_expect(rig.client, during);
 
     rig.disk->writes.error = 0;
-    server_expect_log(&rig.server, "Values can go to cold-dir again");
+    server_expect_log(&rig.server, "Tiered storage has recovered");
     cold_fill(rig.client, after);
     rig.disk->reads.error_once = EIO;
     cold_expect(rig.client, before);

@@ -176,7 +176,7 @@ START_TEST(values_that_have_to_stay_are_named_when_they_fill_the_memory) {
     EXPECT_PART(client, "tarn_cold_status:ok", "INFO cold");
     while (client_ask_with(client, "XADD stream * field", 8192).bytes[0] != '-') {
     }
-    server_expect_log(&server, "fill the memory. Raise maxmemory");
+    server_expect_log(&server, "cannot be moved to tiered storage. Raise maxmemory");
     node_expect_soon(&server, "tarn_cold_status:memory_full", "INFO cold");
     redisFree(client);
     server_stop(&server);
@@ -194,7 +194,7 @@ START_TEST(cold_files_leave_room_for_the_log_and_two_snapshots) {
     redisContext *client = server_connect(&server);
     struct cold_keys keys = too_many;
     keys.count = cold_try_fill(client, keys);
-    server_expect_log(&server, "The disk of cold-dir has no room");
+    server_expect_log(&server, "The disk that holds cold-dir is full");
     ck_assert_int_gt(info(client, "tarn_cold_bytes"), 4 * MIB);
     ck_assert_int_lt(info(client, "tarn_cold_file_bytes"), DISK_BYTES / 4);
     for (int i = 0; i < 2; i++) {

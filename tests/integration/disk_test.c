@@ -49,10 +49,10 @@ static void write_until_refused(redisContext *client) {
     do {
         text = client_ask_with(client, "SET key", 100000);
     } while (strcmp(text.bytes, "+OK") == 0);
-    ck_assert_msg(strstr(text.bytes, "-MISCONF The log and what is kept beside it take") != NULL &&
-                      strstr(text.bytes, "that log-size-max allows. Only commands that delete") !=
-                          NULL,
-                  "%s", text.bytes);
+    ck_assert_msg(
+        strstr(text.bytes, "-MISCONF The append-only log and related files use") != NULL &&
+            strstr(text.bytes, "that log-size-max allows. Only commands that delete") != NULL,
+        "%s", text.bytes);
 }
 
 START_TEST(log_at_its_maximum_refuses_writes_until_a_snapshot_makes_room) {
@@ -92,10 +92,10 @@ START_TEST(at_the_maximum_data_can_be_deleted_and_a_snapshot_follows) {
     EXPECT(client, "[:1 2]", "EXEC");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", "DEL hash");
-    EXPECT_PART(client, "-MISCONF The log and what is kept beside it take", "SET a 1");
+    EXPECT_PART(client, "-MISCONF The append-only log and related files use", "SET a 1");
     EXPECT_PART(client, "-EXECABORT", "EXEC");
     EXPECT(client, ":1", "EXISTS hash");
-    server_expect_log(&server, "Writes are refused. The log and what is kept beside it take");
+    server_expect_log(&server, "Writes are refused. The append-only log and related files use");
     let_snapshots(&server);
     EXPECT(client, "+OK", "FLUSHALL");
     expect_soon(client, "+OK", "SET key value");
@@ -119,8 +119,9 @@ START_TEST(deletions_at_the_maximum_end_with_the_name_of_the_option) {
     do {
         text = client_ask_with(client, "DEL", 100 + (size_t)deleted++);
     } while (strcmp(text.bytes, ":1") == 0);
-    ck_assert_msg(strstr(text.bytes, "no room for deletions either: raise log-size-max.") != NULL,
-                  "%s", text.bytes);
+    ck_assert_msg(
+        strstr(text.bytes, "not enough disk space even for deletions: raise log-size-max.") != NULL,
+        "%s", text.bytes);
     EXPECT(client, "+OK", "FLUSHALL");
     EXPECT(client, "+OK", "CONFIG SET log-size-max 8mb");
     expect_soon(client, "+OK", "SET key value");
@@ -315,7 +316,7 @@ START_TEST(replica_that_cannot_begin_its_log_anew_goes_on) {
     redisContext *to_replica = server_connect(&replica);
     EXPECT(to_replica, "+OK", "SET key value");
     follow(to_replica, primary.port);
-    server_expect_log(&replica, "cannot cut the log");
+    server_expect_log(&replica, "cannot truncate the append-only log");
     /* What takes room is looked at soon. */
     EXPECT(to_replica, "+OK", "CONFIG SET log-size-max 100mb");
     server_sleep_ms(1500);

@@ -379,7 +379,7 @@ START_TEST(writes_since_an_override_stay_and_those_of_the_old_cluster_can_be_rep
     node_restart(&nodes[0], NODE);
     node_expect_soon(&nodes[0], "+OK", "SET both alone");
     ask_node(&nodes[0], "+OK", "SET lost alone");
-    node_expect_soon(&nodes[0], "The cluster was founded anew", "INFO cluster");
+    node_expect_soon(&nodes[0], "The cluster was re-created", "INFO cluster");
     node_meet(&nodes[0], &nodes[1]);
     node_expect_soon(&nodes[0], "master_link_status:up", "INFO replication");
     expect_served(&nodes[1]);

@@ -263,7 +263,7 @@ START_TEST(fewer_databases_are_enough_where_the_others_are_empty) {
     redisFree(client);
     server_kill(&server);
     server_expect_refusal(&server, EX_SOFTWARE, server_worker_options[_i], "--databases 2", NULL);
-    server_expect_log(&server, "a key of database 5, and databases is 2");
+    server_expect_log(&server, "found a key in database 5, but 'databases' is set to 2");
     server_remove_folder(server.folder);
 }
 END_TEST

@@ -266,7 +266,8 @@ START_TEST(failover_refuses_what_cannot_be) {
     EXPECT(pair.client, "-ERR syntax error", "FAILOVER TIMEOUT 10 TIMEOUT 20");
     EXPECT(pair.client, "-ERR FAILOVER timeout must be greater than 0", "FAILOVER TIMEOUT 0");
     EXPECT(pair.client, "-ERR value is not an integer or out of range", "FAILOVER TO a b");
-    EXPECT(pair.client, "-ERR This node is a primary of another history",
+    EXPECT(pair.client,
+           "-ERR The failover target is already a primary with a different replication ID",
            "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff FAILOVER 1:00");
     redisFree(pair.client);
     server_stop(&pair.primary);
@@ -277,7 +278,7 @@ START_TEST(failover_refuses_what_cannot_be) {
     EXPECT(pair.client, "-ERR FAILOVER target HOST and PORT is not a replica.",
            "FAILOVER TO 127.0.0.1 1");
     EXPECT(pair.replica, "-ERR FAILOVER is not valid when server is a replica.", "FAILOVER");
-    EXPECT(pair.replica, "-ERR This node follows another history",
+    EXPECT(pair.replica, "-ERR The failover target has a different replication ID",
            "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff FAILOVER 1:00");
     pair_stop(&pair);
 }

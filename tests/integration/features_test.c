@@ -36,8 +36,8 @@ START_TEST(a_primary_writes_nothing_new_while_a_replica_of_an_older_version_foll
     uint64_t end = old->log.end;
     replica_connect(old, &server);
     expect_refusal(old, "upgrade it");
-    server_expect_log(&server, "The link to replica 127.0.0.1:7001 ends: its version cannot read "
-                               "what is written here: upgrade it");
+    server_expect_log(&server, "Connection to replica 127.0.0.1:7001 closed: the replica's version "
+                               "cannot read the primary's data format: upgrade it");
     ck_assert_uint_eq(old->log.end, end);
     expect_soon(client, "+OK", "DEBUG PROBE key 5"); /* The link may just be ending. */
     replica_free(old);

@@ -84,8 +84,7 @@ START_TEST(the_log_folder_of_an_application_is_refused_at_the_start) {
         struct process_end end =
             process_run("--port", "0", "--unixsocket", "socket", "--dir", folder, "--appendonly",
                         both[i], "--workers", _i == 0 ? "1" : "3", NULL);
-        process_expect(&end, EX_CANTCREAT,
-                       ", which is no data of a Tarn server. Nothing was changed.");
+        process_expect(&end, EX_CANTCREAT, ", which is not a Tarn data file. Nothing was changed.");
         process_expect(&end, EX_CANTCREAT, "Give the server a folder of its own (the option dir)");
         expect_application_log(folder);
         run(folder, "test $(ls -A | wc -l) = 1");
@@ -123,12 +122,12 @@ START_TEST(a_log_is_not_switched_on_in_the_folder_of_an_application) {
     make_application_log(folder);
     make_application_log(server.folder);
     ask(&server, "+OK", "SET key 1");
-    ask_part(&server, ", which is no data of a Tarn server", "CONFIG SET appendonly yes");
+    ask_part(&server, ", which is not a Tarn data file", "CONFIG SET appendonly yes");
     ask(&server, "[appendonly no]", "CONFIG GET appendonly");
     ask(&server, "+OK", "CONFIG SET appendonly no");
     expect_application_log(server.folder);
     snprintf(command, sizeof(command), "CONFIG SET dir %s", folder);
-    ask_part(&server, ", which is no data of a Tarn server", command);
+    ask_part(&server, ", which is not a Tarn data file", command);
     ask(&server, "+OK", "SAVE");
     expect_application_log(folder);
     run(folder, "test $(ls -A | wc -l) = 1 && rm -r log");
@@ -144,7 +143,7 @@ START_TEST(a_folder_log_old_that_is_no_log_s_is_neither_replaced_nor_removed) {
     file_write(server.folder, "log.old/production.log", "GET /\n");
     ask(&server, "+OK", "SET key 1");
     ask_part(&server,
-             "the folder log.old holds \"production.log\", which is no data of a Tarn server",
+             "the directory log.old contains \"production.log\", which is not a Tarn data file",
              "CONFIG SET appendonly no");
     ask(&server, "[appendonly yes]", "CONFIG GET appendonly");
     ask(&server, "+OK", "CONFIG SET log-size-max 1mb");
@@ -206,7 +205,8 @@ START_TEST(a_file_that_is_no_snapshot_is_not_replaced_by_one) {
     ask(&server, "+OK", "SET key 1");
     file_write(server.folder, "dump.snapshot", "mine");
     ask(&server, "-ERR", "SAVE");
-    server_expect_log(&server, "\"dump.snapshot\" is no snapshot, and is not replaced");
+    server_expect_log(&server,
+                      "refusing to overwrite \"dump.snapshot\", which is not a snapshot file");
     expect_text(server.folder, "dump.snapshot", "mine");
     struct server other = server_start("--save", NULL);
     server_end(&other);
@@ -237,7 +237,7 @@ START_TEST(the_log_of_another_server_stays_when_dir_leads_there) {
     ck_assert(server_has(&other, "log"));
     ck_assert(!server_has(&other, "log.old"));
     ask(&server, "+OK", "CONFIG SET appendonly yes");
-    server_expect_log(&server, "has a log already");
+    server_expect_log(&server, "already contains an append-only log");
     ck_assert(server_has(&other, "log"));
     server_kill(&server);
     file_remove(other.folder, "dump.snapshot"); /* A copy that was asked for. */

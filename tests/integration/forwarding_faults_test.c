@@ -291,8 +291,9 @@ static void check_lost_shard(struct server *nodes, redisContext *client, const c
     EXPECT(other, ":1", "INCR {b}meanwhile");
     expect_quiet(client);
     node_do(&nodes[FRONT], "CONFIG SET cluster-forward-timeout 100");
-    const struct reply_text error = text_of(
-        "-CLUSTERDOWN The request has not run, because 127.0.0.1:%d does not", nodes[SECOND].port);
+    const struct reply_text error =
+        text_of("-CLUSTERDOWN The request was not executed because 127.0.0.1:%d cannot",
+                nodes[SECOND].port);
     expect_next_part(client, error.bytes);
     EXPECT_PART(client, error.bytes, "SET a 1");
     pipeline_expect(client, "MULTI\nSET a 1\n", "+OK +QUEUED");

@@ -30,13 +30,13 @@ START_TEST(a_link_needs_a_user_with_all_rights) {
     EXPECT(admin, "+OK", "CONFIG SET requirepass other");
     EXPECT_PART(client, "the node refuses the link. Set cluster-secret", "SET a 1");
     node_do(&nodes[FRONT], "CONFIG SET masteruser node masterauth secret");
-    front_expect_soon(&nodes[FRONT], "only a user with all rights", "SET a 1");
+    front_expect_soon(&nodes[FRONT], "only a user with all permissions", "SET a 1");
     EXPECT(admin, "nil", "GET a");
     EXPECT(admin, "+OK", "ACL SETUSER node ~* &* +@all");
     expect_soon(client, "+OK", "SET a 1");
 
     EXPECT(admin, "+OK", "ACL SETUSER node -flushall");
-    eventually_part(client_ask(client, "GET a").bytes, "all rights may");
+    eventually_part(client_ask(client, "GET a").bytes, "all permissions may");
     redisFree(admin);
     redisFree(client);
     nodes_stop(nodes, NODES);
@@ -58,12 +58,13 @@ START_TEST(with_a_secret_and_tls_only_nodes_open_links) {
     }
     faces_form(nodes, NODES, NODES);
     redisContext *admin = server_connect(&nodes[OWNER]);
-    EXPECT_PART(admin, "-NOPERM only a node that knows cluster-secret", "REPLCONF tarn-forward 1");
+    EXPECT_PART(admin, "-NOPERM only a node authenticated with cluster-secret",
+                "REPLCONF tarn-forward 1");
     EXPECT(admin, "+OK", "CONFIG SET requirepass other");
     struct tls_client *client = tls_connect(&face, "good");
     /* The front expects another certificate at first. */
     node_do(&nodes[FRONT], "CONFIG SET cluster-forward-timeout 100");
-    front_expect_soon(&nodes[FRONT], "-CLUSTERDOWN The request has not run", "GET a");
+    front_expect_soon(&nodes[FRONT], "-CLUSTERDOWN The request was not executed", "GET a");
     node_do(&nodes[FRONT], "CONFIG SET cluster-forward-timeout 100000");
     node_do(&nodes[FRONT], "CONFIG SET tls-expected-peer-name localhost");
     expect_soon(client->redis, "nil", "GET a");
@@ -239,9 +240,9 @@ START_TEST(a_front_repeats_only_what_cannot_have_changed_anything) {
     redisContext *client = standalone_connect(&nodes[FRONT]);
     client_send(client, "SET a 1");
     redisFree(false_owner_accept(&owner, "-ERR Unrecognized REPLCONF option: tarn-forward\r\n"));
-    EXPECT_NEXT(client, text_of("-ERR The request has not run, because 127.0.0.1:%d does not serve "
-                                "its keys: the node runs an earlier version of Tarn, which takes "
-                                "no forwarded requests. Upgrade the node",
+    EXPECT_NEXT(client, text_of("-ERR The request was not executed because 127.0.0.1:%d cannot "
+                                "serve its keys: the node runs an earlier version of Tarn that "
+                                "does not support request forwarding. Upgrade the node",
                                 owner.port)
                             .bytes);
 

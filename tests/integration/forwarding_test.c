@@ -53,7 +53,7 @@ static void check_users(struct scene *scene) {
     EXPECT(scene->client, "+OK", "SET a 1");
     EXPECT(scene->client, "+OK", "AUTH ann secret");
     const struct reply_text missing =
-        text_of("The node 127.0.0.1:%d, which this request needs, has no user 'ann'", owner->port);
+        text_of("The request must run on node 127.0.0.1:%d, which has no user 'ann'", owner->port);
     EXPECT_PART(scene->client, missing.bytes, "GET a");
     pipeline_expect(scene->client, "MULTI\nINCR a\n", "+OK +QUEUED");
     EXPECT_PART(scene->client, missing.bytes, "EXEC");

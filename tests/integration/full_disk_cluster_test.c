@@ -111,7 +111,7 @@ START_TEST(a_primary_whose_disk_is_full_hands_over_by_itself) {
     write_until_refused(client);
     redisFree(client);
     expect_written_by_replica(&shard);
-    server_expect_log(&shard.nodes[0], "This primary accepts no writes, since its disk is full");
+    server_expect_log(&shard.nodes[0], "This primary accepts no writes because its disk is full");
     shard_stop(&shard);
 }
 END_TEST
@@ -170,8 +170,8 @@ START_TEST(a_replica_without_room_is_refused_as_successor) {
     }
     replica_fill(&shard);
     ck_assert_str_eq(node_ask(&shard.nodes[0], "CLUSTER FAILOVER").bytes,
-                     "-ERR The disk of this replica is full, so it cannot take over. Make room "
-                     "there");
+                     "-ERR This replica cannot be promoted because its disk is full. Free some "
+                     "disk space first");
     shard_stop(&shard);
 }
 END_TEST

@@ -58,7 +58,8 @@ START_TEST(a_start_on_a_disk_without_a_free_byte_lets_data_be_deleted) {
     client = server_connect(&server);
     EXPECT(client, ":100", "DBSIZE");
     write_until_refused(client);
-    EXPECT_PART(client, "-MISCONF The disk that the log is on is full.", "SET key value");
+    EXPECT_PART(client, "-MISCONF The disk that holds the append-only log is full.",
+                "SET key value");
     expect_deletions(client);
     EXPECT(client, "+OK", "FLUSHALL");
     /* What others wrote is still there; what they take no longer is room again. */
@@ -140,7 +141,8 @@ START_TEST(a_full_disk_is_told_once_and_so_is_its_end) {
     fill_disk(&place, "others");
     write_until_refused(client);
     expect_deletions(client);
-    server_expect_log(&server, "Writes are refused. The disk that the log is on is full.");
+    server_expect_log(&server,
+                      "Writes are refused. The disk that holds the append-only log is full.");
     char path[sizeof(place.path) + 16];
     snprintf(path, sizeof(path), "%s/others", place.path);
     ck_assert_int_eq(unlink(path), 0);

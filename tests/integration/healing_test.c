@@ -86,10 +86,10 @@ START_TEST(a_bit_that_flips_in_a_replica_is_found_told_of_and_healed_while_it_se
     ck_assert_int_eq(info(replica, "tarn_syncs_of_all_slots"), 1);
     char told[128];
     snprintf(told, sizeof(told),
-             "Slot %u of replica 127.0.0.1:%d differs from this node's, in 1 keys: \"%s\"",
+             "Slot %u of replica 127.0.0.1:%d differs from this node's copy in 1 keys: \"%s\"",
              slot_of_key(span_of_string(key)), two.port, key);
     server_expect_log(&one, told);
-    server_expect_log(&two, "it is replaced by an image");
+    server_expect_log(&two, "is being replaced with a slot snapshot");
     /* What is written to it goes on as everywhere. */
     snprintf(command, sizeof(command), "APPEND %s more", key);
     EXPECT(primary, ":9", command);
@@ -145,8 +145,7 @@ START_TEST(a_bit_that_flips_in_a_primary_is_healed_from_the_copies_that_agree) {
         expect_same(clients[0], clients[i]);
         ck_assert_int_eq(info(clients[i], "tarn_slots_healed"), 0);
     }
-    snprintf(told, sizeof(told),
-             "Slot %u of this primary differs from most copies of it, in 6 keys",
+    snprintf(told, sizeof(told), "Slot %u of this primary differs from most other copies in 6 keys",
              slot_of_key(span_of_string(tag)));
     server_expect_log(&servers[0], told);
     for (int i = 0; i < 3; i++) {
@@ -188,7 +187,7 @@ START_TEST(what_may_have_been_right_is_kept_and_can_be_replayed) {
     wait_for(replica, "tarn_slots_healed", 1, false);
     EXPECT(primary, "+OK", "CONFIG SET digest-check-period 0");
     expect_same(primary, replica);
-    server_expect_log(&one, "Nobody can tell which copy is right");
+    server_expect_log(&one, "No majority shows which copy is correct");
     find_in_log(&two, "diverged dump ", "`", command, sizeof(command));
     ck_assert_int_eq(tarn_log_run(output, "%s", command + strlen("diverged ")), 0);
     tarn_log_expect(output, key);

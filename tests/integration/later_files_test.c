@@ -245,7 +245,7 @@ START_TEST(a_start_imports_files_with_an_empty_record_of_a_module) {
         write_rdb(&server, names[i], unused_module);
         server_restart(&server, NULL);
         node_expect_soon(&server, "v", "GET k");
-        server_expect_log(&server, "Left out: empty records of modules");
+        server_expect_log(&server, "Skipped module records");
         file_remove(server.folder, names[i]);
         server_stop(&server);
     }
@@ -281,7 +281,7 @@ START_TEST(a_replica_follows_a_redis_with_an_empty_record_of_a_module) {
     int fd = serve_full_sync(listener, unused_module);
     server_expect_log(&server, "Finished with success");
     ck_assert_str_eq(node_ask(&server, "GET k").bytes, "v");
-    server_expect_log(&server, "Left out: empty records of modules");
+    server_expect_log(&server, "Skipped module records");
     server_stop(&server);
     close(fd);
     close(listener);

@@ -122,13 +122,15 @@ START_TEST(what_cannot_be_done_is_refused_and_changes_nothing) {
     expect_shell(&fixture, "$log cut . --to $second", EX_UNAVAILABLE, "a server has the log open");
     stop(&fixture);
     expect_shell(&fixture, "ls -lR dump.* log undo > aside", 0, "");
-    expect_shell(&fixture, "$log cut . --to '1d ago'", EX_DATAERR, "the earliest moment");
+    expect_shell(&fixture, "$log cut . --to '1d ago'", EX_DATAERR,
+                 "the earliest recoverable point in time");
     expect_shell(&fixture, "$log cut . --to noon", EX_USAGE, "\"noon\" is no time");
     expect_shell(&fixture, "$log cut . 0 --to $first", EX_USAGE, "usage");
     expect_shell(&fixture, "$log cut . --to", EX_USAGE, "usage");
     expect_shell(&fixture, "$log export . dump.rdb", EX_CANTCREAT, "is there already");
     expect_shell(&fixture, "$log export . new.aof", EX_USAGE, "must end in .rdb or .snapshot");
-    expect_shell(&fixture, "$log export . new.rdb --at '1d ago'", EX_DATAERR, "earliest moment");
+    expect_shell(&fixture, "$log export . new.rdb --at '1d ago'", EX_DATAERR,
+                 "earliest recoverable point in time");
     expect_shell(&fixture, "ls -lR dump.* log undo | diff - aside", 0, "");
     start(&fixture);
     fixture_close(&fixture);
@@ -168,7 +170,7 @@ START_TEST(a_cut_passes_over_a_damaged_snapshot_to_the_empty_start) {
                  "printf damage | dd of=undo/$(ls undo | head -n 1) bs=1 seek=170 conv=notrunc && "
                  "mkdir cluster && $log cut log --to $second --no-copy && rmdir cluster",
                  EX_OK, "the log has all of the data");
-    ck_assert_ptr_nonnull(strstr(fixture.output, "checksum of a chunk"));
+    ck_assert_ptr_nonnull(strstr(fixture.output, "chunk checksum"));
     ck_assert_ptr_nonnull(strstr(fixture.output, "tarn-cluster undo"));
     ck_assert_int_ne(shell(&fixture, "ls -d before-cut-*"), 0);
     start(&fixture);

@@ -253,7 +253,7 @@ START_TEST(damage_is_named_with_the_code_of_wrong_data) {
     overwrite(fixture, OPLOG_SEGMENT_HEADER_BYTES + OPLOG_FRAME_HEADER_BYTES);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log verify ."), EX_DATAERR);
     assert_says(fixture, "00000000000000000000-0000000001.log, offset 128: expected ");
-    assert_says(fixture, "damaged");
+    assert_says(fixture, "corruption");
     fixture_close(fixture);
 }
 END_TEST

@@ -209,7 +209,7 @@ END_TEST
 START_TEST(wrong_requests_are_refused) {
     struct server server = server_start(server_worker_options[_i], NULL);
     redisContext *client = server_connect(&server);
-    EXPECT_PART(client, "need RESP3", "CLIENT MAINT_NOTIFICATIONS ON");
+    EXPECT_PART(client, "require RESP3", "CLIENT MAINT_NOTIFICATIONS ON");
     EXPECT(client, "+OK", "CLIENT MAINT_NOTIFICATIONS OFF");
     EXPECT_PART(client, "proto :3", "HELLO 3");
     EXPECT(client, "-ERR syntax error", "CLIENT MAINT_NOTIFICATIONS YES");

@@ -569,7 +569,7 @@ END_TEST
 START_TEST(bad_requests_are_told_why_and_head_has_no_body) {
     struct watched watched = watched_start(_i, NULL);
     ck_assert_int_eq(ask(watched.port, "*1\r\n$4\r\nPING\r\n"), 400);
-    ck_assert_ptr_nonnull(strstr(response, "This port speaks HTTP"));
+    ck_assert_ptr_nonnull(strstr(response, "This is the HTTP port"));
     ck_assert_int_eq(ask(watched.port, "POST /metrics HTTP/1.1\r\n\r\n"), 405);
     ck_assert_int_eq(ask(watched.port, "GET /nothing HTTP/1.1\r\n\r\n"), 404);
     ck_assert_int_eq(ask(watched.port, "HEAD /metrics?a=b HTTP/1.1\r\n\r\n"), 200);

@@ -266,7 +266,8 @@ START_TEST(link_that_breaks_in_an_image_is_dialled_again) {
     snprintf(text, sizeof(text), ":%d@", proxy.port);
     node_expect_soon(&nodes[0], text, "CLUSTER NODES");
     const struct reply_text id = move_begin(&nodes[1], ONE_SLOT);
-    node_expect_soon(&nodes[1], "The link to the target broke", "CLUSTER MIGRATION STATUS ALL");
+    node_expect_soon(&nodes[1], "The connection to the target was lost",
+                     "CLUSTER MIGRATION STATUS ALL");
     atomic_store(&proxy.left, LLONG_MAX);
     move_expect_end(&nodes[1], &id, "completed");
     ask(&nodes[1], digest.bytes, "DEBUG DIGEST");
@@ -280,7 +281,8 @@ START_TEST(move_fails_if_the_target_has_no_memory_and_the_source_keeps_its_keys)
     start_cluster(nodes, (const char *[]){NULL, "--maxmemory 1"}, 2);
     const struct reply_text id = move_begin(&nodes[1], ONE_SLOT);
     const struct reply_text status = move_expect_end(&nodes[1], &id, "failed");
-    ck_assert_msg(strstr(status.bytes, "The target has less maxmemory than the slots take") != NULL,
+    ck_assert_msg(strstr(status.bytes, "The target cannot fit the slots within its maxmemory") !=
+                      NULL,
                   "%s", status.bytes);
     ask(&nodes[0], "1", "GET {t}there");
     nodes_stop(nodes, 2);
@@ -334,7 +336,7 @@ START_TEST(move_tells_that_the_source_cannot_log_in) {
     start_cluster(nodes, (const char *[]){NULL, NULL}, 2);
     ask(&nodes[0], "+OK", "CONFIG SET masteruser nobody masterauth wrong");
     move_begin(&nodes[1], ONE_SLOT);
-    node_expect_soon(&nodes[1], "The source cannot log in at the target",
+    node_expect_soon(&nodes[1], "The source cannot connect or authenticate to the target",
                      "CLUSTER MIGRATION STATUS ALL");
     nodes_stop(nodes, 2);
 }
@@ -362,7 +364,8 @@ START_TEST(client_without_the_secret_cannot_begin_a_link) {
     struct server node = server_start("--cluster-enabled yes" SECRET, NULL);
     const struct reply_text got =
         node_ask(&node, "REPLCONF tarn-move 0123456789012345678901234567890123456789 0");
-    ck_assert_str_eq(got.bytes, "-NOPERM only a node that knows cluster-secret may move slots");
+    ck_assert_str_eq(got.bytes,
+                     "-NOPERM only a node authenticated with cluster-secret may migrate slots");
     server_stop(&node);
 }
 END_TEST

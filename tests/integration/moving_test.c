@@ -318,7 +318,8 @@ START_TEST(keys_of_a_slot_that_is_lost_are_kept_in_a_file) {
     /* Nothing has moved, and the target says that all has. */
     set_slot(move.target, "NODE", &move.target_id);
     expect_soon(move.source, ":1", "DBSIZE");
-    server_expect_log(&move.nodes[0], "3 of them are kept in divergence/slot-" SLOT);
+    server_expect_log(&move.nodes[0],
+                      "3 keys that had not been migrated were saved to divergence/slot-" SLOT);
     node_expect_soon(&move.nodes[0], "tarn_divergences:1\r\n", "INFO replication");
     EXPECT(move.target, "nil", "GET {t}a");
     say_file(&move.nodes[0], &move.nodes[1]);
@@ -337,7 +338,8 @@ START_TEST(keys_of_a_slot_that_was_nobodys_in_between_are_kept_in_a_file) {
     node_expect_soon(&move.nodes[1], "cluster_slots_assigned:16383", "CLUSTER INFO");
     EXPECT(move.target, "+OK", "CLUSTER ADDSLOTS " SLOT);
     expect_soon(move.source, ":0", "DBSIZE");
-    server_expect_log(&move.nodes[0], "2 of them are kept in divergence/slot-" SLOT);
+    server_expect_log(&move.nodes[0],
+                      "2 keys that had not been migrated were saved to divergence/slot-" SLOT);
     move_end(&move, 2);
 }
 END_TEST
@@ -385,7 +387,8 @@ START_TEST(keys_of_a_slot_that_was_taken_over_are_kept_in_a_file) {
     redisFree(move.source);
     move.source = server_connect(&move.nodes[0]);
     expect_soon(move.source, ":0", "DBSIZE");
-    server_expect_log(&move.nodes[0], "2 of them are kept in divergence/slot-" SLOT);
+    server_expect_log(&move.nodes[0],
+                      "2 keys that had not been migrated were saved to divergence/slot-" SLOT);
     snprintf(command, sizeof(command), MOVED, move.nodes[1].port);
     expect_soon(move.source, command, "GET {t}a");
     move_end(&move, 3);

@@ -116,7 +116,8 @@ START_TEST(server_without_the_type_refuses_the_snapshot_and_says_why) {
     ck_assert_int_eq(waitpid(pid, &status, 0), pid);
     ck_assert(WIFEXITED(status));
     ck_assert_int_eq(WEXITSTATUS(status), EX_SOFTWARE);
-    server_expect_log(&server, "found kind 5 of type 30: a later version wrote it");
+    server_expect_log(&server,
+                      "kind 5 of type 30: the data is corrupt or was written by a newer version");
     server_remove_folder(server.folder);
 }
 END_TEST

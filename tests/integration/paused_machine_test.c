@@ -111,7 +111,7 @@ START_TEST(a_primary_that_was_paused_with_its_clocks_answers_no_stale_read_and_t
     ck_assert_int_eq(kill(nodes[0].pid, SIGCONT), 0);
     expect_no_answer(reader);
     expect_no_answer(writer);
-    server_expect_log(&nodes[0], "which its clocks did not count");
+    server_expect_log(&nodes[0], "its clocks did not advance");
     redisFree(reader);
     redisFree(writer);
     nodes_stop(nodes, NODES);

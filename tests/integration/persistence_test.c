@@ -207,7 +207,7 @@ START_TEST(the_log_advises_rarer_saves_once) {
     wait_for_field(client, "rdb_saves:2");
     EXPECT(client, ":2", "INCR small");
     wait_for_field(client, "rdb_saves:3");
-    server_expect_log(&server, "set 'save 3600 1'");
+    server_expect_log(&server, "with 'save 3600 1'");
     char *log = server_log(&server);
     ck_assert_ptr_null(strstr(strstr(log, "save 3600 1") + 1, "save 3600 1"));
     free(log);

@@ -382,7 +382,7 @@ START_TEST(log_in_memory_has_a_bound) {
     /* pacing: old records are dropped every 100 ms */
     expect_memory_below(client, before + (uint64_t)24 * 1024 * 1024);
     replica_expect_end(replica);
-    server_expect_log(&server, "further behind than the log in memory may reach back");
+    server_expect_log(&server, "fallen behind the in-memory replication backlog");
     replica_connect(replica, &server);
     replica_catch_up(replica, client);
     ck_assert_int_eq(replica_figures(replica).mode, PLAN_CHANGED);
@@ -498,7 +498,7 @@ START_TEST(link_of_a_silent_replica_ends) {
     char bytes[4096];
     while (recv(replica->fd, bytes, sizeof(bytes), 0) > 0) {
     }
-    server_expect_log(&server, "nothing was heard of the replica");
+    server_expect_log(&server, "the replica did not respond");
     replica_free(replica);
     redisFree(client);
     server_stop(&server);
@@ -510,7 +510,8 @@ static void expect_unfed(const struct server *server, const redisContext *replic
     socklen_t length = sizeof(address);
     char text[128];
     ck_assert_int_eq(getsockname(replica->fd, (struct sockaddr *)&address, &length), 0);
-    snprintf(text, sizeof(text), ":%u ends: there was no log for it for repl-timeout seconds",
+    snprintf(text, sizeof(text),
+             ":%u closed: no append-only log became available for replication within repl-timeout",
              ntohs(address.sin_port));
     server_expect_log(server, text);
 }
@@ -545,7 +546,7 @@ START_TEST(bytes_that_are_no_message_end_the_link) {
     char bytes[4096];
     while (recv(replica->fd, bytes, sizeof(bytes), 0) > 0) {
     }
-    server_expect_log(&server, "bytes that are no message");
+    server_expect_log(&server, "a malformed message");
     replica_free(replica);
     server_stop(&server);
 }
@@ -558,12 +559,14 @@ START_TEST(handshake_is_refused_unless_it_is_as_it_should_be) {
            "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff");
     EXPECT(client, "+OK", "AUTH secret");
     EXPECT(client,
-           "-ERR REPLCONF tarn-link: this node speaks versions 1 of the link, the replica 2-3",
+           "-ERR REPLCONF tarn-link: this node supports replication protocol versions 1, but the "
+           "replica supports 2-3",
            "REPLCONF tarn-link 2-3 00112233445566778899aabbccddeeff");
-    server_expect_log(&server, "speaks versions 2-3 of the link, this node 1: it is refused");
-    EXPECT(client, "-ERR REPLCONF tarn-link is followed by versions and a nonce",
+    server_expect_log(&server,
+                      "it supports replication protocol versions 2-3, but this node supports 1");
+    EXPECT(client, "-ERR REPLCONF tarn-link requires protocol versions and a nonce",
            "REPLCONF tarn-link 1 0011");
-    EXPECT(client, "-ERR REPLCONF tarn-link is followed by versions and a nonce",
+    EXPECT(client, "-ERR REPLCONF tarn-link requires protocol versions and a nonce",
            "REPLCONF tarn-link 2-1 00112233445566778899aabbccddeeff");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff");
@@ -590,7 +593,7 @@ START_TEST(replicas_that_are_too_many_are_told_so) {
         /* Room is counted when the link has been taken over. */
         eventually_int(info_number(client, "replication", "connected_slaves"), ==, i + 1);
     }
-    EXPECT(client, "-ERR all 32 links to replicas are taken", handshake);
+    EXPECT(client, "-ERR the maximum of 32 replica connections has been reached", handshake);
     EXPECT(client, "+PONG", "PING");
     for (size_t i = 0; i < REPLICATION_LINKS_MAX; i++) {
         redisFree(links[i]);

@@ -4,9 +4,10 @@
 
 #define REPLICAS 2
 #define UNKNOWN(members)                                                                           \
-    "-NOQUORUM " #members " members did not confirm this in time: the outcome is unknown"
+    "-NOQUORUM " #members " nodes did not acknowledge the write in time: the outcome is unknown"
 #define NOT_HELD                                                                                   \
-    "-NOQUORUM 3 members did not confirm what was read: a failover could still take it back"
+    "-NOQUORUM 3 nodes did not acknowledge the data being read, so a failover could still roll "   \
+    "it back"
 #define TWO_OF_THREE ". Reachable: 2 of 3. Start the missing replicas, or lower the quorum"
 
 struct shard {
@@ -241,8 +242,8 @@ START_TEST(reads_at_a_quorum_out_of_reach_wait_all_together) {
 END_TEST
 
 #define NOT_CONFIRMED(readers)                                                                     \
-    "-NOQUORUM " #readers " members did not confirm in time that this server is their primary: "   \
-    "what was read may be outdated"
+    "-NOQUORUM " #readers " nodes did not verify in time that this server is still their "         \
+                          "primary, so the read could be stale"
 
 START_TEST(reads_are_answered_once_so_many_have_confirmed_their_primary) {
     struct shard shard = shard_start(server_worker_options[_i]);

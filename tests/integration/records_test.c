@@ -6,7 +6,7 @@
 #define OPTIONS "--workers 3 --appendonly yes --enable-debug-command yes"
 #define SLOT_B "3300" /* of the key "b", at the first shard */
 #define RECORDS "[[:3300 p1 commands] [:7365 d1 shards]]"
-#define PINNED "-ERR Slot " SLOT_B " is pinned by a transaction over shards. Try again"
+#define PINNED "-ERR Slot " SLOT_B " is locked by a cross-shard transaction. Try again"
 #define HOLDS_FIELD "tarn_move_holds:"
 #define COMMAND_BYTES 160
 
@@ -67,7 +67,7 @@ START_TEST(records_outlive_restarts_reloads_and_flushes_but_no_reset) {
     node_expect_soon(&node, "+OK", "SET b 1");
     expect_reply(&node, "+OK", "FLUSHALL");
     expect_reply(&node, "[[:7365 d1 shards]]", "DEBUG RECORD");
-    node_expect_soon(&node, "keeps its last slot", "CLUSTER FLUSHSLOTS");
+    node_expect_soon(&node, "last slot of a shard cannot be removed", "CLUSTER FLUSHSLOTS");
     expect_reply(&node, "+OK", "CLUSTER RESET");
     server_kill(&node);
     node_restart(&node, OPTIONS);

@@ -264,7 +264,7 @@ START_TEST(redis_server_with_what_is_not_known_here_is_refused_and_nothing_is_lo
     /* The file has a module's value. */
     int fd = answer_as_redis(listener, "+FULLRESYNC 0123456789012345678901234567890123456789 0\r\n"
                                        "$1000\r\nREDIS0010\x07\x06module and what it holds");
-    server_expect_log(&server, "this version has no such values");
+    server_expect_log(&server, "which this version does not support");
     EXPECT(client, "value", "GET of-before");
     EXPECT(client, "+OK", "REPLICAOF NO ONE");
     close(fd);
@@ -341,7 +341,7 @@ START_TEST(commands_that_only_redis_servers_hand_on_are_followed) {
     EXPECT(client, ":4", "DBSIZE");
     EXPECT_PART(client, "master_link_status:up", "INFO replication");
     EXPECT_PART(client, "idmp-duration :200", "XINFO STREAM x");
-    server_expect_log(&server, "(CLUSTER SYNCSLOTS). The keys are taken");
+    server_expect_log(&server, "(CLUSTER SYNCSLOTS). The keys themselves are imported");
     EXPECT(client, "+OK", "REPLICAOF NO ONE");
     close(fd);
     close(listener);
@@ -657,7 +657,8 @@ START_TEST(commands_before_one_that_is_not_known_here_take_effect_once) {
         freeReplyObject(reply);
     }
     server_expect_log(
-        &server, "\"" FOREIGN "\" of key \"hash\" in database 0: this version has no such command");
+        &server,
+        "\"" FOREIGN "\" on key \"hash\" in database 0: this version does not support the command");
     server_sleep_ms(500);
     EXPECT(client, "1", "GET number");
     EXPECT(client, "x", "GET text");
@@ -704,7 +705,7 @@ START_TEST(messages_reach_the_subscribers_of_the_replica_and_of_its_replica) {
     redis_expect(&primary, "OK", "SET key value");
     expect_soon(clients[0], "value", "GET key");
     expect_soon(clients[1], "value", "GET key");
-    server_expect_log(&servers[0], "follows the log");
+    server_expect_log(&servers[0], "is now streaming the WAL");
     /* Not to those above. */
     EXPECT(clients[0], ":1", "PUBLISH news mine");
     redis_expect_number(&primary, 0, "PUBLISH news text");
@@ -758,7 +759,7 @@ START_TEST(redis_server_follows_under_load_and_comes_back_where_it_was) {
     load_end(&load);
     expect_same_data(client, replica.client);
     char *text = server_log(&server);
-    ck_assert_ptr_nonnull(strstr(text, "goes on where it was"));
+    ck_assert_ptr_nonnull(strstr(text, "is resuming with a partial sync"));
     free(text);
     redisFree(client);
     server_stop(&server);
@@ -817,7 +818,7 @@ START_TEST(file_that_redis_cli_fetches_leaves_nothing_for_the_next_start) {
     client = server_connect(&server);
     EXPECT(client, "nil", "GET secret");
     char *text = server_log(&server);
-    ck_assert_ptr_null(strstr(text, "which a server did not finish"));
+    ck_assert_ptr_null(strstr(text, "left by a previous run"));
     free(text);
     redisFree(client);
     server_stop(&server);
@@ -1029,7 +1030,7 @@ START_TEST(replica_that_reads_nothing_and_sends_line_feeds_is_kept) {
     for (int timeout_s = 1; !link_outlasts(&server, client, timeout_s); timeout_s *= 2) {
         ck_assert_int_lt(timeout_s, 16);
     }
-    server_expect_log(&server, "it has read nothing for repl-timeout seconds");
+    server_expect_log(&server, "the replica did not read any data within repl-timeout");
     redisFree(client);
     server_stop(&server);
 }
@@ -1040,7 +1041,7 @@ START_TEST(tool_that_stops_reading_its_file_is_left) {
     redisContext *client = fill_beyond_a_socket(&server);
     redisContext *tool = server_connect(&server);
     client_send(tool, "SYNC");
-    server_expect_log(&server, "it has read nothing for repl-timeout seconds");
+    server_expect_log(&server, "the replica did not read any data within repl-timeout");
     expect_info_soon(client, "replication", "connected_slaves:0");
     redisFree(tool);
     redisFree(client);
@@ -1068,7 +1069,7 @@ static void leave_slow_tool(const char *workers, const char *limit) {
         say(client, "DEBUG POPULATE 8 written:%d 100000", rounds++);
         server_sleep_ms(20); /* pacing */
     }
-    server_expect_log(&server, "further behind than client-output-buffer-limit lets a replica be");
+    server_expect_log(&server, "lag exceeds client-output-buffer-limit");
     expect_info_soon(client, "replication", "connected_slaves:0");
     expect_info_soon(client, "stats", "client_output_buffer_limit_disconnections:1");
     redisFree(tool);

@@ -5,8 +5,8 @@
 #define WORKERS "--workers 3"
 #define CALM "--cluster-node-timeout 15000"
 #define SLOT "15495" /* of the tag {a} */
-#define NOT_HELD "-NOQUORUM 2 members did not confirm what was read"
-#define UNKNOWN "-NOQUORUM 2 members did not confirm this in time"
+#define NOT_HELD "-NOQUORUM 2 nodes did not acknowledge the data being read"
+#define UNKNOWN "-NOQUORUM 2 nodes did not acknowledge the write in time"
 #define COMMAND_BYTES 160
 
 enum { SOURCE, TARGET, NODES };

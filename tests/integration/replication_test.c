@@ -250,7 +250,7 @@ START_TEST(what_a_primary_wrote_alone_is_kept_aside_when_it_becomes_a_replica) {
     ck_assert_int_gt(info(first, "tarn_divergence_bytes"), 0);
     ck_assert_int_eq(info(first, "tarn_syncs_of_all_slots"), 0);
     ck_assert(server_has(&one, "divergence"));
-    server_expect_log(&one, "3 effects of 2 keys in 2 slots");
+    server_expect_log(&one, "3 log records for 2 keys in 2 slots");
     /* And it goes on, over a restart, too. */
     char options[128];
     snprintf(options, sizeof(options), "%s --replicaof 127.0.0.1 %d", server_worker_options[_i],
@@ -342,7 +342,7 @@ START_TEST(a_node_is_not_linked_to_itself) {
     struct server server = start(server_worker_options[_i]);
     redisContext *client = server_connect(&server);
     follow(client, server.port);
-    server_expect_log(&server, "it cannot copy itself");
+    server_expect_log(&server, "cannot replicate from itself");
     ck_assert(!link_is_up(client));
     redisFree(client);
     server_stop(&server);
@@ -398,7 +398,7 @@ START_TEST(a_replica_that_hears_of_a_new_link_before_the_end_of_its_own_feeds_no
         expect_info(first, "master_sync_in_progress", 1);
         thread_let_go(thread);
         /* The second one's next link. */
-        eventually_int(server_log_count(&servers[0], "begins its link"), >=, 2);
+        eventually_int(server_log_count(&servers[0], "has connected"), >=, 2);
         ck_assert(!link_is_up(first));
         ck_assert(!link_is_up(second));
     }
@@ -740,9 +740,10 @@ static void answer_handshake(int listener, const char *last_line) {
 START_TEST(a_primary_that_speaks_other_versions_is_left_with_a_word_about_them) {
     static const char *const answers[][2] = {
         {"+TARN 2 00112233445566778899aabbccddeeff",
-         "it speaks version 2 of the link, this node 1"},
+         "the primary uses replication protocol version 2, but this node supports 1"},
         {"-ERR REPLCONF tarn-link: this node speaks versions 2-3 of the link, the replica 1",
-         "it refuses the link: ERR REPLCONF tarn-link: this node speaks versions 2-3 of the link"},
+         "the primary refused the connection: ERR REPLCONF tarn-link: this node speaks versions "
+         "2-3 of the link"},
     };
     struct sockaddr_in address = {.sin_family = AF_INET,
                                   .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};

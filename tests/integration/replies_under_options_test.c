@@ -3,7 +3,7 @@
 #include "tests/integration/tracking.h"
 
 #define LINE_BYTES 256
-#define UNKNOWN "-NOQUORUM 2 members did not confirm this in time"
+#define UNKNOWN "-NOQUORUM 2 nodes did not acknowledge the write in time"
 #define SHORT_WAIT "--write-quorum-timeout 5"
 /* Released versions take more options than this. A smaller count means that the test is broken. */
 #define CHANGED_OPTIONS_MIN 170

@@ -17,7 +17,7 @@ START_TEST(a_save_outlasts_a_promotion) {
     redisContext *client = server_connect(&server);
     const int closed_port = server_free_port();
     EXPECT(client, "+OK", "DEBUG POPULATE 20000 key 500");
-    for (int i = 0; server_log_count(&server, "The snapshot begins again") == 0; i++) {
+    for (int i = 0; server_log_count(&server, "Restarting the snapshot") == 0; i++) {
         ck_assert_int_lt(i, ATTEMPTS_MAX);
         follow(client, closed_port);
         EXPECT(client, "+Background saving started", "BGSAVE");

@@ -261,7 +261,7 @@ START_TEST(questions_need_no_login_unless_wanted_and_a_failover_needs_the_right)
     EXPECT_PART(client, "-NOAUTH", "HELLO 2");
     EXPECT_PART(client, "mode sentinel", "HELLO 2 AUTH default watch");
     EXPECT(client, address_of(&node).text, ADDRESS);
-    EXPECT_PART(client, "-NOAUTH SENTINEL FAILOVER needs a login", FAILOVER);
+    EXPECT_PART(client, "-NOAUTH SENTINEL FAILOVER requires authentication", FAILOVER);
     EXPECT(client, "+OK", "AUTH reader r");
     EXPECT_PART(client, "-NOPERM", FAILOVER);
     EXPECT(client, "+RESET", "RESET");
@@ -275,7 +275,7 @@ START_TEST(questions_need_no_login_unless_wanted_and_a_failover_needs_the_right)
     EXPECT(client, "+RESET", "RESET");
     freeReplyObject(redisCommand(admin, "CONFIG SET sentinel-requirepass %s", ""));
     EXPECT(client, address_of(&node).text, ADDRESS);
-    EXPECT_PART(client, "-NOAUTH SENTINEL FAILOVER needs a login", FAILOVER);
+    EXPECT_PART(client, "-NOAUTH SENTINEL FAILOVER requires authentication", FAILOVER);
     for (int i = 0; i < 64; i++) {
         EXPECT_PART(client, "[subscribe ", tls_format("SUBSCRIBE %d", i).text);
     }

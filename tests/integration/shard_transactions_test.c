@@ -297,7 +297,7 @@ static void check_scripts(const struct scene *scene) {
     redisContext *client = scene->client;
     pipeline_send(client, "EVAL " INCREMENT " 2 a b\nEVAL " INCREMENT " 2 a b\n");
     expect_next_part(client, "hash tag");
-    expect_next_part(client, "whole database");
+    expect_next_part(client, "unsharded database");
     exec_expect(client, "SET c 1\nEVAL " INCREMENT " 2 a b\n", "CROSSSLOT");
     EXPECT(client, ":0", "EXISTS a b c");
     exec_expect(client, "EVAL " INCREMENT " 1 a\nEVAL " INCREMENT " 1 b\n", "[:1 :1]");

@@ -181,7 +181,7 @@ START_TEST(damage_is_named_with_the_code_of_wrong_data) {
     ck_assert_int_eq(ftruncate(fd, 1000), 0);
     close(fd);
     ck_assert_int_eq(run(fixture, "verify " NAME), EX_DATAERR);
-    assert_says(fixture, "expected its end");
+    assert_says(fixture, "the end marker is missing");
     fixture_close(fixture);
 }
 END_TEST

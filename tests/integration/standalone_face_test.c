@@ -27,8 +27,8 @@ static void expect_standalone_primary(const struct server *node) {
     EXPECT(client, "[databases 16]", "CONFIG GET databases");
     EXPECT(client, tls_format("[port %d]", node->standalone_port).text, "CONFIG GET port");
     EXPECT_PART(client, "-ERR unknown command 'SENTINEL'", "SENTINEL MASTERS");
-    EXPECT_PART(client, "-ERR REPLICAOF not allowed at this port", "REPLICAOF NO ONE");
-    EXPECT_PART(client, "-ERR FAILOVER not allowed at this port", "FAILOVER");
+    EXPECT_PART(client, "-ERR REPLICAOF not allowed on the standalone port", "REPLICAOF NO ONE");
+    EXPECT_PART(client, "-ERR FAILOVER not allowed on the standalone port", "FAILOVER");
     EXPECT_PART(client, "can't be set at a standalone port", "CONFIG SET port 1");
     redisFree(client);
 }
@@ -59,8 +59,8 @@ START_TEST(primaries_and_replicas_are_standalone_primaries) {
         expect_no_cluster_inside(&nodes[i]);
     }
     const struct server part = standalone_of(&nodes[1]);
-    node_expect_soon(&part, "has only a part of the keys", "SYNC");
-    node_expect_soon(&part, "has only a part of the keys", "PSYNC ? -1");
+    node_expect_soon(&part, "has only some of the keys", "SYNC");
+    node_expect_soon(&part, "has only some of the keys", "PSYNC ? -1");
 
     redisContext *own = server_connect(&nodes[2]);
     EXPECT_PART(own, "mode cluster role replica", "HELLO");

@@ -460,7 +460,8 @@ START_TEST(a_server_without_snapshots_and_without_room) {
     expect_soon(client, "+PONG", "PING");
     while (strcmp(client_ask_with(client, "SET key", 100000).bytes, "+OK") == 0) {
     }
-    prove(&server, table, (struct state){.probe = "SET k 1", .reply = "-MISCONF The log and"});
+    prove(&server, table,
+          (struct state){.probe = "SET k 1", .reply = "-MISCONF The append-only log and"});
     redisFree(client);
     freeReplyObject(table);
     end_server(&server);

@@ -141,7 +141,8 @@ START_TEST(tool_says_what_it_cannot_convert) {
         {"export dump.rdb made.rdb --databases 5", EX_USAGE, "usage"},
         {"import missing.rdb made.snapshot", EX_NOINPUT, "missing.rdb"},
         {"import dump.rdb missing/made.snapshot", EX_CANTCREAT, "missing"},
-        {"import dump.rdb made.snapshot --databases 3", EX_DATAERR, "not so many databases"},
+        {"import dump.rdb made.snapshot --databases 3", EX_DATAERR,
+         "database index is out of range"},
         {"export dump.rdb made.rdb", EX_DATAERR, "dump.rdb"},
         {"import dump.rdb dump.rdb", EX_CANTCREAT, "there already"},
     };

@@ -203,7 +203,8 @@ START_TEST(a_cluster_switches_to_tls_node_by_node_and_then_refuses_plain_nodes) 
     struct server plain = server_start(NODE, NULL);
     redisContext *meeting = server_connect(&plain);
     client_send(meeting, tls_format("CLUSTER MEET 127.0.0.1 %d", replica.port).text);
-    server_expect_log(&replica.plain, "it speaks plain text, and this node has tls-cluster yes");
+    server_expect_log(&replica.plain,
+                      "the peer does not use TLS, but this node has tls-cluster yes");
     redisFree(meeting);
     server_stop(&plain);
 

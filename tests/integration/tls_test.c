@@ -145,7 +145,7 @@ END_TEST
 START_TEST(a_client_at_the_wrong_kind_of_port_gets_a_clear_end) {
     begin(NULL);
     redisContext *plain = server_connect(&(struct server){.port = server.port});
-    EXPECT_PART(plain, "-ERR This port speaks TLS", "PING");
+    EXPECT_PART(plain, "-ERR This port requires TLS", "PING");
     expect_closed(plain);
     redisFree(plain);
     server_expect_log(&server.plain, "the client speaks plain text, not TLS (addr=127.0.0.1:");

@@ -63,8 +63,8 @@ static void expect_running(redisContext *client, long long id) {
 
 START_TEST(wrong_requests_get_an_error_that_names_the_cause) {
     static const char *const refusals[][2] = {
-        {"UNDO DIFF MATCH a", "The moment is missing"},
-        {"UNDO DIFF AT 10:42", "milliseconds since 1970"},
+        {"UNDO DIFF MATCH a", "The point in time is missing"},
+        {"UNDO DIFF AT 10:42", "Unix timestamp in milliseconds"},
         {"UNDO DIFF AT 99999999999999", "in the future"},
         {"UNDO DIFF AT 1 AT 2", "syntax error"},
         {"UNDO DIFF AT 1 MATCH", "syntax error"},
@@ -85,13 +85,13 @@ START_TEST(wrong_requests_get_an_error_that_names_the_cause) {
     expect_undo(client, 1, "", "state failed");
     EXPECT(client, "kept", "GET key");
     EXPECT_PART(client, "has failed", "UNDO WRITE 1 bytes");
-    EXPECT_PART(client, "no export", "UNDO READ 1");
+    EXPECT_PART(client, "not an export", "UNDO READ 1");
 
     EXPECT(client, "+OK", "ACL SETUSER some on nopass +@all ~a* (+@all %R~*) (+@all ~* db=0)");
     EXPECT(client, "+OK", "ACL SETUSER all on nopass +undo +auth ~*");
     EXPECT(client, "+OK", "AUTH some x");
-    EXPECT_PART(client, "-NOPERM UNDO needs", "UNDO HISTORY");
-    EXPECT_PART(client, "-NOPERM UNDO needs", "UNDO STATUS 1");
+    EXPECT_PART(client, "-NOPERM UNDO requires", "UNDO HISTORY");
+    EXPECT_PART(client, "-NOPERM UNDO requires", "UNDO STATUS 1");
     EXPECT(client, "+OK", "AUTH all x");
     EXPECT_PART(client, "state failed", "UNDO STATUS 1");
     redisFree(client);
@@ -206,7 +206,7 @@ START_TEST(a_supplied_past_counts_for_its_slots_alone_and_waits_for_a_pause) {
     follow(to, server_free_port());
     EXPECT(to, "+OK", "REPLICAOF NO ONE");
     supply(from, at_ms, "", to, id);
-    expect_end(to, id, "has become a replica");
+    expect_end(to, id, "became a replica");
 
     id = begin(to, "APPLY", at_ms, "SUPPLIED");
     EXPECT(to, "+OK", "CLIENT PAUSE 1000000 WRITE");

@@ -102,7 +102,7 @@ END_TEST
 
 START_TEST(each_limit_makes_the_window_shorter_and_the_log_says_so_once) {
     static const char *const limits[][2] = {
-        {"--undo-window-size 3mb", "cut short: undo-window-size allows no more"},
+        {"--undo-window-size 3mb", "shortened: undo-window-size has been reached"},
         {"--log-size-max 8mb", "cut short: half of log-size-max is in use"},
     };
     for (size_t i = 0; i < UNIT_COUNT(limits); i++) {
@@ -115,7 +115,7 @@ START_TEST(each_limit_makes_the_window_shorter_and_the_log_says_so_once) {
         ck_assert_int_eq(info(client, "aof_rewrites"), 0);
         server_expect_log(&server, limits[i][1]);
         char *log = server_log(&server);
-        ck_assert_ptr_null(strstr(strstr(log, "cut short") + 1, "cut short"));
+        ck_assert_ptr_null(strstr(strstr(log, "was shortened") + 1, "was shortened"));
         free(log);
         stop(&server, client);
     }

@@ -49,7 +49,8 @@ START_TEST(a_set_that_waits_for_its_quorum_is_in_all_figures) {
     snprintf(entry, sizeof(entry), ":%lld [SET cart ... (waited for quorum)] 127.0.0.1:", wait_us);
     EXPECT_PART(admin, entry, "SLOWLOG GET -1");
     EXPECT_PART(admin, "[wait-quorum :", "LATENCY LATEST");
-    EXPECT_PART(admin, "- Waits for quorum: Replicas confirm late.", "LATENCY DOCTOR");
+    EXPECT_PART(admin, "- Waits for quorum: Replicas are slow to acknowledge writes.",
+                "LATENCY DOCTOR");
     EXPECT(admin, "+OK", "CONFIG RESETSTAT");
     ck_assert_int_eq(figure(admin, "INFO waits", "wait_quorum:", "usec="), 0);
     redisFree(follower);
@@ -65,7 +66,7 @@ START_TEST(a_pause_is_a_wait_and_the_timeout_of_blpop_is_none) {
     redisContext *admin = server_connect(&server);
     redisContext *client = server_connect(&server);
     EXPECT(admin, "+OK", "CLIENT PAUSE 1000000 WRITE");
-    server_expect_log(&server, "CLIENT PAUSE holds writes for 1000000 ms: asked by id=");
+    server_expect_log(&server, "CLIENT PAUSE is pausing writes for 1000000 ms, requested by id=");
     client_send(client, "BLPOP jobs 0");
     expect_part_soon(admin, " waiting-for=pause ", "CLIENT LIST");
     server_sleep_ms(WAIT_AT_LEAST_MS);

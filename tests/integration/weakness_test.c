@@ -40,7 +40,7 @@ START_TEST(a_shard_without_its_replica_or_in_one_zone_is_told_of) {
     replicate(&nodes[1], &nodes[0]);
     expect_weakness(&nodes[2], "The loss of one zone would stop a shard", &nodes[0]);
     expect_over(&nodes[2], "The data has a single copy", &nodes[0]);
-    expect_over(&nodes[0], "The write quorum is out of reach", &nodes[0]);
+    expect_over(&nodes[0], "The write quorum cannot be reached", &nodes[0]);
     /* Two of three copies are still in one zone, and each write has to be on two. */
     replicate(&nodes[2], &nodes[0]);
     node_expect_soon(&nodes[2], ",no_quorum=0,", "INFO cluster");
@@ -112,8 +112,8 @@ START_TEST(without_a_majority_a_primary_still_tells_of_its_replicas) {
     server_pause(&nodes[1]);
     server_pause(&nodes[2]);
     expect_weakness(&nodes[0], "The data has a single copy", &nodes[0]);
-    node_expect_soon(&nodes[0],
-                     "tarn_cluster_weakness:No majority of the voters is there: ", "INFO cluster");
+    node_expect_soon(&nodes[0], "tarn_cluster_weakness:No majority of the voters is reachable: ",
+                     "INFO cluster");
     server_resume(&nodes[1]);
     server_resume(&nodes[2]);
     expect_over(&nodes[0], "The data has a single copy", &nodes[0]);
@@ -137,12 +137,14 @@ START_TEST(each_node_tells_which_one_has_no_room_on_its_disk) {
     redisContext *client = server_connect(&nodes[0]);
     write_until_refused(client);
     redisFree(client);
-    expect_weakness(&nodes[1], "The disk is full, or the log has reached log-size-max", &nodes[0]);
+    expect_weakness(&nodes[1], "The disk is full, or the append-only log has reached log-size-max",
+                    &nodes[0]);
     node_expect_soon(&nodes[1], ",disk_full=1,", "INFO cluster");
     char path[sizeof(place.path) + 16];
     snprintf(path, sizeof(path), "%s/others", place.path);
     ck_assert_int_eq(unlink(path), 0);
-    expect_over(&nodes[1], "The disk is full, or the log has reached log-size-max", &nodes[0]);
+    expect_over(&nodes[1], "The disk is full, or the append-only log has reached log-size-max",
+                &nodes[0]);
     node_expect_soon(&nodes[1], ",disk_low=0,", "INFO cluster");
     server_stop(&nodes[1]);
     place_remove(&place, &nodes[0]);

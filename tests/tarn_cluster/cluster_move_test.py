@@ -425,9 +425,9 @@ class Faults(TwoClusters):
                                ((*place, "AUTH", "me"), "syntax"), ((*place, "TLS"), "certificates")]
         for words, text in refusals:
             self.assertIn(text, str(ask(tarn, "CLUSTER", "FOLLOW", *words)))
-        self.assertIn("Only a primary", str(ask(self.tarn[1], "CLUSTER", "FOLLOW", *place)))
+        self.assertIn("only be used on a primary", str(ask(self.tarn[1], "CLUSTER", "FOLLOW", *place)))
         ask(tarn, "CLUSTER", "FOLLOW", *address_of(self.tarn[1]))
-        wait_until("the link fails", lambda: b"it is a Tarn server" in ask(tarn, "INFO", "replication"))
+        wait_until("the link fails", lambda: b"the source is a Tarn server" in ask(tarn, "INFO", "replication"))
         self.assertIn("READONLY", str(ask(tarn, "SET", "a", 1)))
         self.assertEqual(ask(tarn, "ROLE")[0], b"master")
         self.assertIn(b"master", ask(tarn, "HELLO"))

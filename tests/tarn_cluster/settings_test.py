@@ -172,7 +172,7 @@ class Settings(undo_test.Tools):
         wait_until("the cluster knows the quorum", lambda: lone.info("tarn_cluster_quorum") == "2")
         self.assertIn("NOQUORUM", self.say("rebalance", "--dry-run"))
         self.say("config", "set", "cluster-rebalance", "auto", "--yes")
-        wait_until("the balancer waits", lambda: f"{lone} gets no slots, because it lacks replicas"
+        wait_until("the balancer waits", lambda: f"primary {lone} because it lacks enough replicas"
                    in str(first.ask("CLUSTER", "REBALANCE")))
         self.assertEqual(own_row(lone).slots, ())
 

@@ -228,7 +228,7 @@ void cluster_role_take(struct cluster_seat *seat, const struct member_role *told
     heirs_set(role, told);
     mutex_lock(&role->mutex);
     if (told->kind == MEMBER_PRIMARY && told->peer_count != role->step.peer_count) {
-        log_notice("In-sync replicas of this primary: %zu.", told->peer_count);
+        log_notice("In sync with this primary: %zu replicas.", told->peer_count);
     }
     act(role, role_step_take(&role->step, told, now_ms(role)));
     mutex_unlock(&role->mutex);

@@ -206,7 +206,7 @@ bool replication_is_short(struct replication *replication);
 
 /* A replica was told to go on so; had_place: it had asked to go on where it was. */
 void replication_count_sync(struct replication *replication, enum plan_mode mode, bool had_place);
-/* "goes on where it was", ...; for messages. */
+/* "is starting a full sync", ...; for messages. */
 const char *replication_plan_name(enum plan_mode mode);
 
 #endif

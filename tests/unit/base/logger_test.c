@@ -255,7 +255,7 @@ START_TEST(logger_is_not_stopped_by_a_pipe_that_nobody_reads) {
     ck_assert_ptr_nonnull(note);
     note = strstr(note, " # ");
     ck_assert_ptr_nonnull(note);
-    ck_assert_int_eq(sscanf(note, " # %d lines before this one are lost", &lost), 1);
+    ck_assert_int_eq(sscanf(note, " # Dropped %d server log lines", &lost), 1);
     ck_assert_int_gt(lost, 0);
     ck_assert_int_eq(got + lost, lines);
     close(ends[0]);

@@ -271,7 +271,7 @@ START_TEST(strings_are_quoted_for_a_file_and_refuse_zero_bytes) {
     check_quoted(ROW_MAKER, "\"~\\x7f\\xff\"");
     struct buffer error = BUFFER_EMPTY;
     ck_assert(!option_parse_text(&rows[ROW_MAKER], &paint.maker, span_of("a\0b", 3), &error));
-    check_text(&error, "argument must not contain a zero byte");
+    check_text(&error, "argument must not contain a NUL byte");
 }
 END_TEST
 

@@ -312,7 +312,7 @@ static void link_begin(struct link_arrival *of, uint32_t number) {
     if (link->takes_over[0] == '\0') {
         stream_listen(&link->socket.stream, false); /* Until there is a feed. */
     }
-    log_notice("Replica %s:%u connected", link->socket.address, link->socket.port);
+    log_notice("Replica %s:%u has connected", link->socket.address, link->socket.port);
 }
 
 struct detachment *replica_links_offer(struct replicator *replicator,

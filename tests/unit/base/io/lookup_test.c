@@ -193,7 +193,7 @@ START_TEST(threads_that_are_held_by_the_resolver_are_bounded_and_nobody_waits_fo
     }
     ck_assert_int_eq(start(&fixture, "absent"), EAGAIN);
     lookup_addresses(fixture.lookup, "absent");
-    ck_assert_str_eq(await_result(&fixture).failure, "the system gives no thread");
+    ck_assert_str_eq(await_result(&fixture).failure, "cannot create a thread");
     fixture_close(&fixture);
     for (int i = 0; i < LOOKUP_THREADS_MAX; i++) {
         sem_post(&may_answer);

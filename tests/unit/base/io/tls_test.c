@@ -316,15 +316,15 @@ START_TEST(a_wrong_option_is_refused_with_its_value_and_the_reason) {
         {"tls-cert-file", "", "tls-cert-file is not set"},
         {"tls-cert-file", "a\nb", "tls-cert-file \"a\\nb\": No such file or directory"},
         {"tls-cert-file", "good.key", "tls-cert-file \"good.key\": no start line"},
-        {"tls-cert-file", "pipe.crt", "tls-cert-file \"pipe.crt\": it is not a regular file"},
+        {"tls-cert-file", "pipe.crt", "tls-cert-file \"pipe.crt\": not a regular file"},
         {"tls-key-file", "second.key", "tls-key-file \"second.key\": key values mismatch"},
         {"tls-key-file", "locked.key", "its password is wrong"},
         {"tls-client-cert-file", "good.crt", "tls-client-key-file is not set"},
         {"tls-ca-cert-file", "", "tls-ca-cert-file or tls-ca-cert-dir must be set"},
         {"tls-ca-cert-file", "ca.key", "tls-ca-cert-file \"ca.key\": no certificate or crl found"},
-        {"tls-ca-cert-dir", "ca.crt", "tls-ca-cert-dir \"ca.crt\": it is not a folder"},
+        {"tls-ca-cert-dir", "ca.crt", "tls-ca-cert-dir \"ca.crt\": not a directory"},
         {"tls-dh-params-file", "ca.crt", "tls-dh-params-file \"ca.crt\": "},
-        {"tls-protocols", "TLSv1.2 SSLv3", "tls-protocols \"SSLv3\": the versions are"},
+        {"tls-protocols", "TLSv1.2 SSLv3", "tls-protocols \"SSLv3\": valid versions are"},
         {"tls-ciphers", "none", "tls-ciphers \"none\": no cipher match"},
         {"tls-ciphersuites", "none", "tls-ciphersuites \"none\": no cipher match"},
     };
@@ -409,13 +409,13 @@ START_TEST(changed_files_are_loaded_once_they_stand_still_and_fit_together) {
     ck_assert_int_eq(rename("second.crt", "good.crt"), 0);
     check_files(tls, 5);
     expect_serial(tls, "10");
-    ck_assert_uint_eq(count_in_log("the old certificates stay: tls-key-file"), 1);
+    ck_assert_uint_eq(count_in_log("the old certificates remain in use: tls-key-file"), 1);
     ck_assert_int_eq(rename("second.key", "good.key"), 0);
     check_files(tls, 1);
     expect_serial(tls, "10");
     check_files(tls, 4);
     expect_serial(tls, "20");
-    ck_assert_uint_eq(count_in_log("were loaded again"), 1);
+    ck_assert_uint_eq(count_in_log("were reloaded"), 1);
 
     set("tls-auto-reload-interval", "0");
     ck_assert(tls_configure(tls, &options, &error));
@@ -434,12 +434,12 @@ START_TEST(a_certificate_that_is_not_valid_yet_is_loaded_once_it_is) {
     ck_assert_int_eq(rename("early.key", "good.key"), 0);
     check_files(tls, 5);
     expect_serial(tls, "10");
-    ck_assert_uint_eq(count_in_log("not yet valid. The files are tried again in"), 1);
+    ck_assert_uint_eq(count_in_log("not yet valid. Retrying in"), 1);
     for (int i = 0; i < 5; i++) {
         tls_check_files(tls, clock_wall_ms() + CERTIFICATES_DAY_SECONDS * 1000);
     }
     expect_serial(tls, "01");
-    ck_assert_uint_eq(count_in_log("were loaded again"), 1);
+    ck_assert_uint_eq(count_in_log("were reloaded"), 1);
     tls_free(tls);
     end();
 }

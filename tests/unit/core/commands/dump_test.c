@@ -352,8 +352,8 @@ START_TEST(restore_names_a_type_that_there_is_not_and_its_key) {
     open_harness();
     struct buffer bytes = footed((struct span)SPAN_LITERAL("\x1c\x01\x00\x00\x03\x01v"), 14);
     ck_assert_str_eq(restore_bytes("RESTORE key 0", buffer_span(&bytes), ""),
-                     "-ERR Bad data format: key \"key\" is a sparse array, and this version has no "
-                     "such values\r\n");
+                     "-ERR Bad data format: key \"key\" is a sparse array, which this version does "
+                     "not support\r\n");
     buffer_free(&bytes);
     close_harness();
 }

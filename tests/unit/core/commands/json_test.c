@@ -14,7 +14,8 @@
 
 #define NO_KEY "-ERR could not perform this operation on a key that doesn`t exist"
 #define NO_PATH "-ERR Path does not exist"
-#define TOO_MUCH "-ERR JSON path exceeds the limit of work or matches for this document"
+#define TOO_MUCH                                                                                   \
+    "-ERR JSON path is too expensive to evaluate or has too many matches in this document"
 #define BAD_PATH "-ERR JSON path error at position "
 
 static const struct command *const families[] = {DATA_COMMAND_FAMILIES, NULL};

@@ -375,7 +375,7 @@ START_TEST(conversion_refuses_a_tail_that_does_not_fit) {
     uint64_t keys;
     ck_assert_int_eq(to_rdb(&fixture, &keys), IMPORT_DAMAGED);
     buffer_append_byte(&fixture.report, '\0');
-    ck_assert_ptr_nonnull(strstr(fixture.report.bytes, "there are not so many databases"));
+    ck_assert_ptr_nonnull(strstr(fixture.report.bytes, "database index is out of range"));
     close_fixture(&fixture);
 }
 END_TEST

@@ -164,12 +164,12 @@ START_TEST(import_refuses_what_this_version_does_not_have) {
     } files[] = {
         {SPAN_LITERAL(RDB_START "\x06\x01l\x01\x01x" RDB_END), IMPORT_REFUSED, "key \"l\""},
         {SPAN_LITERAL(RDB_START "\xfe\x10\x00\x01s\x01v" RDB_END), IMPORT_REFUSED,
-         "key \"s\" of database 16: there are not so many databases (RDB file \"dump.rdb\", before "
+         "key \"s\" in database 16: database index is out of range (RDB file \"dump.rdb\", before "
          "byte 16)"},
         {SPAN_LITERAL(RDB_START "\x00\x01s\x01v\x00\x01s\x01w" RDB_END), IMPORT_DAMAGED,
-         "expected it once, found it twice"},
+         "duplicate key"},
         {SPAN_LITERAL(RDB_START "\x10\x01h\x07\x08\x00\x00\x00\x00\x00\xff" RDB_END),
-         IMPORT_DAMAGED, "expected a value, found a damaged one"},
+         IMPORT_DAMAGED, "the value is corrupt"},
         {SPAN_LITERAL("REDIS0099"), IMPORT_REFUSED, "version"},
         {SPAN_LITERAL("what"), IMPORT_DAMAGED, "REDIS"},
     };
@@ -376,11 +376,12 @@ START_TEST(import_refuses_commands_that_it_cannot_run) {
         const char *report;
     } files[] = {
         {SPAN_LITERAL(SET_A "*3\r\n$5\r\nLPUSH\r\n$1\r\nl\r\n$1\r\nx\r\n"),
-         "command \"LPUSH\" of key \"l\" in database 0: this version has no such command (AOF file "
-         "\"appendonly.aof\" at byte 27)"},
-        {SPAN_LITERAL("*2\r\n$3\r\nGET\r\n$1\r\nl\r\n"), "expected a command that writes"},
-        {SPAN_LITERAL("*1\r\n$4\r\nINCR\r\n"), "found the wrong number of arguments"},
-        {SPAN_LITERAL("*2\r\n$6\r\nSELECT\r\n$2\r\n16\r\n" SET_A), "not so many databases"},
+         "command \"LPUSH\" on key \"l\" in database 0: this version does not support the command "
+         "(AOF file \"appendonly.aof\" at byte 27)"},
+        {SPAN_LITERAL("*2\r\n$3\r\nGET\r\n$1\r\nl\r\n"), "expected a write command"},
+        {SPAN_LITERAL("*1\r\n$4\r\nINCR\r\n"), "wrong number of arguments"},
+        {SPAN_LITERAL("*2\r\n$6\r\nSELECT\r\n$2\r\n16\r\n" SET_A),
+         "database index is out of range"},
         {SPAN_LITERAL("*4\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n$3\r\nNEW\r\n"),
          "command \"SET\" of key \"a\" in database 0: ERR syntax error (AOF file "},
         {SPAN_LITERAL("*4\r\n$7\r\nRESTORE\r\n$1\r\na\r\n$1\r\n0\r\n$1\r\nx\r\n"),

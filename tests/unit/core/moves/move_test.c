@@ -93,7 +93,7 @@ END_TEST
 
 START_TEST(nothing_is_held_while_a_replica_of_the_target_lags) {
     sides.is_unkept = true;
-    await_retry("The target's shard makes no progress");
+    await_retry("The slot migration has stalled on the target shard");
     ck_assert_int_eq(sides.giver.strongest_hold, MOVE_HOLD_NONE);
 }
 END_TEST
@@ -165,7 +165,7 @@ START_TEST(commit_without_an_outcome_is_fenced_by_a_retry) {
     AWAIT(source_stage() == MOVE_SOURCE_COMMITTING);
     struct map_change commit = sides.giver.proposal;
     sides.giver.proposes = false;
-    await_retry("The cluster did not agree on the commit");
+    await_retry("The cluster did not commit the change of slot ownership");
     ck_assert(sides.giver.hold == MOVE_HOLD_NONE && sides.taker.hold == MOVE_HOLD_NONE);
     ck_assert(!maps_apply(commit));
     await_end(MAP_MOVE_COMPLETED);
@@ -175,7 +175,7 @@ END_TEST
 START_TEST(ready_target_whose_source_is_silent_proposes_a_retry) {
     AWAIT(sides.taker.hold == MOVE_HOLD_ALL);
     sides.giver.is_frozen = true;
-    await_retry("The source does not answer");
+    await_retry("The source is not responding");
     ck_assert_ptr_null(sides.target);
 }
 END_TEST
@@ -208,14 +208,14 @@ START_TEST(target_refuses_slots_that_are_not_left_in_the_move) {
     slot_set_add(&own, SLOTS - 1);
     struct move_message batch = {.kind = MOVE_BATCH, .bytes = span_of(own.bits, SLOT_SET_BYTES)};
     move_message_write(&sides.giver.out, LINK_SEED, &batch);
-    await_retry("The source sent a message out of its turn");
+    await_retry("The source sent an unexpected message");
     ck_assert_uint_eq(sides.taker.batches, 0);
 }
 END_TEST
 
 START_TEST(target_takes_nothing_before_all_nodes_know_it) {
     sides.is_unknown = true;
-    await_retry("Not every node of the cluster knows the target yet");
+    await_retry("Some cluster nodes have not learned about the target node yet");
     ck_assert_uint_eq(sides.taker.batches, 0);
     sides.is_unknown = false;
     await_end(MAP_MOVE_COMPLETED);
@@ -234,7 +234,7 @@ END_TEST
 
 START_TEST(target_that_does_not_act_as_a_primary_takes_nothing) {
     sides.taker.is_no_primary = true;
-    await_retry("The target does not act as the primary of its shard");
+    await_retry("The target is not currently the primary of its shard");
     ck_assert_uint_eq(sides.taker.batches, 0);
 }
 END_TEST
@@ -246,13 +246,13 @@ START_TEST(move_to_an_absent_target_fails_after_about_a_minute) {
     pass_ms(9 * PATIENCE_MS);
     ck_assert_int_eq(the_move()->state, MAP_MOVE_RUNNING);
     await_end(MAP_MOVE_FAILED);
-    ck_assert_str_eq(the_move()->error, "The target does not answer: Connection refused");
+    ck_assert_str_eq(the_move()->error, "The target is not responding: Connection refused");
 }
 END_TEST
 
 START_TEST(source_whose_data_never_begins_gives_the_attempt_up) {
     sides.is_busy = true;
-    await_retry("The source cannot begin to copy the slots");
+    await_retry("The source cannot start copying the slots");
 }
 END_TEST
 
@@ -275,7 +275,7 @@ END_TEST
 START_TEST(broken_link_begins_the_batch_anew) {
     AWAIT(sides.giver.hold == MOVE_HOLD_WRITES);
     side_hang_up(NULL);
-    await_retry("The link to the target broke: Connection reset by peer");
+    await_retry("The connection to the target was lost: Connection reset by peer");
     await_end(MAP_MOVE_COMPLETED);
     ck_assert_uint_eq(sides.taker.batches, 2);
 }
@@ -284,7 +284,7 @@ END_TEST
 START_TEST(damaged_bytes_begin_the_batch_anew) {
     AWAIT(sides.taker.is_open);
     buffer_append_string(&sides.giver.out, "These bytes are no message");
-    await_retry("The source sent a damaged message");
+    await_retry("The source sent a corrupt message");
     await_end(MAP_MOVE_COMPLETED);
 }
 END_TEST
@@ -326,7 +326,7 @@ END_TEST
 
 START_TEST(pin_that_never_ends_costs_the_attempt) {
     sides.is_pinned = true;
-    await_retry("A transaction over shards does not end at the source");
+    await_retry("Timed out waiting for a cross-shard transaction on the source");
 }
 END_TEST
 

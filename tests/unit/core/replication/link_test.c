@@ -148,7 +148,7 @@ START_TEST(both_speak_the_version_that_was_agreed_on_and_no_other) {
     follower_fill(fixture.follower, &fixture.up, &fixture.progress, 1000);
     ck_assert(!feed_receive(fixture.feed, buffer_span(&fixture.up), 1000));
     ck_assert_str_eq(feed_reason(fixture.feed),
-                     "the replica's first message is not one of version 7");
+                     "the replica sent an invalid handshake for replication protocol version 7");
     fixture_end(&fixture);
 }
 END_TEST
@@ -162,7 +162,7 @@ START_TEST(plan_of_another_version_than_was_agreed_on_ends_the_link) {
     ck_assert(feed_fill(one.feed, &one.down, 100000, 1000));
     ck_assert(!follower_receive(other.follower, buffer_span(&one.down), 1000));
     ck_assert_str_eq(follower_reason(other.follower),
-                     "the primary's first message is not one of version 7");
+                     "the primary sent an invalid handshake for replication protocol version 7");
     fixture_end(&other);
     fixture_end(&one);
 }
@@ -193,8 +193,7 @@ START_TEST(an_answer_to_what_was_not_asked_ends_the_link) {
     link_up(&fixture, 1000);
     message_write_report(&fixture.up, SEED, &(struct message_report){.question = 1});
     ck_assert(!feed_receive(fixture.feed, buffer_span(&fixture.up), 1000));
-    ck_assert_str_eq(feed_reason(fixture.feed),
-                     "the replica answers a question that it was not asked");
+    ck_assert_str_eq(feed_reason(fixture.feed), "the replica sent an unsolicited reply");
     fixture_end(&fixture);
 }
 END_TEST
@@ -206,7 +205,7 @@ START_TEST(a_report_of_what_was_never_sent_ends_the_link) {
     fixture.progress.written = 1;
     follower_fill(fixture.follower, &fixture.up, &fixture.progress, 1000);
     ck_assert(!feed_receive(fixture.feed, buffer_span(&fixture.up), 1000));
-    ck_assert_ptr_nonnull(strstr(feed_reason(fixture.feed), "reports position 1"));
+    ck_assert_ptr_nonnull(strstr(feed_reason(fixture.feed), "acknowledged WAL offset 1"));
     ck_assert(!feed_receive(fixture.feed, span_of("", 0), 1000));
     fixture_end(&fixture);
 }

@@ -105,7 +105,7 @@ START_TEST(aof_reader_gives_a_transaction_when_it_is_whole) {
     expect_file(&fixture, BYTES(SET_A MULTI SET_B SELECT_3 SET_A EXEC SET_B MULTI EXEC SET_B),
                 AOF_READ_DONE, "0 SET a 1\n+0 set b \n+3 SET a 1\n3 set b \n3 set b \n");
     expect_file(&fixture, BYTES(SET_A MULTI SET_B SET_A), AOF_READ_TRUNCATED, "0 SET a 1\n");
-    expect_report(&fixture, "at byte 27: expected a transaction whole");
+    expect_report(&fixture, "at byte 27: unexpected end of file in the middle of a transaction");
     close_fixture(&fixture);
 }
 END_TEST
@@ -254,23 +254,24 @@ START_TEST(aof_reader_refuses_a_manifest_that_says_nothing_sound) {
         const char *text;
         const char *report;
     } manifests[] = {
-        {"", "line 0: expected the name of a file"},
-        {"# nothing\n", "line 1: expected the name of a file"},
+        {"", "line 0: expected a file name"},
+        {"# nothing\n", "line 1: expected a file name"},
         {"file a.aof seq 1 type i", "line 1: expected the end of the line"},
         {"\n", "line 1: expected file <name>"},
         {"*1\r\n$1\r\nx\r\n", "line 1: expected file <name>"},
         {"file \"a.aof seq 1 type i\n", "line 1: expected file <name>"},
-        {"file a.aof seq 1 type\n", "line 1: expected pairs of words"},
-        {"file a.aof seq x type i\n", "line 1: expected a number behind \"seq\""},
-        {"file a.aof type i\n", "line 1: expected a number behind \"seq\""},
+        {"file a.aof seq 1 type\n", "line 1: expected name-value pairs"},
+        {"file a.aof seq x type i\n", "line 1: expected a number after \"seq\""},
+        {"file a.aof type i\n", "line 1: expected a number after \"seq\""},
         {"file a.aof seq 1 type x\n", "line 1: expected b, h or i"},
         {"file a.aof seq 1\n", "line 1: expected b, h or i"},
-        {"seq 1 type i\n", "line 1: expected the name of a file in the same folder"},
-        {"file folder/a.aof seq 1 type i\n",
-         "line 1: expected the name of a file in the same folder"},
-        {"file ../a.aof seq 1 type i\n", "line 1: expected the name of a file in the same folder"},
-        {"file a.aof seq 1 type i\nfile b.aof seq 1 type i\n", "line 2: expected a larger number"},
-        {"file a.rdb seq 1 type b\nfile b.rdb seq 2 type b\n", "line 2: expected no second file"},
+        {"seq 1 type i\n", "line 1: expected a file name without a directory"},
+        {"file folder/a.aof seq 1 type i\n", "line 1: expected a file name without a directory"},
+        {"file ../a.aof seq 1 type i\n", "line 1: expected a file name without a directory"},
+        {"file a.aof seq 1 type i\nfile b.aof seq 1 type i\n",
+         "line 2: expected a sequence number higher"},
+        {"file a.rdb seq 1 type b\nfile b.rdb seq 2 type b\n",
+         "line 2: expected only one base file"},
     };
     struct fixture fixture;
     open_fixture(&fixture);

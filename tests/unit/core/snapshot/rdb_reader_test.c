@@ -187,52 +187,53 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
         const char *report;
     } files[] = {
         {"REDIS0015", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected a version from 1 to 14 of Redis, or 80 of "
-         "Valkey; found 15 of Redis"},
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
+         "found 15 (Redis)"},
         {"REDIS0080", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected a version from 1 to 14 of Redis, or 80 of "
-         "Valkey; found 80 of Redis"},
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
+         "found 80 (Redis)"},
         {"REDIS0000", SPAN_LITERAL(""), RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 0: "},
         {"VALKEY011", SPAN_LITERAL(""), RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 0: "},
         {"VALKEY081", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected a version from 1 to 14 of Redis, or 80 of "
-         "Valkey; found 81 of Valkey"},
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
+         "found 81 (Valkey)"},
         {"VALKEx080", SPAN_LITERAL(""), RDB_READ_DAMAGED,
          "RDB file \"test.rdb\" at byte 0: expected \"REDIS\""},
         {"REDIS0014", SPAN_LITERAL("\x1c\x04list\x00\x00\x03\x01v"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 9: key \"list\" of database 0 is a sparse array, and this "
-         "version has no such values"},
+         "RDB file \"test.rdb\" at byte 9: key \"list\" in database 0 is a sparse array, which "
+         "this version does not support"},
         {"REDIS0014", SPAN_LITERAL("\x07\x01w\x81\xbd\xe7-\xa2\xbb\x1e\xb4\0"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 9: key \"w\" of database 0 is a module value of "
-         "\"vectorset\", "
-         "and this version has no such values"},
+         "RDB file \"test.rdb\" at byte 9: key \"w\" in database 0 is a module value of type "
+         "\"vectorset\", which this version does not support"},
         {"REDIS0014", SPAN_LITERAL("\xf3\x01"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 9: data that a module keeps about a key"},
+         "RDB file \"test.rdb\" at byte 9: found module metadata for a key"},
         {"VALKEY080", SPAN_LITERAL("\xf3\x01"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 9: the server was still receiving a slot"},
+         "RDB file \"test.rdb\" at byte 9: the file was saved while the server was importing a "
+         "slot"},
         {"VALKEY080", SPAN_LITERAL("\x18\x01h\x00"), RDB_READ_DAMAGED,
-         "RDB file \"test.rdb\" at byte 9: expected an opcode or a type of value"},
+         "RDB file \"test.rdb\" at byte 9: expected an opcode or a value type"},
         {"VALKEY080", SPAN_LITERAL("\x16\x01h\x01\x01\x66\x01v\0\0\0\0\0\0\0\0"), RDB_READ_DAMAGED,
-         "RDB file \"test.rdb\" at byte 12: expected hash with expiries of Valkey"},
+         "RDB file \"test.rdb\" at byte 12: expected Valkey hash with field expiration"},
         {"REDIS00x0", SPAN_LITERAL(""), RDB_READ_DAMAGED,
-         "RDB file \"test.rdb\" at byte 0: expected \"REDIS\" and a version of four digits, found "
-         "52 45 44 49 53 30 30 78"},
+         "RDB file \"test.rdb\" at byte 0: expected \"REDIS\" and a four-digit version, found 52 "
+         "45 44 49 53 30 30 78"},
         {"REDIS0010", SPAN_LITERAL("\xfe\x03\x07\x05queue\x01\x01x"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 11: key \"queue\" of database 3 is a module "
-         "value, and this version has no such values"},
+         "RDB file \"test.rdb\" at byte 11: key \"queue\" in database 3 is a module value, which "
+         "this version does not support"},
         {"REDIS0010", SPAN_LITERAL("\x08\x01k\x01x"), RDB_READ_DAMAGED,
-         "RDB file \"test.rdb\" at byte 9: expected an opcode or a type of value, found 08 01 6b "
-         "01 78 ff "},
+         "RDB file \"test.rdb\" at byte 9: expected an opcode or a value type, found 08 01 6b 01 "
+         "78 ff "},
         {"REDIS0010", SPAN_LITERAL("\xf7\x81\x00\x10\x83\x10\x51\x87\x20\x92\x02\x01\x02\x03\x00"),
          RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 9: data of the module \"ABCDEFGHI\""},
         {"REDIS0010", SPAN_LITERAL("\xf6"), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 9: functions in the form of a release candidate"},
+         "RDB file \"test.rdb\" at byte 9: functions in the format of a Redis 7.0 release "
+         "candidate"},
         {"REDIS0010", SPAN_LITERAL("\x00\x01k\xc4\x01x"), RDB_READ_DAMAGED,
          "RDB file \"test.rdb\" at byte 12: expected string, found c4 01 78 ff"},
         {"REDIS0010", SPAN_LITERAL("\x00\x82k"), RDB_READ_DAMAGED,
          "RDB file \"test.rdb\" at byte 9: expected a key, found 00 82 6b ff"},
         {"REDIS0010", SPAN_LITERAL("\xfe\x81\x00\x00\x00\x01\x00\x00\x00\x00"), RDB_READ_DAMAGED,
-         "RDB file \"test.rdb\" at byte 9: expected the number of a database, found fe 81"},
+         "RDB file \"test.rdb\" at byte 9: expected a database number, found fe 81"},
     };
     for (size_t i = 0; i < UNIT_COUNT(files); i++) {
         struct buffer file = file_of(files[i].header, files[i].items);

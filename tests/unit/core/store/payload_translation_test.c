@@ -186,13 +186,13 @@ START_TEST(the_version_decides_what_a_type_byte_means) {
         const char *name;
         bool is_read;
     } types[] = {
-        {21, 14, "stream of Redis 7.2", true},
-        {21, 80, "stream of Redis 7.2", true},
-        {22, 14, "hash with expiries of an old form", true},
-        {22, 80, "hash with expiries of Valkey", true},
-        {24, 14, "hash with expiries", true},
+        {21, 14, "Redis 7.2 stream", true},
+        {21, 80, "Redis 7.2 stream", true},
+        {22, 14, "hash with field expiration in a legacy format", true},
+        {22, 80, "Valkey hash with field expiration", true},
+        {24, 14, "hash with field expiration", true},
         {24, 80, NULL, false},
-        {26, 14, "stream of Redis 8.6", true},
+        {26, 14, "Redis 8.6 stream", true},
         {26, 80, NULL, false},
         {28, 14, "sparse array", false},
         {29, 14, NULL, false},
@@ -216,7 +216,7 @@ START_TEST(types_that_tarn_lacks_have_a_name) {
     } lacks[] = {
         {SPAN_LITERAL("\x1c\x01\x00\x00\x03\x01v"), "sparse array"},
         {SPAN_LITERAL("\x07\x81\xbd\xe7-\xa2\xbb\x1e\xb4\0\x02\x01"),
-         "module value of \"vectorset\""},
+         "module value of type \"vectorset\""},
     };
     for (size_t i = 0; i < UNIT_COUNT(lacks); i++) {
         struct span payload = lacks[i].payload;

@@ -234,8 +234,7 @@ START_TEST(frame_without_effects_is_an_error) {
     buffer_append_string(&fixture.frame.bytes, "nonsense");
     end_frame(&fixture, 1);
     ck_assert(!read_since(&fixture, 0, (struct past_pace){0}));
-    ck_assert(span_is(buffer_span(&fixture.report),
-                      "the frame at position 0 holds bytes that are no effects"));
+    ck_assert(span_is(buffer_span(&fixture.report), "corrupt record batch at WAL offset 0"));
     fixture_close(&fixture);
 }
 END_TEST

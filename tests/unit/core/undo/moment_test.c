@@ -168,7 +168,7 @@ START_TEST(the_oldest_base_of_a_replica_that_lagged_serves_times_before_its_own)
     uint64_t end = write_at(node, SECOND(11));
     write_at(node, SECOND(12));
     ck_assert_uint_eq(find(node, at(SECOND(11))).position, end);
-    expect_none(node, at(SECOND(9)), MOMENT_TOO_EARLY, "the earliest moment");
+    expect_none(node, at(SECOND(9)), MOMENT_TOO_EARLY, "the earliest recoverable point in time");
     written_node_free(node);
 }
 END_TEST

@@ -541,7 +541,7 @@ START_TEST(a_failing_disk_is_reported) {
     simulated_disk_fail(fixture->node->simulated, 4, 1, EIO);
     expect_failure(fixture, "cannot use the temporary file \"scratch\": Input/output error");
     simulated_disk_flip_bit_at(fixture->node->simulated, WRITTEN_SNAPSHOT, 8000);
-    expect_failure(fixture, "checksum of a chunk");
+    expect_failure(fixture, "chunk checksum");
     fixture_free(fixture);
 }
 END_TEST
@@ -554,7 +554,7 @@ START_TEST(a_key_in_a_database_that_the_node_has_no_more_is_reported) {
     remember(fixture, false);
     find_moment(fixture);
     fixture->plan.databases = 2;
-    expect_failure(fixture, "a key in database 3, and databases is 2");
+    expect_failure(fixture, "a key in database 3, but 'databases' is set to 2");
     fixture_free(fixture);
 }
 END_TEST

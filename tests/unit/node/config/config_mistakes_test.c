@@ -54,7 +54,7 @@ START_TEST(a_mistake_is_told_with_its_cause) {
         {"maxmemory_policy noeviction", "Did you mean maxmemory-policy?\n"},
         {"hz_", "Did you mean hz?\n"},
         {"inculde x", "Did you mean include?\n"},
-        {"maxmemory", "The value of maxmemory is missing: a size or a percentage\n"},
+        {"maxmemory", "The value of maxmemory is missing: size or percentage\n"},
         {"save 900", "save takes pairs of seconds and changes\n"},
         {"--port 7000", "In a file, names have no dashes in front\n"},
         {"logfile /my logs/x", "A value with spaces stands in quotes\n"},

@@ -52,8 +52,8 @@ static void expect(struct workers *workers, const struct peer *peer, const char 
 }
 
 #define REFUSAL                                                                                    \
-    "-ERR Nodes of an older version cannot read what this command writes. Upgrade them first: "    \
-    "10.0.0.1:7000, 10.0.0.2:7000\r\n"
+    "-ERR Nodes of an older version cannot read the data that this command writes. Upgrade them "  \
+    "first: 10.0.0.1:7000, 10.0.0.2:7000\r\n"
 
 START_TEST(a_command_that_writes_what_is_new_is_refused_while_somebody_does_not_know_it) {
     struct workers *workers = workers_new(1);

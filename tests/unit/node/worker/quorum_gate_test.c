@@ -5,10 +5,12 @@
 
 #include "tests/unit/node/worker/logged.h"
 
-#define UNKNOWN_TEXT "-NOQUORUM 2 members did not confirm this in time: the outcome is unknown"
+#define UNKNOWN_TEXT                                                                               \
+    "-NOQUORUM 2 nodes did not acknowledge the write in time: the outcome is unknown"
 #define UNKNOWN UNKNOWN_TEXT "\r\n"
 #define NOT_HELD_TEXT                                                                              \
-    "-NOQUORUM 2 members did not confirm what was read: a failover could still take it back"
+    "-NOQUORUM 2 nodes did not acknowledge the data being read, so a failover could still roll "   \
+    "it back"
 #define HOUR_MS 3600000
 #define ALONE ". Reachable: 1 of 2. Start the missing replicas, or lower the quorum\r\n"
 
@@ -612,8 +614,8 @@ END_TEST
 /* ---- reads that are confirmed ---- */
 
 #define OUTDATED_TEXT                                                                              \
-    "-NOQUORUM 2 members did not confirm in time that this server is their primary: what was "     \
-    "read may be outdated"
+    "-NOQUORUM 2 nodes did not verify in time that this server is still their primary, so the "    \
+    "read could be stale"
 #define OUTDATED OUTDATED_TEXT "\r\n"
 
 /* The replica has answered this question, and holds all. */
@@ -698,8 +700,9 @@ START_TEST(a_write_that_the_log_does_not_hold_is_never_confirmed) {
     simulated_disk_fail(logged.simulated, 0, UINT64_MAX, ENOSPC);
     oplog_step_write(logged.oplog);
     settle(&logged);
-    peer_expect(&peer, "-NOQUORUM 1 members did not confirm this in time: the outcome is unknown"
-                       "\r\n");
+    peer_expect(
+        &peer,
+        "-NOQUORUM 1 nodes did not acknowledge the write in time: the outcome is unknown\r\n");
     logged_free(&logged);
     close(peer.fd);
 }
@@ -828,7 +831,7 @@ START_TEST(wishes_that_make_no_sense_are_refused) {
         {"WRITE x", "-ERR value is not an integer or out of range\r\n"},
         {"WRITE 2 TIMEOUT", "-ERR syntax error\r\n"},
         {"WRITE 2 TIMEOUT -1", "-ERR timeout must be between 0 and 2147483647\r\n"},
-        {"READ 1", "-ERR CLIENT QUORUM needs WRITE and a number of members\r\n"},
+        {"READ 1", "-ERR CLIENT QUORUM requires WRITE followed by a number of nodes\r\n"},
         {"FOO 1", "-ERR syntax error\r\n"},
         {"WRITE 1 READ 0", "-ERR read must be between 1 and 33\r\n"},
         {"WRITE 1 READ 34", "-ERR read must be between 1 and 33\r\n"},

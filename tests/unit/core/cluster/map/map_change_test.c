@@ -27,7 +27,7 @@ START_TEST(a_slot_is_given_once) {
     maps_fill();
     ck_assert_uint_eq(maps.map->slots_owned, SLOTS);
     maps_expect_error(maps_slots(MAP_SLOTS_ADD, 'b', 7, 7), "ERR Slot 7 is already busy");
-    maps_expect_error(maps_slots(MAP_SLOTS_ADD, 'c', 7, 7), "ERR A replica owns no slots");
+    maps_expect_error(maps_slots(MAP_SLOTS_ADD, 'c', 7, 7), "ERR A replica cannot own slots");
     ck_assert(maps_apply(maps_slots(MAP_SLOTS_DELETE, '\0', 7, 7)));
     ck_assert_uint_eq(map_slot_owner(maps.map, 7), MAP_NOBODY);
     maps_expect_error(maps_slots(MAP_SLOTS_DELETE, '\0', 7, 7), "ERR Slot 7 is already unassigned");
@@ -157,12 +157,13 @@ START_TEST(only_who_is_in_sync_is_promoted_unless_told_so) {
     ck_assert(maps_apply(in_sync));
     struct map_change promote = maps_change(MAP_PROMOTE, 'c');
     promote.epoch = in_sync.epoch;
-    maps_expect_error(promote, "ERR The node may lack what its primary has acknowledged");
+    maps_expect_error(
+        promote, "ERR The node is not an in-sync replica and may be missing acknowledged writes");
     promote.flag = true;
     ck_assert(maps_apply(promote));
     in_sync = maps_change(MAP_IN_SYNC, 'c');
     in_sync.epoch = maps_epoch('c');
-    maps_expect_error(in_sync, "ERR A primary is always in sync");
+    maps_expect_error(in_sync, "ERR The in-sync state of a primary cannot be changed");
 }
 END_TEST
 
@@ -171,11 +172,11 @@ START_TEST(a_primary_is_not_forgotten_while_it_has_slots_unless_it_failed_and_no
     struct map_change failed = maps_change(MAP_NODE_HEALTH, 'a');
     failed.flag = true;
     maps_expect_error(maps_change(MAP_NODE_REMOVE, 'b'),
-                      "ERR The node owns slots: give them to others before it is forgotten");
+                      "ERR The node owns slots. Migrate them to other nodes before removing it");
     ck_assert(maps_apply(failed));
     maps_expect_error(maps_change(MAP_NODE_REMOVE, 'a'),
-                      "ERR The node is the primary of others: CLUSTER FAILOVER or CLUSTER "
-                      "REPLICATE gives them another one");
+                      "ERR The node still has replicas. Give them another primary with CLUSTER "
+                      "FAILOVER or CLUSTER REPLICATE first");
     ck_assert(maps_apply(maps_change(MAP_NODE_REMOVE, 'c')));
     ck_assert(maps_apply(maps_change(MAP_NODE_REMOVE, 'a')));
     ck_assert_uint_eq(maps.map->nodes_count, 1);
@@ -279,7 +280,8 @@ START_TEST(a_successor_is_in_sync_and_its_process_is_known) {
     ck_assert(!maps.map->nodes[maps_find('a')].is_in_sync);
     succeed = maps_pair(MAP_SUCCEED, 'a', 'Q', 0);
     succeed.epoch = maps_epoch('a');
-    maps_expect_error(succeed, "ERR The node may lack what its primary has acknowledged");
+    maps_expect_error(
+        succeed, "ERR The node is not an in-sync replica and may be missing acknowledged writes");
 }
 END_TEST
 

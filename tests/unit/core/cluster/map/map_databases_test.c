@@ -33,7 +33,8 @@ static struct map_change move_of(enum map_change_kind kind, uint16_t first) {
 START_TEST(an_anchored_map_refuses_each_other_way_to_take_the_anchor) {
     maps_fill();
     maps_expect_error(anchor_of('a', 5), "ERR I'm not the owner of hash slot 16383");
-    maps_expect_error(anchor_of('b', 1), "ERR No such database is whole");
+    maps_expect_error(anchor_of('b', 1),
+                      "ERR The database does not exist or is not an unsharded database");
     ck_assert(maps_apply(anchor_of('b', 5)));
     maps_expect_error(maps_slots(MAP_SLOTS_DELETE, 'b', SLOT_ANCHOR, SLOT_ANCHOR), STAYS);
     maps_expect_error(maps_pair(MAP_MIGRATING, 'b', 'a', SLOT_ANCHOR), STAYS);

@@ -41,7 +41,8 @@ START_TEST(commits_give_slots_to_the_target_until_the_move_is_complete) {
     ck_assert_uint_eq(map_slot_owner(maps.map, 4), maps_find('a'));
     ck_assert_uint_gt(maps.map->current_epoch, epoch);
     ck_assert_int_eq(move_of(1)->state, MAP_MOVE_RUNNING);
-    maps_expect_error(commit_of(1, 3, 5), "ERR These slots are not left in the migration");
+    maps_expect_error(commit_of(1, 3, 5),
+                      "ERR These slots are not among the remaining slots of the migration");
     ck_assert(maps_apply(commit_of(1, 4, 9)));
     ck_assert_int_eq(move_of(1)->state, MAP_MOVE_COMPLETED);
     ck_assert_uint_eq(move_of(1)->bytes, 200);
@@ -53,7 +54,8 @@ START_TEST(a_retry_an_end_and_a_new_primary_each_fence_a_commit) {
     begin_first_move();
     struct map_change late = commit_of(1, 0, 9);
     ck_assert(maps_apply(change_of(MAP_MOVE_RETRY, 1, 0, 0)));
-    maps_expect_error(late, "ERR The migration has begun another attempt");
+    maps_expect_error(late,
+                      "ERR The request is out of date: the slot migration has been restarted");
     late.move.attempt = 1;
     struct map_change promote = maps_change(MAP_PROMOTE, 'c');
     promote.epoch = maps_epoch('a');
@@ -62,14 +64,14 @@ START_TEST(a_retry_an_end_and_a_new_primary_each_fence_a_commit) {
     maps_expect_error(late, "ERR A primary has changed since the slots were copied");
     late.move.source_epoch = maps_epoch('c');
     ck_assert(maps_apply(change_of(MAP_MOVE_CANCEL, 1, 0, 0)));
-    maps_expect_error(late, "ERR The migration has ended");
+    maps_expect_error(late, "ERR The slot migration is no longer running");
     ck_assert_uint_eq(map_slot_owner(maps.map, 0), maps_find('c'));
 }
 END_TEST
 
 START_TEST(a_slot_moves_in_one_way_at_a_time) {
     begin_first_move();
-    maps_expect_error(begin_of(2, 9, 12), "ERR Slot 9 is being migrated already");
+    maps_expect_error(begin_of(2, 9, 12), "ERR Slot 9 is already being migrated");
     maps_expect_error(begin_of(2, 8191, 8192), "ERR Slot 8192 is not served by the source node");
     ck_assert(!maps_apply(maps_pair(MAP_MIGRATING, 'a', 'b', 5)));
     ck_assert(!maps_apply(maps_pair(MAP_IMPORTING, 'b', 'a', 5)));
@@ -110,7 +112,9 @@ START_TEST(moves_are_bounded_and_the_last_to_end_are_kept) {
     for (uint16_t i = 1; i <= MAP_MOVES_RUNNING_MAX; i++) {
         ck_assert(maps_apply(begin_of(i, i, i)));
     }
-    maps_expect_error(begin_of(99, 99, 99), "ERR 64 migrations are running, which is the most");
+    maps_expect_error(
+        begin_of(99, 99, 99),
+        "ERR 64 migrations are running, which is the maximum. Wait for one to finish");
     for (uint16_t i = MAP_MOVES_RUNNING_MAX; i > 0; i--) {
         ck_assert(maps_apply(commit_of(i, i, i)));
     }

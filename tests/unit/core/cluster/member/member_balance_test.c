@@ -158,7 +158,7 @@ START_TEST(weights_set_the_shares_and_the_weight_0_drains) {
     ck_assert_uint_ge(slots_of(1), 1300);
     node(1)->weight = node(2)->weight = 0;
     balancing_configure(model, BALANCE_AUTO);
-    AWAIT_BALANCER(says("All primaries have the weight 0"));
+    AWAIT_BALANCER(says("Cannot rebalance because all primaries have weight 0"));
     finish();
 }
 END_TEST
@@ -212,7 +212,7 @@ END_TEST
 START_TEST(failed_moves_are_reported_and_tried_less_and_less_often) {
     begin_with(2, 1, BALANCE_AUTO);
     model->fails_moves = true;
-    AWAIT_BALANCER(says("A move has failed: The target has no room"));
+    AWAIT_BALANCER(says("A slot migration failed: The target has no room"));
     balancing_pass(model, PERIODS(50));
     ck_assert_uint_le(model->moves, 6);
     model->fails_moves = false;
@@ -231,7 +231,7 @@ START_TEST(a_cancelled_move_does_not_come_back_soon) {
     ck_assert_str_eq(await(), "");
     balancing_pass(model, PERIODS(BALANCER_PAUSE_PERIODS_MAX / 2));
     struct balance_report report = balancing_report(node(1));
-    ck_assert_str_eq(report.sentence, "A move was cancelled");
+    ck_assert_str_eq(report.sentence, "A slot migration was canceled");
     ck_assert_uint_eq(model->moves, 1);
     finish();
 }
@@ -254,7 +254,7 @@ START_TEST(an_older_node_is_sent_nothing_and_is_named) {
     form(2);
     ck_assert_ptr_ne(world_leader(world), node(2));
     balancing_configure(model, BALANCE_AUTO);
-    AWAIT_BALANCER(says("upgraded, or were not heard yet: 10.0.0.2:7002"));
+    AWAIT_BALANCER(says("upgrade or have not been reached yet: 10.0.0.2:7002"));
     balancing_pass(model, PERIODS(8));
     ck_assert_int_eq(state_at(2), BALANCE_IS_OFF);
     ck_assert_uint_eq(model->moves, 0);
@@ -283,7 +283,7 @@ START_TEST(a_primary_that_is_known_to_lack_a_user_gets_no_slots) {
     give_users(1, 2);
     give_users(2, 1);
     balancing_configure(model, BALANCE_AUTO);
-    AWAIT_BALANCER(says("10.0.0.2:7002 gets no slots"));
+    AWAIT_BALANCER(says("No slots are migrated to primary 10.0.0.2:7002"));
     ck_assert_uint_eq(slots_of(2), 0);
     ck_assert_uint_ge(slots_of(3), 380); /* an older node, whose users are unknown */
 
@@ -293,7 +293,7 @@ START_TEST(a_primary_that_is_known_to_lack_a_user_gets_no_slots) {
     ck_assert_uint_ge(slots, 280);
 
     give_users(2, 1);
-    AWAIT_BALANCER(says("gets no slots"));
+    AWAIT_BALANCER(says("No slots are migrated"));
     ck_assert_uint_eq(slots_of(2), slots);
     node(2)->weight = 0;
     balancing_configure(model, BALANCE_AUTO);

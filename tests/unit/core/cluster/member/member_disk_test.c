@@ -112,8 +112,8 @@ END_TEST
 
 START_TEST(a_replica_that_cannot_write_is_refused_as_successor_before_writes_wait) {
     static const enum member_disk states[] = {MEMBER_DISK_FULL, MEMBER_DISK_FAILS};
-    static const char *const words[] = {"The disk of this replica is full",
-                                        "The disk of this replica fails"};
+    static const char *const words[] = {"cannot be promoted because its disk is full",
+                                        "cannot be promoted because its disk is failing"};
     form_shard(3, 1);
     struct node *replica = &world->nodes[1];
     replica->state_of_disk = states[_i];

@@ -125,7 +125,7 @@ END_TEST
 START_TEST(a_primary_of_an_earlier_version_is_not_asked) {
     begin_nodes(FEATURES_LINKS);
     form_anchor_shard(1);
-    ck_assert_ptr_nonnull(strstr(step_down_at(&world->nodes[1]), "of an earlier version"));
+    ck_assert_ptr_nonnull(strstr(step_down_at(&world->nodes[1]), "runs an older version"));
     end();
 }
 END_TEST

@@ -252,7 +252,7 @@ START_TEST(a_replica_that_is_not_in_sync_says_why_it_stays_one) {
     replicate(&world->nodes[1], &world->nodes[0]);
     ck_assert(!in_sync(&world->nodes[0], &world->nodes[1]));
     world_stop(&world->nodes[0], false);
-    AWAIT(strstr(world->nodes[1].warning, "it was not in sync yet") != NULL);
+    AWAIT(strstr(world->nodes[1].warning, "it was not yet in sync") != NULL);
     ck_assert(!world_may_serve(&world->nodes[1]));
     end();
 }
@@ -592,8 +592,8 @@ START_TEST(who_alone_votes_is_not_reset_while_nobody_can_vote_instead) {
     world_stop(other, false);
     pass_ms(2000);
     member_reset(voter->member, TICKET, false, world_clock(voter));
-    ck_assert_str_eq(await(), "ERR This node alone decides on the map, and no other is there that "
-                              "could: CLUSTER FORGET those that are gone first");
+    ck_assert_str_eq(await(), "ERR This node is the only voter, and no other node can take over. "
+                              "Remove unreachable nodes with CLUSTER FORGET first");
     forget(voter, other);
     member_reset(voter->member, TICKET, false, world_clock(voter));
     ck_assert_str_eq(await(), "");
@@ -1011,7 +1011,7 @@ START_TEST(a_node_that_is_to_stop_waits_for_no_vote_of_a_dead_one) {
         world_turn(world);
     }
     world_stop(&world->nodes[1], false);
-    ck_assert_str_eq(await(), "ERR Nobody leads the cluster any more");
+    ck_assert_str_eq(await(), "ERR The cluster no longer has a leader");
     end();
 }
 END_TEST
@@ -1174,7 +1174,7 @@ END_TEST
 START_TEST(survivors_form_a_new_cluster_when_the_voters_are_lost) {
     form_shard(3, 1);
     member_override(world->nodes[1].member, TICKET, world_clock(&world->nodes[1]));
-    ck_assert_str_eq(await(), "ERR The cluster has a leader: nothing is to be overridden");
+    ck_assert_str_eq(await(), "ERR CLUSTER OVERRIDE is not allowed while the cluster has a leader");
     world_stop(&world->nodes[0], false);
     world_stop(&world->nodes[2], false);
     pass_ms(3000);
@@ -1212,14 +1212,14 @@ static void expect_data_of(struct node *winner, struct node *loser, size_t count
     ck_assert_uint_eq(winner->server.copy.writes[count - 1], last);
     ck_assert_str_eq(world->broken, "of a shard, one node serves at a time");
     world->broken = NULL; /* until then */
-    AWAIT(!has_weakness(winner, "founded anew"));
+    AWAIT(!has_weakness(winner, "re-created"));
 }
 
 START_TEST(an_old_cluster_that_goes_on_behind_an_override_is_told_of_and_can_be_met) {
     struct node *old;
     struct node *other;
     form_two_clusters(&old, &other);
-    AWAIT(has_weakness(old, "founded anew") && has_weakness(other, "founded anew"));
+    AWAIT(has_weakness(old, "re-created") && has_weakness(other, "re-created"));
     size_t count = other->server.copy.count;
     uint64_t last = other->server.copy.writes[count - 1];
     world_meet(old, other, TICKET);
@@ -1238,7 +1238,7 @@ START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     snprintf(ip, sizeof(ip), "10.0.0.%zu", other->number);
     world->answers[TICKET].is_there = false;
     member_meet(old->member, TICKET, &meeting, world_clock(old));
-    ck_assert(strstr(await(), "ERR OLD-DATA-WINS is for a node of the cluster that") != NULL);
+    ck_assert(strstr(await(), "ERR OLD-DATA-WINS is only valid when") != NULL);
     size_t count = old->server.copy.count;
     uint64_t last = old->server.copy.writes[count - 1];
     snprintf(ip, sizeof(ip), "10.0.0.%zu", old->number);
@@ -1248,7 +1248,7 @@ START_TEST(the_old_clusters_data_wins_only_if_that_is_said) {
     expect_data_of(old, other, count, last);
     world->answers[TICKET].is_there = false;
     member_meet(other->member, TICKET, &meeting, world_clock(other));
-    ck_assert(strstr(await(), "ERR OLD-DATA-WINS is for a node of the cluster that") != NULL);
+    ck_assert(strstr(await(), "ERR OLD-DATA-WINS is only valid when") != NULL);
     end();
 }
 END_TEST

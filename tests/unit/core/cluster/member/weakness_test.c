@@ -175,7 +175,7 @@ START_TEST(a_write_quorum_out_of_reach_tells_how_many_members_are_there) {
     struct weakness_view view = view_of();
     expect(&view, "");
     nodes[1].is_away = true;
-    expect(&view, "The write quorum is out of reach (10.0.0.1:6379 has 1 of 2 members): ");
+    expect(&view, "The write quorum cannot be reached (10.0.0.1:6379 has 1 of 2 members): ");
 }
 END_TEST
 
@@ -184,7 +184,8 @@ START_TEST(disks_that_keep_nothing_are_named) {
     struct weakness_view view = view_of();
     nodes[0].disk = MEMBER_DISK_FULL;
     nodes[1].disk = MEMBER_DISK_FAILS;
-    expect(&view, "The disk is full, or the log has reached log-size-max (10.0.0.1:6379): ");
+    expect(&view,
+           "The disk is full, or the append-only log has reached log-size-max (10.0.0.1:6379): ");
     ck_assert_ptr_nonnull(strstr(text.bytes, " | The disk fails (10.0.0.2:6379): "));
     nodes[0].is_away = true; /* nobody knows */
     expect(&view, "The disk fails (10.0.0.2:6379): ");
@@ -214,13 +215,15 @@ START_TEST(what_concerns_the_whole_cluster_comes_first_and_without_names) {
     nodes[1].is_away = true;
     view.has_leader = false;
     view.voters = 2;
-    expect(&view, "No majority of the voters is there: the map cannot change");
+    expect(&view, "No majority of the voters is reachable: failover and cluster topology changes");
     ck_assert_ptr_nonnull(strstr(text.bytes, " | Fewer than three voters: "));
     ck_assert_ptr_nonnull(strstr(text.bytes, " | The data has a single copy (10.0.0.1:6379): "));
     view.is_overridden = true;
-    expect(&view, "The cluster was founded anew by CLUSTER OVERRIDE");
+    expect(&view, "The cluster was re-created by CLUSTER OVERRIDE");
     view.map = NULL;
-    ck_assert_str_eq(tell(&view), "The node waits for the map of the cluster that it joins.");
+    ck_assert_str_eq(
+        tell(&view),
+        "The node is joining a cluster and has not received the cluster topology yet.");
 }
 END_TEST
 
@@ -231,7 +234,7 @@ START_TEST(a_primary_that_nobody_can_replace_is_named) {
     ck_assert(maps_apply(change));
     nodes[0].is_away = true;
     struct weakness_view view = view_of();
-    expect(&view, "A primary has failed, and nobody can take its place");
+    expect(&view, "A primary has failed, and no replica can be promoted");
     ck_assert_ptr_nonnull(strstr(text.bytes, " (10.0.0.1:6379): "));
     ck_assert_uint_eq(found.count, 1);
 }

@@ -268,7 +268,7 @@ START_TEST(a_state_that_cannot_be_read_is_said) {
     ck_assert_int_eq(member_open(&fixture), RAFT_STORE_FAILED);
     ck_assert_ptr_null(fixture.member);
     buffer_append_byte(&fixture.report, '\0');
-    ck_assert_ptr_nonnull(strstr(fixture.report.bytes, "state cannot be read"));
+    ck_assert_ptr_nonnull(strstr(fixture.report.bytes, "Cannot read the Raft snapshot"));
     fixture_end(&fixture);
 }
 END_TEST

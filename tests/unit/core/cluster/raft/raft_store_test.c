@@ -438,7 +438,7 @@ START_TEST(any_flipped_bit_is_refused_or_changes_nothing) {
         } else {
             ck_assert_int_eq(status, RAFT_STORE_DAMAGED);
             const char *report = report_of(&fixture);
-            ck_assert_ptr_nonnull(strstr(report, RAFT_STORE_NAME " is damaged at offset "));
+            ck_assert_ptr_nonnull(strstr(report, RAFT_STORE_NAME " is corrupt at offset "));
             ck_assert_ptr_nonnull(strstr(report, ": expected "));
             ck_assert_ptr_nonnull(strstr(report, ", found "));
             refused++;
