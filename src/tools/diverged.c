@@ -20,39 +20,36 @@
 #include <time.h>
 
 const char diverged_usage[] =
-    "       tarn-log diverged list FOLDER [HOST PORT [--user NAME] [TLS]]\n"
-    "       tarn-log diverged keys FOLDER [FILE]\n"
-    "       tarn-log diverged dump FOLDER [FILE]\n"
-    "       tarn-log diverged export-aof FOLDER TARGET [FILE]\n"
-    "       tarn-log diverged replay FOLDER HOST PORT [FILE] [--last-writer-wins] [--write]\n"
+    "       tarn-log diverged list DIR [HOST PORT [--user NAME] [TLS]]\n"
+    "       tarn-log diverged keys DIR [FILE]\n"
+    "       tarn-log diverged dump DIR [FILE]\n"
+    "       tarn-log diverged export-aof DIR TARGET [FILE]\n"
+    "       tarn-log diverged replay DIR HOST PORT [FILE] [--last-writer-wins] [--write]\n"
     "                                [--user NAME] [TLS]\n";
 
 const char diverged_help[] =
     "\n"
-    "  diverged    writes that a node kept in the folder \"divergence\", because its new primary\n"
-    "              does not have them. Files that follow each other are one divergence. FILE is\n"
-    "              any of its names; without it keys, dump and export-aof take the newest one\n"
-    "    list        the files: history, positions, times, effects, keys. With HOST PORT also how\n"
-    "                far back the primary has its log, and so whether a replay is possible\n"
-    "    keys        the keys that were written\n"
-    "    dump        frames and effects as text\n"
-    "    export-aof  the commands as an append only file, to be looked at: they go on from data\n"
-    "                that is not in it\n"
-    "    replay      shows which keys would go to the primary at HOST PORT, or to the primaries\n"
-    "                of the cluster that this node belongs to: keys that were not written there\n"
-    "                since the fork and, with --last-writer-wins, those that were written "
-    "earlier,\n"
-    "                by the clocks of the nodes. With --write they go. Without FILE this is done\n"
-    "                for all divergences, the newest first. It can be repeated: keys that went "
-    "are\n"
-    "                left alone the next time\n"
-    "              A copy of a slot, which list shows as copy-of-slot, is what a replica held "
-    "before\n"
-    "              it took its primary's, though nobody could tell which one was right. It is\n"
-    "              replayed only if FILE names it\n"
+    "  diverged    inspects and recovers divergence files: writes that a node saved in the\n"
+    "              directory \"divergence\" because its new primary never received them.\n"
+    "              Consecutive files form one divergence, and FILE names any of them. Without\n"
+    "              FILE, keys, dump and export-aof use the newest divergence\n"
+    "    list        lists the files with their history ID, positions, times, and record and key\n"
+    "                counts. With HOST PORT, also shows whether a replay is still possible\n"
+    "    keys        lists the keys that were written\n"
+    "    dump        prints the log records as text\n"
+    "    export-aof  writes the commands to an AOF for inspection. The file does not include\n"
+    "                the data that the commands were applied to\n"
+    "    replay      shows which keys would be restored to the primary at HOST PORT, or to its\n"
+    "                cluster. --write restores them. Keys written there since the divergence are\n"
+    "                skipped, unless --last-writer-wins is given and the saved write is newer by\n"
+    "                the nodes' clocks. Without FILE, replays all divergences, newest first.\n"
+    "                It is safe to repeat: restored keys are skipped the next time\n"
+    "              A file listed as copy-of-slot contains a replica's version of a slot that was\n"
+    "              overwritten after a consistency check could not determine the correct copy.\n"
+    "              It is replayed only if FILE names it\n"
     "              The password is read from TARN_PASSWORD, REDISCLI_AUTH or TARN_AUTH\n"
-    "              TLS is --tls, --cacert FILE, --cacertdir FOLDER, --cert FILE, --key FILE and\n"
-    "              --sni NAME, as for redis-cli\n";
+    "              The TLS options are --tls, --cacert FILE, --cacertdir DIR, --cert FILE,\n"
+    "              --key FILE and --sni NAME, as in redis-cli\n";
 
 /* ---- the primary ---- */
 
@@ -71,7 +68,7 @@ static bool server_of(const struct options *options, struct buffer *report,
     if (options->words[2] == NULL ||
         !number_parse_unsigned(span_of_string(options->words[2]), &port) || port == 0 ||
         port > UINT16_MAX) {
-        fprintf(stderr, "tarn-log: \"%s\" is no port\n",
+        fprintf(stderr, "tarn-log: \"%s\" is not a valid port\n",
                 options->words[2] == NULL ? "" : options->words[2]);
         return false;
     }
@@ -220,7 +217,7 @@ static bool frame_write(void *context, const struct history *history,
         fwrite(writing->out.bytes, 1, writing->out.length, writing->output);
     }
     if (status == EFFECT_READ_DAMAGED) {
-        fprintf(stderr, "tarn-log: the frame at position %" PRIu64 " holds no effects\n",
+        fprintf(stderr, "tarn-log: corrupt record batch at position %" PRIu64 "\n",
                 frame->position);
     }
     return status == EFFECT_READ_END;
@@ -242,7 +239,7 @@ static int export_commands(struct diverged_folder *folder, const struct diverged
                            const char *target) {
     FILE *output = fopen(target, "wxe");
     if (output == NULL) {
-        fprintf(stderr, "tarn-log: cannot make \"%s\": %s\n", target, strerror(errno));
+        fprintf(stderr, "tarn-log: cannot create \"%s\": %s\n", target, strerror(errno));
         return EX_CANTCREAT;
     }
     int code = write_frames(folder, chain, output, false);
@@ -266,8 +263,9 @@ static int replay(struct diverged_folder *folder, const struct diverged_chain *c
     }
     int code = diverged_chain_changes(folder, chain, &changes);
     if (code == EX_OK && diverged_changes_has_swap(changes)) {
-        fprintf(stderr, "tarn-log: the files hold a swap of two databases, behind which keys are "
-                        "not where the primary has them: export them instead\n");
+        fprintf(stderr,
+                "tarn-log: cannot replay divergence files that contain a SWAPDB, because keys "
+                "could be restored to the wrong database. Use diverged export-aof instead\n");
         code = EX_DATAERR;
     }
     if (code == EX_OK) {
@@ -293,7 +291,7 @@ static int replay_all(struct diverged_folder *folder, const struct options *opti
         const struct divergence_file *last = &folder->files.found[i - 1];
         uint16_t slot;
         if (chain.files[chain.count - 1] == i - 1 && !divergence_is_copy(last, &slot)) {
-            printf("%s%s", last->name, chain.count > 1 ? " and those before it" : "");
+            printf("%s%s", last->name, chain.count > 1 ? " and preceding files" : "");
             printf(":\n");
             fflush(stdout);
             int replayed = replay(folder, &chain, options);

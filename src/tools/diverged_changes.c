@@ -69,7 +69,7 @@ bool diverged_changes_add(struct diverged_changes *changes, const struct diverge
         changes->changes[changes->changes_count - 1].is_promised = is_promised;
     }
     if (status == EFFECT_READ_DAMAGED) {
-        buffer_append_string(report, "the files hold a frame that is no effects");
+        buffer_append_string(report, "the divergence files contain a corrupt record batch");
     }
     return status == EFFECT_READ_END;
 }

@@ -81,7 +81,7 @@ bool diverged_changes_seen(struct diverged_changes *changes, const struct diverg
         effect_seen(changes, &record, frame);
     }
     if (status == EFFECT_READ_DAMAGED) {
-        buffer_append_string(report, "the primary's log holds a frame that is no effects");
+        buffer_append_string(report, "the primary's WAL contains a corrupt record batch");
     }
     return status == EFFECT_READ_END;
 }

@@ -74,7 +74,7 @@ int diverged_chain_find(const struct diverged_folder *folder, const char *name,
     }
     for (size_t i = 0; name != NULL && i <= files->count; i++) {
         if (i == files->count) {
-            fprintf(stderr, "tarn-log: there is no file \"%s\" in the folder\n", name);
+            fprintf(stderr, "tarn-log: there is no file \"%s\" in the directory\n", name);
             return EX_NOINPUT;
         }
         if (strcmp(files->found[i].name, name) == 0) {
@@ -83,7 +83,8 @@ int diverged_chain_find(const struct diverged_folder *folder, const char *name,
         }
     }
     if (files->count == 0) {
-        fprintf(stderr, "tarn-log: nothing has diverged: the folder holds no such file\n");
+        fprintf(stderr,
+                "tarn-log: nothing has diverged: the directory contains no divergence files\n");
         return EX_NOINPUT;
     }
     diverged_chain_of(folder, at, chain);

@@ -85,18 +85,20 @@ static bool look(struct replay *replay) {
 /* ---- telling ---- */
 
 static const char *const choice_texts[DIVERGED_CHOICES] = {
-    [DIVERGED_UNWRITTEN] = "goes: the primary has not written it since the fork",
-    [DIVERGED_NEWER] = "goes: the primary wrote it earlier",
-    [DIVERGED_WRITTEN] = "stays: the primary has written it since the fork",
-    [DIVERGED_OLDER] = "stays: the primary wrote it later",
-    [DIVERGED_PARTIAL] = "stays: it is newer, but of a value that the primary has replaced only "
-                         "changes are known",
-    [DIVERGED_UNKNOWN] = "stays: its slot has moved, and the logs of the other primaries do not "
-                         "reach back to the fork",
-    [DIVERGED_UNSERVED] = "stays: no primary that can be reached has its slot",
-    [DIVERGED_APART] = "stays: it was renamed from or to a key of another slot",
-    [DIVERGED_PROMISED] = "stays: a transaction over shards wrote it, which the cluster has "
-                          "aborted or run again",
+    [DIVERGED_UNWRITTEN] =
+        "goes: can be restored, because the primary has not written this key since the divergence",
+    [DIVERGED_NEWER] = "goes: can be restored, because the primary's write is older",
+    [DIVERGED_WRITTEN] =
+        "stays: skipped, because the primary has written this key since the divergence",
+    [DIVERGED_OLDER] = "stays: skipped, because the primary's write is newer",
+    [DIVERGED_PARTIAL] = "stays: skipped, because the saved write is a partial update of a value "
+                         "that the primary has replaced",
+    [DIVERGED_UNKNOWN] = "stays: skipped, because its slot has migrated and the other primaries no "
+                         "longer have their WAL from the time of the divergence",
+    [DIVERGED_UNSERVED] = "stays: skipped, because no reachable primary owns its slot",
+    [DIVERGED_APART] = "stays: skipped, because it was renamed from or to a key in another slot",
+    [DIVERGED_PROMISED] = "stays: skipped, because it was written by a cross-shard transaction "
+                          "that the cluster aborted or retried",
 };
 
 static void tell(const struct replay *replay) {
@@ -115,12 +117,13 @@ static void tell(const struct replay *replay) {
     }
     buffer_free(&quoted);
     if (diverged_changes_flushes(changes) > 0) {
-        printf("%" PRIu64 " flushes of a database: only keys that the files name are deleted\n",
+        printf("%" PRIu64
+               " database flushes found: only keys named in the divergence files are deleted\n",
                diverged_changes_flushes(changes));
     }
     goes = counts[DIVERGED_UNWRITTEN] + counts[DIVERGED_NEWER];
-    printf("%" PRIu64 " keys %s, %" PRIu64 " stay\n", goes,
-           replay->plan->writes ? "went" : "would go (--write does it)",
+    printf("%" PRIu64 " keys %s, %" PRIu64 " skipped\n", goes,
+           replay->plan->writes ? "restored" : "would be restored (use --write to apply)",
            diverged_changes_keys(changes) - goes);
 }
 
@@ -130,7 +133,7 @@ static void tell_slot(const struct replay *replay, const struct diverged_batch *
     struct diverged_key key;
     diverged_changes_key(replay->plan->changes, batch->keys[0], &key);
     if (replay->servers.is_cluster) {
-        printf("slot=%u keys=%zu went to %s:%u\n", key.slot, batch->count, server->address.host,
+        printf("slot=%u keys=%zu restored to %s:%u\n", key.slot, batch->count, server->address.host,
                server->address.port);
     }
 }
@@ -157,8 +160,8 @@ static enum outcome outcome_of(struct replay *replay, struct target *target, str
             return OUTCOME_LATER;
         }
     }
-    fail(replay, "%s:%u answers: %.*s", host, target->server->address.port, (int)error.length,
-         error.bytes);
+    fail(replay, "%s:%u returned an error: %.*s", host, target->server->address.port,
+         (int)error.length, error.bytes);
     return OUTCOME_FAILED;
 }
 
@@ -231,8 +234,8 @@ static enum outcome read_exec(struct replay *replay, struct target *target) {
         count += reply.kind == RESP_ARRAY ? reply.number : 0;
         if (reply.kind == RESP_ERROR) {
             replay->errors++;
-            fprintf(stderr, "tarn-log: the primary answers: %.*s\n", (int)reply.text.length,
-                    reply.text.bytes);
+            fprintf(stderr, "tarn-log: the primary returned an error: %.*s\n",
+                    (int)reply.text.length, reply.text.bytes);
         }
     }
     return outcome;
@@ -338,7 +341,9 @@ static bool batch_send(struct replay *replay, const struct diverged_batch *batch
             return false;
         }
     }
-    return fail(replay, "slot %u: others keep writing to the same keys, or nobody serves it",
+    return fail(replay,
+                "cannot replay slot %u: other clients keep modifying the same keys, or no node "
+                "serves the slot",
                 slot_of(replay, batch));
 }
 
@@ -371,11 +376,13 @@ static bool run(struct replay *replay) {
         return true;
     }
     if (!write_batches(replay)) {
-        printf("%" PRIu64 " effects were written before an error: run it again\n", replay->effects);
+        printf("%" PRIu64
+               " log records were written before an error occurred. Run the command again\n",
+               replay->effects);
         return false;
     }
     tell(replay);
-    printf("%" PRIu64 " effects were written\n", replay->effects);
+    printf("%" PRIu64 " log records were written\n", replay->effects);
     return replay->errors == 0 ||
            fail(replay, "the primary refused %" PRIu64 " commands", replay->errors);
 }

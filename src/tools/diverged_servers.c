@@ -79,7 +79,7 @@ bool diverged_servers_ask(struct diverged_servers *servers, struct diverged_serv
         return true;
     }
     return primaries_read(servers->primaries, reply.text, server->address.host) ||
-           fail(servers, "%s:%u tells of no primary of its cluster", server->address.host,
+           fail(servers, "%s:%u reports no primaries in its cluster", server->address.host,
                 server->address.port);
 }
 
@@ -110,17 +110,17 @@ bool diverged_servers_measure(const struct diverged_servers *servers,
         return false;
     }
     if (reply.kind == RESP_ERROR) {
-        return fail(servers, "the server refuses INFO: %.*s", (int)reply.text.length,
+        return fail(servers, "the server rejected INFO: %.*s", (int)reply.text.length,
                     reply.text.bytes);
     }
     if (!span_is(field_of(reply.text, "role"), "master")) {
-        return fail(servers, "the server is no primary");
+        return fail(servers, "the server is not a primary");
     }
     uint64_t first = 0; /* Redis counts from 1. */
     number_parse_unsigned(field_of(reply.text, "repl_backlog_first_byte_offset"), &first);
     server->log_first = first == 0 ? 0 : first - 1;
     return number_parse_unsigned(field_of(reply.text, "master_repl_offset"), &server->log_end) ||
-           fail(servers, "the primary does not tell the end of its log");
+           fail(servers, "the primary does not report master_repl_offset in INFO");
 }
 
 struct looking {
@@ -163,7 +163,8 @@ static bool log_read(struct diverged_servers *servers, struct diverged_server *s
         return false;
     }
     if (server->is_successor && server->log_end < servers->fork.position) {
-        return fail(servers, "the primary's log ends at %" PRIu64 ", before the fork",
+        return fail(servers,
+                    "the primary's WAL ends at position %" PRIu64 ", before the divergence",
                     server->log_end);
     }
     struct looking looking = {.servers = servers, .server = server};
@@ -255,8 +256,9 @@ static bool find_successor(struct diverged_servers *servers) {
         return true;
     }
     return servers->is_cluster &&
-           fail(servers, "No primary of the cluster can tell what was written since the fork. "
-                         "`tarn-log diverged export-aof` gives the writes as commands");
+           fail(servers,
+                "Cannot replay: no primary in the cluster has the WAL written since the "
+                "divergence. Use `tarn-log diverged export-aof` to export the writes as commands");
 }
 
 /* ---- begin and end ---- */

@@ -12,7 +12,7 @@ int file_place_open(struct file_place *place, const char *program, const char *p
     const char *slash = strrchr(path, '/');
     place->name = slash == NULL ? path : slash + 1;
     if (*place->name == '\0' || strlen(place->name) >= DISK_NAME_BYTES_MAX) {
-        fprintf(stderr, "%s: \"%s\" is no file's name\n", program, path);
+        fprintf(stderr, "%s: \"%s\" is not a valid file name\n", program, path);
         return code;
     }
     struct buffer folder = BUFFER_EMPTY;

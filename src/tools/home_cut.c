@@ -12,9 +12,9 @@
 #include <sysexits.h>
 
 static const char cluster_warning[] =
-    "tarn-log: this is the folder of a node in a cluster. A replica that still has the later "
-    "changes will take over, and this node will get them back. To take a shard back, start its "
-    "nodes and use `tarn-cluster undo`.\n";
+    "tarn-log: this directory belongs to a cluster node. A replica that still has the later writes "
+    "will take over and replicate them back to this node. To roll back a shard, start its nodes "
+    "and use `tarn-cluster undo`.\n";
 
 /* ---- the base ---- */
 
@@ -115,10 +115,11 @@ static int replace_snapshot(const struct log_home *home, const struct base *base
     }
     if (error == 0 && base->place == BASE_KEPT) {
         printf("cut: %s is now the earlier snapshot that ends at position %" PRIu64
-               ", and %s is gone until the next save\n",
+               ", and %s was removed (the next save recreates it)\n",
                home->snapshot, base->end, home->rdb);
     } else if (error == 0) {
-        printf("cut: %s and %s are gone until the next save; the log has all of the data\n",
+        printf("cut: %s and %s were removed (the next save recreates them). The WAL contains all "
+               "data\n",
                home->snapshot, home->rdb);
     }
     return error;
@@ -129,13 +130,13 @@ static bool keep_copy(const struct log_home *home, const struct bases *bases, ui
     int error = home_copy_make(home, bases, position, name);
     if (error != 0) {
         fprintf(stderr,
-                "tarn-log: not cut: cannot keep a copy of the data in \"%s\": %s. With --no-copy, "
-                "the log is cut without one.\n",
+                "tarn-log: not cut: cannot keep a copy of the data in \"%s\": %s. Use --no-copy to "
+                "truncate the WAL without a copy.\n",
                 home->path, strerror(-error));
         return false;
     }
-    printf("cut: the data as it was is in \"%s/%s\". `tarn-log export` reads that folder, and a "
-           "server can start in it. Delete it when you need it no more.\n",
+    printf("cut: the original data is saved in \"%s/%s\". You can read that directory with "
+           "`tarn-log export` or start a server in it. Delete it when you no longer need it.\n",
            home->path, name);
     return true;
 }
@@ -154,10 +155,10 @@ static int cut_with(const struct log_home *home, const struct home_cut *cut,
     int error = base == NULL ? 0 : replace_snapshot(home, base);
     error = error != 0 ? error : oplog_cut(home->files.log, cut->position);
     if (error != 0) {
-        fprintf(stderr, "tarn-log: cannot cut: %s\n", strerror(-error));
+        fprintf(stderr, "tarn-log: cannot truncate the WAL: %s\n", strerror(-error));
         return EX_IOERR;
     }
-    printf("cut: the log ends at position %" PRIu64 "%s\n", cut->position,
+    printf("cut: the WAL ends at position %" PRIu64 "%s\n", cut->position,
            cut->is_log_end ? ", as before" : "");
     if (home->is_in_cluster && !cut->is_log_end) {
         fprintf(stderr, "%s", cluster_warning);

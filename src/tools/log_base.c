@@ -54,8 +54,8 @@ static int check(const struct segments *segments, const struct file_place *place
         fprintf(stderr, PROGRAM ": %.*s\n", (int)report.length, report.bytes);
     } else if (!log_base_holds_end(segments, snapshot)) {
         fprintf(stderr,
-                PROGRAM ": the log does not go on from position %llu of the snapshot's "
-                        "history\n",
+                PROGRAM
+                ": the WAL does not continue from the snapshot, which ends at position %llu\n",
                 (unsigned long long)snapshot->end.end);
         code = EX_DATAERR;
     }

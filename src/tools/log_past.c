@@ -52,7 +52,7 @@ static bool print_reach(const struct log_home *home, struct buffer *report) {
     if (bases.count > 0) {
         time_text_print("earliest", bases.list[0].end_ms);
     }
-    printf("%s\n", bases.count > 0 ? "" : " none: no snapshot is there that the log goes on from");
+    printf("%s\n", bases.count > 0 ? "" : " none: no snapshot matches the retained WAL");
     bases_free(&bases);
     return true;
 }
@@ -69,7 +69,7 @@ int log_past_history(const struct log_home *home, int64_t since_ms) {
         print_minute(&changes.minutes[i]);
     }
     if (changes.notes_dropped > 0) {
-        printf("%" PRIu64 " earlier changes are left out\n", changes.notes_dropped);
+        printf("%" PRIu64 " earlier changes are omitted\n", changes.notes_dropped);
     }
     for (size_t i = 0; i < changes.notes_count; i++) {
         print_note(&changes.notes[i]);
@@ -157,7 +157,7 @@ int log_past_export(const struct log_home *home, int64_t time_ms, const char *fi
         return EX_USAGE;
     }
     if (access(file, F_OK) == 0) {
-        fprintf(stderr, "tarn-log: \"%s\" is there already\n", file);
+        fprintf(stderr, "tarn-log: \"%s\" already exists\n", file);
         return EX_CANTCREAT;
     }
     struct file_place target;

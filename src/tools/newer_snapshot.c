@@ -54,13 +54,13 @@ bool newer_snapshot_find(const struct segments *segments, const char *log_folder
     return search.is_found;
 }
 
-#define FORCE "With --force, the log is cut all the same.\n"
+#define FORCE "Use --force to truncate the WAL anyway.\n"
 
 void newer_snapshot_explain_base(const struct segments *segments, uint64_t position) {
     fprintf(stderr,
-            "tarn-log: not cut: the log begins at position %llu, and no snapshot beside it ends "
-            "between there and position %llu. A start could not load what would be left.\n"
-            "Put such a snapshot beside the log, then cut again.\n" FORCE,
+            "tarn-log: not cut: the WAL begins at position %llu, and no snapshot ends between "
+            "there and position %llu. The server could not start from the remaining files.\n"
+            "Copy such a snapshot into the data directory, then try again.\n" FORCE,
             (unsigned long long)segments->found[0].name.first, (unsigned long long)position);
 }
 
@@ -69,18 +69,19 @@ void newer_snapshot_explain(const struct newer_snapshot *newer, const struct seg
     uint64_t first = segments->found[0].name.first;
     int stem = (int)(strlen(newer->name) - (sizeof(SUFFIX) - 1));
     fprintf(stderr,
-            "tarn-log: not cut: \"%s\", beside the log, has the changes up to position %llu. The "
-            "next start would load it, and with it what is to go from position %llu on.\n",
+            "tarn-log: not cut: the snapshot \"%s\" contains writes up to position %llu. The next "
+            "startup would load it and restore the writes that you want to discard from position "
+            "%llu on.\n",
             newer->name, (unsigned long long)newer->end, (unsigned long long)position);
     if (segment_begins_empty(&segments->found[0])) {
         fprintf(stderr,
-                "The log has all of the data: move %s, %.*s.rdb and %.*s.rdb.id to another folder, "
-                "then cut again.\n",
+                "The WAL contains all data: move %s, %.*s.rdb and %.*s.rdb.id to another "
+                "directory, then cut again.\n",
                 newer->name, stem, newer->name, stem, newer->name);
     } else {
         fprintf(stderr,
-                "The log begins at position %llu. Put an older snapshot, which ends between there "
-                "and position %llu, in the place of this one, then cut again.\n",
+                "The WAL begins at position %llu. Replace the snapshot with an older one that ends "
+                "between there and position %llu, then cut again.\n",
                 (unsigned long long)first, (unsigned long long)position);
     }
     fprintf(stderr, FORCE);

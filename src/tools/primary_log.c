@@ -32,11 +32,11 @@ static bool message_next(struct primary_log *log, enum message_kind *kind, struc
         enum message_status status = message_read(&rest, log->seed, kind, body);
         if (status == MESSAGE_DONE) {
             exchange->taken += input.length - rest.length;
-            return *kind != MESSAGE_REFUSAL ||
-                   fail(log, "the primary refuses: %.*s", (int)body->length, body->bytes);
+            return *kind != MESSAGE_REFUSAL || fail(log, "the primary rejected the request: %.*s",
+                                                    (int)body->length, body->bytes);
         }
         if (status == MESSAGE_DAMAGED) {
-            return fail(log, "the primary sent what is no message");
+            return fail(log, "the primary sent an invalid replication message");
         }
         if (!resp_client_more(&log->client)) {
             return false;
@@ -77,8 +77,9 @@ static bool shake_hands(struct primary_log *log) {
     }
     if (reply.kind != RESP_STATUS || !handshake_read_answer(reply.text, &answered) ||
         !handshake_speaks(answered.version)) {
-        return fail(log, "the server is no primary that gives its log: %.*s",
-                    (int)reply.text.length, reply.text.bytes);
+        return fail(
+            log, "cannot read the server's WAL, because it did not respond as a Tarn primary: %.*s",
+            (int)reply.text.length, reply.text.bytes);
     }
     log->seed = handshake_seed(span_of_string(nonce), answered.nonce);
     log->version = answered.version;
@@ -89,19 +90,20 @@ static enum primary_log_reach fail_reach(const struct primary_log *log,
                                          const struct message_plan *plan,
                                          const struct lineage_part *place) {
     if (plan->mode == PLAN_CUT) {
-        fail(log,
-             "the primary's log has never held what the files go on from at position %" PRIu64
-             ": it left that history at %" PRIu64,
-             place->position, plan->position);
+        fail(
+            log,
+            "the divergence files start at position %" PRIu64
+            ", but the primary's WAL shares their replication history only up to position %" PRIu64,
+            place->position, plan->position);
         return PRIMARY_LOG_GONE;
     }
     if (!lineage_holds(&plan->lineage, place)) {
-        fail(log, "the primary's log has nothing of the history that the files go on from");
+        fail(log, "the primary and the divergence files have no replication history in common");
         return PRIMARY_LOG_FOREIGN;
     }
     fail(log,
-         "the primary does not hold its log back to the fork at position %" PRIu64
-         " any more: which keys it has written since cannot be known",
+         "the primary no longer has its WAL from the divergence at position %" PRIu64
+         ", so conflicting writes cannot be detected",
          place->position);
     return PRIMARY_LOG_GONE;
 }
@@ -113,7 +115,7 @@ static bool plan_read(struct primary_log *log, struct message_plan *plan) {
         return false;
     }
     return (kind == MESSAGE_PLAN && message_read_plan(body, plan)) ||
-           fail(log, "the primary sent no plan");
+           fail(log, "the primary sent an invalid reply to the sync request");
 }
 
 /* The place is NULL: this side has no log. */
@@ -195,7 +197,7 @@ static bool report_send(struct primary_log *log) {
 static bool part_add(struct primary_log *log, struct span part, primary_log_frame *frame,
                      void *context) {
     if (part.length > log->length - log->content.length) {
-        return fail(log, "the primary sent more of a frame than it had said");
+        return fail(log, "the primary sent a record batch that exceeds its declared length");
     }
     buffer_append_span(&log->content, part);
     if (log->content.length < log->length) {
@@ -216,7 +218,7 @@ static bool frame_came(struct primary_log *log, struct span body, primary_log_fr
                        void *context) {
     struct message_frame read;
     if (log->length != 0 || !message_read_frame(body, &read) || read.position != log->position) {
-        return fail(log, "the primary sent a frame that does not go on where its log was");
+        return fail(log, "the primary sent an invalid or out-of-order record batch");
     }
     log->length = read.length;
     log->time_ms = read.time_ms;
@@ -246,7 +248,8 @@ bool primary_log_read(struct primary_log *log, uint64_t position, primary_log_fr
         case MESSAGE_TURN:
             break;
         default:
-            return fail(log, "the primary sent a message of kind %d out of its turn", (int)kind);
+            return fail(log, "the primary sent an unexpected replication message of type %d",
+                        (int)kind);
         }
         if (!goes_on) {
             return false;

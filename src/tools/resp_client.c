@@ -31,8 +31,8 @@ bool resp_client_send(struct resp_client *client, struct span bytes) {
         return true;
     }
     return client->exchange.has_timed_out
-               ? fail(client, "the server does not answer")
-               : fail(client, "the connection to the server broke: %s", explain(client));
+               ? fail(client, "timed out waiting for the server")
+               : fail(client, "the connection to the server failed: %s", explain(client));
 }
 
 bool resp_client_more(struct resp_client *client) {
@@ -40,10 +40,10 @@ bool resp_client_more(struct resp_client *client) {
         return true;
     }
     if (tls_transport_failure(&client->exchange.transport) != NULL) {
-        return fail(client, "the connection to the server broke: %s", explain(client));
+        return fail(client, "the connection to the server failed: %s", explain(client));
     }
-    return fail(client, client->exchange.has_timed_out ? "the server does not answer"
-                                                       : "the server ended the connection");
+    return fail(client, client->exchange.has_timed_out ? "timed out waiting for the server"
+                                                       : "the server closed the connection");
 }
 
 /* ---- commands and replies ---- */
@@ -140,7 +140,7 @@ bool resp_client_read(struct resp_client *client, struct resp_reply *reply) {
         }
     }
     client->exchange.taken += taken;
-    return parsing == PARSED || fail(client, "the server sent what is no reply");
+    return parsing == PARSED || fail(client, "the server sent an invalid RESP reply");
 }
 
 /* ---- begin and end ---- */
@@ -175,7 +175,7 @@ static bool enter_freely(struct resp_client *client, const struct resp_client_pl
         return false;
     }
     return !error_matches(&reply, "NOAUTH *") ||
-           fail(client, "%s:%u wants a password. Set TARN_PASSWORD to it", plan->host, plan->port);
+           fail(client, "%s:%u requires a password. Set TARN_PASSWORD", plan->host, plan->port);
 }
 
 /* Logs in. A password for a server that has none does no harm: it may be set for another tool. */
@@ -194,7 +194,7 @@ static bool log_in(struct resp_client *client, const struct resp_client_plan *pl
     }
     return reply.kind == RESP_STATUS ||
            error_matches(&reply, "*without any password configured*") ||
-           fail(client, "the server refuses the password of %s: %.*s", variable,
+           fail(client, "the server rejected the password from %s: %.*s", variable,
                 (int)reply.text.length, reply.text.bytes);
 }
 

@@ -56,8 +56,8 @@ static int exit_code(enum import_status status) {
 }
 
 static void print_import(const struct import_result *result) {
-    printf("%" PRIu64 " keys, %" PRIu64 " commands (%" PRIu64 " failed); left out: %" PRIu64
-           " expired keys, %" PRIu64 " empty ones, %" PRIu64 " libraries of functions\n",
+    printf("%" PRIu64 " keys, %" PRIu64 " commands (%" PRIu64 " failed); skipped: %" PRIu64
+           " expired keys, %" PRIu64 " empty keys, %" PRIu64 " function libraries\n",
            result->keys, result->commands, result->failed_commands, result->expired_keys,
            result->empty_keys, result->libraries);
     if ((result->left_out & LEFT_OUT_MODULE_RECORDS) != 0) {
@@ -119,7 +119,7 @@ static int run(const struct arguments *arguments, const char *path) {
     struct file_place target;
     /* It may be the source, or the only copy of somebody's data. */
     if (access(arguments->target, F_OK) == 0) {
-        fprintf(stderr, "tarn-snapshot: \"%s\" is there already\n", arguments->target);
+        fprintf(stderr, "tarn-snapshot: \"%s\" already exists\n", arguments->target);
         return EX_CANTCREAT;
     }
     int code = file_place_open(&source, "tarn-snapshot", path, EX_NOINPUT);

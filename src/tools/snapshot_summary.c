@@ -90,9 +90,9 @@ static void print_file(const struct snapshot_reader *reader, struct buffer *outp
 void snapshot_print_whole(const struct snapshot_reader *reader,
                           const struct snapshot_summary *summary, struct buffer *output) {
     print_file(reader, output);
-    buffer_format(output, "frames of the log %llu, with %llu entries\n",
+    buffer_format(output, "WAL record batches %llu, with %llu entries\n",
                   (unsigned long long)summary->frames, (unsigned long long)summary->entries);
-    buffer_append_string(output, "The file is whole.\n");
+    buffer_append_string(output, "The file is valid.\n");
 }
 
 void snapshot_print_statistics(const struct snapshot_reader *reader,

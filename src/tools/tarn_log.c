@@ -23,44 +23,49 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-static const char usage[] =
-    "usage: tarn-log list FOLDER\n"
-    "       tarn-log verify FOLDER\n"
-    "       tarn-log dump FOLDER [FROM [TO]]\n"
-    "       tarn-log history FOLDER [--since TIME]\n"
-    "       tarn-log export FOLDER FILE [--at TIME]\n"
-    "       tarn-log cut FOLDER POSITION | --to TIME [--no-copy] [--force]\n"
-    "       tarn-log export-aof FOLDER FILE [SNAPSHOT]\n"
-    "       tarn-log --help | --version\n";
+static const char usage[] = "usage: tarn-log list DIR\n"
+                            "       tarn-log verify DIR\n"
+                            "       tarn-log dump DIR [FROM [TO]]\n"
+                            "       tarn-log history DIR [--since TIME]\n"
+                            "       tarn-log export DIR FILE [--at TIME]\n"
+                            "       tarn-log cut DIR POSITION | --to TIME [--no-copy] [--force]\n"
+                            "       tarn-log export-aof DIR FILE [SNAPSHOT]\n"
+                            "       tarn-log --help | --version\n";
 
 static const char help[] =
     "\n"
-    "  FOLDER is \"log\" in the `dir` of a server, or that `dir`.\n"
+    "  Inspects, exports and truncates the append-only log (WAL) of a Tarn server.\n"
+    "  DIR is the server's data directory, or its \"log\" subdirectory.\n"
     "  TIME is 10:42:05, '2026-01-31 10:42:05', @1769856125, '10m ago' or now: local time,\n"
     "  unless it ends in Z or an offset such as +01:00. Seconds may have a fraction.\n"
+    "  FROM, TO and POSITION are byte offsets in the WAL.\n"
     "\n"
-    "  list        the segments: first position, room in the file, history, and that it forks "
-    "from\n"
-    "  verify      reads all of the log, as a restart would: 0 if it is whole\n"
-    "  dump        frames and effects as text, from position FROM on and before TO\n"
-    "  history     how far back the files reach, keys changed per minute, and large changes\n"
-    "  export      writes the data of TIME, or of now, to a new FILE that ends in .rdb or\n"
-    "              .snapshot. A server may run meanwhile\n"
-    "  cut         takes a stopped server back to TIME, or to a POSITION where a frame ends. An\n"
-    "              earlier snapshot replaces one that is too new. The data as it was stays in a\n"
-    "              new folder before-cut-... in `dir`\n"
-    "              --no-copy: makes no such folder\n"
-    "              --force: cuts only the log and keeps no copy, though a snapshot beside it has\n"
-    "              what is to go, or a start could not load what is left\n"
-    "  export-aof  an append only file that redis-server loads (appendonly.aof in its folder).\n"
-    "              A log that does not begin at 0 goes on from a snapshot, which must be named\n";
+    "  list        lists the segments with their first position, size, history ID and parent ID\n"
+    "  verify      checks the entire WAL, as a restart would, and exits with 0 if it is valid\n"
+    "  dump        prints the log records as text, starting at FROM and stopping before TO\n"
+    "  history     shows the earliest recoverable time, keys changed per minute, and large "
+    "changes\n"
+    "  export      writes the data as of TIME (default: now) to a new FILE that ends in .rdb or\n"
+    "              .snapshot. The server may be running\n"
+    "  cut         rolls a stopped server back to TIME, or to a POSITION at the end of a record\n"
+    "              batch. A snapshot that is too new is replaced with an earlier one. The\n"
+    "              original data is saved in before-cut-... in the data directory\n"
+    "              --no-copy: does not save the original data\n"
+    "              --force: truncates only the WAL and saves no copy, even if the snapshot\n"
+    "              contains later writes or the server could not start afterward\n"
+    "  export-aof  writes an AOF that Redis can load as appendonly.aof. If the WAL does not\n"
+    "              begin at position 0, SNAPSHOT must name the snapshot that it continues\n";
 
 static const char exit_codes[] =
     "\n"
-    "Exit codes: 0 done, 64 wrong arguments, 65 the log or snapshot is damaged, torn or not all,\n"
-    "or a snapshot has what was to be cut, or none goes with what would be left, or TIME is too\n"
-    "early, 66 there is no such folder or file, or no log in it, 69 a server has the log open or\n"
-    "the primary cannot serve, 73 the file cannot be made, 74 it could not be read or written.\n";
+    "Exit codes:\n"
+    "  0   success\n"
+    "  64  invalid arguments\n"
+    "  65  corrupt or incomplete WAL or snapshot, no suitable snapshot for cut, or TIME too early\n"
+    "  66  directory, file or WAL not found\n"
+    "  69  the WAL is in use by a server, or the primary is unavailable\n"
+    "  73  the output file cannot be created\n"
+    "  74  read or write error\n";
 
 enum action {
     ACTION_LIST,
@@ -153,7 +158,8 @@ static bool frame_take(struct walk *walk, const struct oplog_frame *frame) {
     buffer_clear(&walk->text);
     if (status == EFFECT_READ_DAMAGED) {
         fprintf(stderr,
-                "tarn-log: the frame at position %llu holds no effect %zu bytes before its end\n",
+                "tarn-log: the record batch at position %llu has a corrupt record %zu bytes before "
+                "its end\n",
                 (unsigned long long)frame->position, content.length);
     }
     return status == EFFECT_READ_END;
@@ -222,16 +228,16 @@ static bool is_in_use(const struct disk *disk) {
 static int verify(struct walk *walk, const struct segments *segments) {
     uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
     int code = walk_frames(walk, first, OPLOG_READ_ALL);
-    printf("%s: %zu segments, positions %llu to %llu, %llu frames, %llu effects\n",
-           code == EX_OK ? "whole" : "whole up to the last of these", segments->count,
+    printf("%s: %zu segments, positions %llu to %llu, %llu record batches, %llu records\n",
+           code == EX_OK ? "valid" : "valid only in this range", segments->count,
            (unsigned long long)first, (unsigned long long)walk->end,
            (unsigned long long)walk->frames, (unsigned long long)walk->entries);
     if (code == EX_OK && oplog_lacks_tail(walk->disk, walk->end) && !is_in_use(walk->disk)) {
         fprintf(stderr, "tarn-log: " OPLOG_LACKS_TAIL "\n");
     }
     if (code == EX_DATAERR && is_in_use(walk->disk)) {
-        fprintf(stderr, "tarn-log: a server has the log open, and may have changed it meanwhile: "
-                        "verify it again\n");
+        fprintf(stderr, "tarn-log: the WAL is in use by a server and may have changed during the "
+                        "check. Run verify again\n");
     }
     return code;
 }
@@ -247,8 +253,9 @@ static int dump(struct walk *walk, const struct segments *segments) {
 static int claim(const struct disk *disk) {
     int status = disk->lock(disk->context);
     if (status != 0) {
-        fprintf(stderr, "tarn-log: cannot claim the log: %s\n",
-                status == -EBUSY ? "a server has the log open" : strerror(-status));
+        fprintf(stderr, "tarn-log: cannot lock the WAL: %s\n",
+                status == -EBUSY ? "it is in use by a server. Stop the server first"
+                                 : strerror(-status));
         return status == -EBUSY ? EX_UNAVAILABLE : EX_IOERR;
     }
     return EX_OK;
@@ -299,7 +306,10 @@ static int cut(struct walk *walk, const struct log_home *home) {
         return code;
     }
     if (home->segments->count == 0 || position < first || walk->end != position) {
-        fprintf(stderr, "tarn-log: no frame ends at position %llu\n", (unsigned long long)position);
+        fprintf(
+            stderr,
+            "tarn-log: no record batch ends at position %llu. Use dump to find a valid position\n",
+            (unsigned long long)position);
         return EX_DATAERR;
     }
     return home_cut_run(home, &(struct home_cut){.log_folder = walk->folder,
@@ -315,13 +325,13 @@ static int export_base(const struct walk *walk, const struct segments *segments,
     *from = 0;
     if (arguments->snapshot == NULL && segments->count != 0 && segments->found[0].name.first != 0) {
         fprintf(stderr,
-                "tarn-log: the log begins at position %llu, on top of a snapshot: without that it "
-                "is not all of the data\n",
+                "tarn-log: the WAL begins at position %llu, and earlier data is in a snapshot. "
+                "Pass that file as the SNAPSHOT argument\n",
                 (unsigned long long)segments->found[0].name.first);
         return EX_DATAERR;
     }
     if (access(arguments->file, F_OK) == 0) {
-        fprintf(stderr, "tarn-log: \"%s\" is there already\n", arguments->file);
+        fprintf(stderr, "tarn-log: \"%s\" already exists\n", arguments->file);
         return EX_CANTCREAT;
     }
     return arguments->snapshot == NULL
@@ -337,7 +347,7 @@ static int export_aof(struct walk *walk, const struct segments *segments) {
     }
     walk->output = fopen(walk->arguments->file, walk->arguments->snapshot == NULL ? "wxe" : "ae");
     if (walk->output == NULL) {
-        fprintf(stderr, "tarn-log: cannot make \"%s\": %s\n", walk->arguments->file,
+        fprintf(stderr, "tarn-log: cannot create \"%s\": %s\n", walk->arguments->file,
                 strerror(errno));
         return EX_CANTCREAT;
     }

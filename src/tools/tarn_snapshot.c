@@ -27,20 +27,24 @@ static const char usage[] = "usage: tarn-snapshot verify FILE\n"
 
 static const char help[] =
     "\n"
-    "  The `dir` of a server stands for the file dump.snapshot in it.\n"
+    "  If a server's data directory is given as the snapshot, its dump.snapshot is used.\n"
     "\n"
-    "  verify      reads all of the file, as a restart would: 0 if it is whole\n"
-    "  slots       the slots: keys, position in the log, chunks of the file\n"
-    "  statistics  keys and bytes by database and type, and the biggest values (10)\n"
-    "  records     the promises and decisions of transactions over shards\n"
-    "  import      makes a snapshot of a dump.rdb of Redis, of the manifest of its append\n"
-    "              only file, or of the one file that it was before 7.0\n"
-    "  export      makes an RDB file, which redis-server 7 loads, of a snapshot\n"
+    "  verify      checks the entire file, as a restart would, and exits with 0 if it is valid\n"
+    "  slots       lists each slot with its key count, WAL position and file chunks\n"
+    "  statistics  shows keys and bytes by database and type, and the biggest values (default: "
+    "10)\n"
+    "  records     lists the prepare and decision records of cross-shard transactions\n"
+    "  import      converts a Redis RDB file, AOF manifest or single-file AOF to a snapshot\n"
+    "  export      converts a snapshot to an RDB file that Redis 7 can load\n"
     "  batches     prints the keys of an RDB file as commands, for `tarn-cluster restore`\n"
     "\n"
-    "Exit codes: 0 done, 64 wrong arguments, 65 the file is damaged or incomplete,\n"
-    "66 there is no such file, 73 no file can be made there, or one is there already,\n"
-    "74 it could not be read or written.\n";
+    "Exit codes:\n"
+    "  0   success\n"
+    "  64  invalid arguments\n"
+    "  65  corrupt or incomplete file\n"
+    "  66  file not found\n"
+    "  73  the output file already exists or cannot be created\n"
+    "  74  read or write error\n";
 
 enum action { ACTION_VERIFY, ACTION_SLOTS, ACTION_STATISTICS, ACTION_RECORDS };
 

@@ -7,8 +7,8 @@
 /* Of a count or a Unix time: so many days still fit into 64 bits as milliseconds. */
 #define NUMBER_DIGITS_MAX 11
 
-static const char no_form[] = "is no time. Examples: 10:42:05, '2026-01-31 10:42:05+01:00', "
-                              "@1769856125, '10m ago'";
+static const char no_form[] =
+    "is not a valid time. Examples: 10:42:05, '2026-01-31 10:42:05+01:00', @1769856125, '10m ago'";
 
 /* A time of day, with its date and its offset if the user gave them. */
 struct reading {
@@ -202,7 +202,7 @@ static const char *resolve(struct reading *reading, int64_t now_ms, int64_t *tim
     int count = place(reading, time_ms);
     return count == 1   ? NULL
            : count == 0 ? "was skipped when the clocks changed. Add the offset, such as +01:00"
-                        : "came twice when the clocks changed. Add the offset, such as +01:00";
+                        : "occurred twice when the clocks changed. Add the offset, such as +01:00";
 }
 
 const char *time_wish_read(struct span text, int64_t now_ms, int64_t *time_ms) {

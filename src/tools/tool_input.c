@@ -21,17 +21,18 @@ static const struct kind_row {
     const char *target;  /* what the command makes, or NULL */
     const char *name;    /* its usual one in the folder of a server, or NULL */
 } rows[INPUT_KINDS] = {
-    [INPUT_OTHER] = {.what = "a file of another kind, or one whose first bytes are damaged"},
+    [INPUT_OTHER] = {.what = "a file of an unknown type or with a corrupt header"},
     [INPUT_EMPTY] = {.what = "an empty file"},
-    [INPUT_SNAPSHOT] = {"a snapshot of Tarn", "tarn-snapshot verify", NULL, "dump.snapshot"},
-    [INPUT_SEGMENT] = {.what = "one file of a log"},
-    [INPUT_RDB] = {"an RDB file of Redis", IMPORT, "new.snapshot", NULL},
-    [INPUT_AOF] = {"an append only file of Redis", IMPORT, "new.snapshot", NULL},
-    [INPUT_LOG] = {"a log of Tarn", "tarn-log verify", NULL, "log"},
-    [INPUT_DIVERGENCE] = {"a folder of divergences", "tarn-log diverged list", NULL, "divergence"},
-    [INPUT_SERVER] = {.what = "the folder of a server that has none"},
-    [INPUT_EMPTY_FOLDER] = {.what = "an empty folder"},
-    [INPUT_FOLDER] = {.what = "a folder of something else"},
+    [INPUT_SNAPSHOT] = {"a Tarn snapshot", "tarn-snapshot verify", NULL, "dump.snapshot"},
+    [INPUT_SEGMENT] = {.what = "a single WAL segment"},
+    [INPUT_RDB] = {"a Redis RDB file", IMPORT, "new.snapshot", NULL},
+    [INPUT_AOF] = {"a Redis append-only file", IMPORT, "new.snapshot", NULL},
+    [INPUT_LOG] = {"a Tarn WAL directory", "tarn-log verify", NULL, "log"},
+    [INPUT_DIVERGENCE] = {"a directory of divergence files", "tarn-log diverged list", NULL,
+                          "divergence"},
+    [INPUT_SERVER] = {.what = "a data directory that does not contain one"},
+    [INPUT_EMPTY_FOLDER] = {.what = "an empty directory"},
+    [INPUT_FOLDER] = {.what = "a directory of unrelated files"},
 };
 
 /* ---- what it is ---- */
@@ -189,7 +190,7 @@ static void explain(struct buffer *text, const char *path, enum input_kind kind)
     enum input_kind inner_kind = INPUT_OTHER;
     char *inner = kind == INPUT_FOLDER ? find_redis(path, &inner_kind) : NULL;
     if (inner != NULL) {
-        buffer_format(text, "a folder with %s", rows[inner_kind].what);
+        buffer_format(text, "a directory with %s", rows[inner_kind].what);
         append_command(text, inner_kind, inner);
     } else {
         buffer_append_string(text, rows[kind].what);
@@ -233,7 +234,8 @@ char *tool_input_find(const char *program, const char *path, enum input_kind wan
     }
     kind = kind == INPUT_FOLDER && is_server(path) ? INPUT_SERVER : kind;
     if (wanted == INPUT_DIVERGENCE && (kind == INPUT_SERVER || kind == INPUT_EMPTY_FOLDER)) {
-        fprintf(stderr, "%s: nothing has diverged: \"%s\" holds no such file\n", program, path);
+        fprintf(stderr, "%s: nothing has diverged: \"%s\" contains no divergence files\n", program,
+                path);
         return NULL;
     }
     refuse(program, path, rows[wanted].what, kind);

@@ -106,7 +106,7 @@ END_TEST
 
 START_TEST(rules_for_absent_commands_are_kept_and_allow_nothing) {
     struct server server = start_with_file("user ann on >a ~* " ABSENT_RULES " (+@SEARCH)\n");
-    server_expect_log(&server, "without effect. The users have 9, such as '+cluster|syncslots'");
+    server_expect_log(&server, "kept but ignored. Found 9, such as '+cluster|syncslots'");
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "ACL SAVE");
     EXPECT(client, "+OK", "ACL LOAD");

@@ -244,7 +244,7 @@ START_TEST(a_name_that_no_name_server_could_know_is_refused) {
     struct server node = node_start(NULL);
     char command[TEXT_BYTES];
     snprintf(command, sizeof(command), "CONFIG SET cluster-announce-ip %0*d", NAME_BYTES, 0);
-    ck_assert_ptr_nonnull(strstr(node_ask(&node, command).bytes, "It may have 253 bytes at most"));
+    ck_assert_ptr_nonnull(strstr(node_ask(&node, command).bytes, "must be at most 253 bytes long"));
     snprintf(command, sizeof(command), "CONFIG SET cluster-announce-ip %0100d,", 0);
     ck_assert_ptr_nonnull(strstr(node_ask(&node, command).bytes, "Hostnames may only contain"));
     server_stop(&node);

@@ -132,7 +132,8 @@ START_TEST(a_replica_that_lags_loads_its_log) {
     struct pair pair = pair_start("--workers 1", "--workers 3");
     redisContext *sleeper = server_connect(&pair.second);
     EXPECT(pair.replica, "+OK", "SAVE");
-    EXPECT_PART(pair.replica, "-ERR DEBUG RELOAD NOSAVE on a replica", "DEBUG RELOAD NOSAVE");
+    EXPECT_PART(pair.replica, "-ERR DEBUG RELOAD NOSAVE is not allowed on a replica",
+                "DEBUG RELOAD NOSAVE");
     EXPECT(pair.client, "+OK", "CLIENT QUORUM WRITE 2 TIMEOUT 0");
     for (int i = 0; i < 10; i++) {
         client_send(sleeper, "DEBUG SLEEP 0.1");

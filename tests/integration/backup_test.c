@@ -301,7 +301,7 @@ START_TEST(server_goes_on_with_its_own_data_once_a_replaced_rdb_file_is_moved_aw
     for (size_t i = 0; i < UNIT_COUNT(log_options); i++) {
         struct server server = server_with_a_backup(log_options[i]);
         ck_assert_int_eq(refused_start(&server, log_options[i], NULL), EX_SOFTWARE);
-        server_expect_log(&server, "To go on with the server's own data, move dump.rdb away.");
+        server_expect_log(&server, "To keep the Tarn data, move dump.rdb elsewhere.");
         rename_to(&server, "dump.rdb", "backup");
         for (int j = 0; j < 2; j++) {
             server_restart(&server, log_options[i], NULL);
@@ -322,7 +322,7 @@ START_TEST(replica_does_not_mind_a_replaced_rdb_file) {
     char option[64];
     snprintf(option, sizeof(option), "--replicaof 127.0.0.1 %d", primary.port);
     server_restart(&server, option, NULL);
-    server_expect_log(&server, "dump.rdb of a redis-server is not loaded");
+    server_expect_log(&server, "The Redis file dump.rdb is not loaded");
     server_kill(&server);
     remove_all(server.folder);
     server_stop(&primary);

@@ -545,7 +545,7 @@ START_TEST(a_node_that_cannot_read_its_log_is_not_chosen) {
     server_kill(&node);
     damage_log(&node, "damaged");
     node_restart(&node, "--save");
-    server_expect_log(&node, "The log is put away as log.old");
+    server_expect_log(&node, "cannot be loaded. Moving it to log.old");
     for (int i = 0; i < 50; i++) {
         ck_assert(!is_primary(&node));
         server_sleep_ms(10); /* pacing */

@@ -18,11 +18,11 @@ START_TEST(a_start_and_its_check_refuse_the_same_options) {
     static const char *const rows[][3] = {
         {"--appendonly", "no", "needs appendonly yes"},
         {"--cold-size-max", "1mb", "at least 2mb"},
-        {"--cold-dir", ".", "a folder of their own"},
-        {"--cold-dir", "log/cold", "a folder of their own"},
-        {"--cold-dir", "log/../divergence/", "a folder of their own"},
-        {"--cold-dir", "dump.rdb", "a folder of their own"},
-        {"--cold-dir", "dump.snapshot", "a folder of their own"},
+        {"--cold-dir", ".", "a dedicated directory"},
+        {"--cold-dir", "log/cold", "a dedicated directory"},
+        {"--cold-dir", "log/../divergence/", "a dedicated directory"},
+        {"--cold-dir", "dump.rdb", "a dedicated directory"},
+        {"--cold-dir", "dump.snapshot", "a dedicated directory"},
         {"--cold-dir", "missing/cold", "No such file"},
         {"--cold-dir", "server.log", "Not a directory"},
     };
@@ -164,7 +164,7 @@ START_TEST(a_full_share_is_named_once_in_the_log_and_by_the_doctor) {
     server_sleep_ms(300);
     ck_assert_uint_eq(server_log_count(&server, POLICY_APPLIES), 1);
     EXPECT(client, "+OK", "CONFIG SET cold-size-max 1gb");
-    ck_assert_ptr_null(strstr(client_ask(client, "MEMORY DOCTOR").bytes, "Values on disk"));
+    ck_assert_ptr_null(strstr(client_ask(client, "MEMORY DOCTOR").bytes, "Tiered storage"));
     redisFree(client);
     server_stop(&server);
 }

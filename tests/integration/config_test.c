@@ -356,15 +356,16 @@ START_TEST(a_check_refuses_what_a_start_refuses) {
         const char *options[3][2];
         const char *reason;
     } refused[] = {
-        {{{"--logfile", "/none/x"}}, "logfile: '/none/x' cannot be made or written: No such"},
-        {{{"--logfile", "/"}}, "logfile: '/' cannot be made or written: Is a directory"},
-        {{{"--unixsocket", "none/x"}}, "unixsocket: 'none/x' cannot be made or written: No such"},
+        {{{"--logfile", "/none/x"}}, "logfile: '/none/x' cannot be created or written: No such"},
+        {{{"--logfile", "/"}}, "logfile: '/' cannot be created or written: Is a directory"},
+        {{{"--unixsocket", "none/x"}},
+         "unixsocket: 'none/x' cannot be created or written: No such"},
         {{{"--unixsocket", "/etc/passwd"}}, "unixsocket: '/etc/passwd' cannot be made"},
         {{{"--bind", "192.0.2.1"}}, "bind: cannot listen on '192.0.2.1'"},
         {{{"--port", "0"}}, "leave nothing to listen on"},
         {{{"--port", "60000"}, {"--cluster-enabled", "yes"}}, "port: 60000 is too high"},
         {{{"--port", "16666"}, {"--cluster-port", "16666"}, {"--cluster-enabled", "yes"}},
-         "cluster-port: 16666 is the port for clients"},
+         "cluster-port: 16666 is already used as a client port"},
     };
     char folder[UNIT_FOLDER_BYTES];
     for (size_t i = 0; i < UNIT_COUNT(refused); i++) {
@@ -387,7 +388,7 @@ START_TEST(a_check_refuses_what_a_start_refuses) {
     unit_folder_make(folder);
     struct process_end end =
         process_run("--dir", folder, "--pidfile", "/none/x", "--check-config", NULL);
-    process_expect(&end, 0, "pidfile: '/none/x' cannot be made or written");
+    process_expect(&end, 0, "pidfile: '/none/x' cannot be created or written");
     char log[UNIT_FOLDER_BYTES + 8];
     snprintf(log, sizeof(log), "%s/log", folder);
     ck_assert_int_eq(mkdir(log, 0700), 0);

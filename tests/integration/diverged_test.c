@@ -72,13 +72,13 @@ START_TEST(what_a_demoted_primary_wrote_alone_is_written_onto_the_new_one) {
     /* Nothing is written before one says so. */
     ck_assert_int_eq(tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d", folder, port),
                      EX_OK);
-    tarn_log_expect(output, "6 keys would go (--write does it), 2 stay");
-    tarn_log_expect(output,
-                    "key=\"both\" effects=1 stays: the primary has written it since the fork");
+    tarn_log_expect(output, "6 keys would be restored (use --write to apply), 2 skipped");
+    tarn_log_expect(
+        output, "key=\"both\" effects=1 stays: skipped, because the primary has written this key");
     EXPECT(parting.second, "nil", "GET lost");
     ck_assert_int_eq(
         tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write", folder, port), EX_OK);
-    tarn_log_expect(output, "6 keys went, 2 stay");
+    tarn_log_expect(output, "6 keys restored, 2 skipped");
     EXPECT(parting.second, "alone", "GET lost");
     EXPECT(parting.second, "some+more", "GET text");
     EXPECT(parting.second, "[1 22]", "HMGET hash one two");
@@ -89,7 +89,7 @@ START_TEST(what_a_demoted_primary_wrote_alone_is_written_onto_the_new_one) {
     /* A second time, all of it has been written since. */
     ck_assert_int_eq(
         tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write", folder, port), EX_OK);
-    tarn_log_expect(output, "0 keys went, 8 stay");
+    tarn_log_expect(output, "0 keys restored, 8 skipped");
     free(output);
     end(&parting);
 }
@@ -106,7 +106,7 @@ START_TEST(the_new_primary_may_have_written_any_type_of_value) {
     char *output = malloc(OUTPUT_BYTES);
     int code = tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write",
                             parting.servers[0].folder, parting.servers[1].port);
-    tarn_log_expect(output, "5 keys went, 3 stay");
+    tarn_log_expect(output, "5 keys restored, 3 skipped");
     ck_assert_int_eq(code, EX_OK);
     EXPECT(parting.second, "[newer]", "LRANGE lost 0 -1");
     EXPECT(parting.second, "some+more", "GET text");
@@ -178,7 +178,7 @@ START_TEST(the_log_is_kept_from_where_a_promoted_replica_left_its_primary) {
     ck_assert_int_eq(info(first, "tarn_syncs_of_all_slots"), 0);
     char *output = malloc(OUTPUT_BYTES);
     tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write", one.folder, two.port);
-    tarn_log_expect(output, "1 keys went, 0 stay");
+    tarn_log_expect(output, "1 keys restored, 0 skipped");
     EXPECT(second, "alone", "GET lost");
     free(output);
     redisFree(second);
@@ -228,8 +228,8 @@ START_TEST(all_divergences_of_a_folder_go_the_newest_first) {
     ck_assert_msg(reach != NULL && strstr(reach + 1, " replay=yes primary=") != NULL, "%s", output);
     tarn_log_expect(reach, " since=");
     ck_assert_int_eq(tarn_log_run(output, "replay %s 127.0.0.1 %d --write", folder, port), EX_OK);
-    tarn_log_expect(output, "2 keys went, 0 stay");
-    tarn_log_expect(output, "5 keys went, 3 stay");
+    tarn_log_expect(output, "2 keys restored, 0 skipped");
+    tarn_log_expect(output, "5 keys restored, 3 skipped");
     EXPECT(parting.second, "[again alone some+more new]", "MGET lost second text both");
     ck_assert_int_eq(tarn_log_run(output, "replay %s 127.0.0.1 %d --write", folder, port), EX_OK);
     ck_assert_ptr_null(strstr(output, " goes: "));
@@ -245,7 +245,7 @@ START_TEST(a_replica_is_written_nothing) {
     ck_assert_int_ne(tarn_log_run(output, "replay %s/divergence 127.0.0.1 %d --write",
                                   parting.servers[0].folder, parting.servers[0].port),
                      EX_OK);
-    tarn_log_expect(output, "the server is no primary");
+    tarn_log_expect(output, "the server is not a primary");
     free(output);
     end(&parting);
 }
@@ -337,11 +337,11 @@ START_TEST(keys_go_to_whichever_primary_has_their_slot) {
     char *output = malloc(OUTPUT_BYTES);
     const char *folder = nodes[0].folder;
     ck_assert_int_eq(tarn_log_run(output, "replay %s 127.0.0.1 %d", folder, nodes[0].port), EX_OK);
-    tarn_log_expect(output, "35 keys would go (--write does it), 1 stay");
+    tarn_log_expect(output, "35 keys would be restored (use --write to apply), 1 skipped");
     ck_assert_int_eq(tarn_log_run(output, "replay %s 127.0.0.1 %d --write", folder, nodes[0].port),
                      EX_OK);
-    tarn_log_expect(output, "35 keys went, 1 stay");
-    tarn_log_expect(output, "slot=15891 keys=2 went to 127.0.0.1:");
+    tarn_log_expect(output, "35 keys restored, 1 skipped");
+    tarn_log_expect(output, "slot=15891 keys=2 restored to 127.0.0.1:");
     for (int i = 0; i < 30; i++) {
         char value[16];
         snprintf(value, sizeof(value), "%d", i);
@@ -355,7 +355,7 @@ START_TEST(keys_go_to_whichever_primary_has_their_slot) {
     redisFree(third);
     ck_assert_int_eq(tarn_log_run(output, "replay %s 127.0.0.1 %d --write", folder, nodes[0].port),
                      EX_OK);
-    tarn_log_expect(output, "0 keys went, 36 stay");
+    tarn_log_expect(output, "0 keys restored, 36 skipped");
     ask_node(&nodes[2], "old+more", "GET {t}text");
     free(output);
     end_cluster(nodes, 3);
@@ -390,7 +390,7 @@ START_TEST(writes_since_an_override_stay_and_those_of_the_old_cluster_can_be_rep
     ck_assert_int_eq(
         tarn_log_run(output, "replay %s 127.0.0.1 %d --write", nodes[0].folder, nodes[0].port),
         EX_OK);
-    tarn_log_expect(output, "1 keys went, 1 stay");
+    tarn_log_expect(output, "1 keys restored, 1 skipped");
     ask_node(&nodes[1], "alone", "GET lost");
     ask_node(&nodes[1], "new", "GET both");
     free(output);

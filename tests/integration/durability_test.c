@@ -806,7 +806,7 @@ START_TEST(server_that_loads_can_be_told_to_end) {
         ck_assert_int_eq(status, 0);
         /* It may have been loaded before the signal came. */
         char *text = server_log(&server);
-        is_told = strstr(text, "Asked to end while the data is loaded.") != NULL;
+        is_told = strstr(text, "Shutdown requested while loading data.") != NULL;
         free(text);
     }
     ck_assert(is_told);

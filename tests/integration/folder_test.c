@@ -85,7 +85,7 @@ START_TEST(the_log_folder_of_an_application_is_refused_at_the_start) {
             process_run("--port", "0", "--unixsocket", "socket", "--dir", folder, "--appendonly",
                         both[i], "--workers", _i == 0 ? "1" : "3", NULL);
         process_expect(&end, EX_CANTCREAT, ", which is not a Tarn data file. Nothing was changed.");
-        process_expect(&end, EX_CANTCREAT, "Give the server a folder of its own (the option dir)");
+        process_expect(&end, EX_CANTCREAT, "Set dir to a directory dedicated to this server");
         expect_application_log(folder);
         run(folder, "test $(ls -A | wc -l) = 1");
     }
@@ -213,7 +213,7 @@ START_TEST(a_file_that_is_no_snapshot_is_not_replaced_by_one) {
     file_write(other.folder, "dump.snapshot", "mine");
     struct process_end end =
         process_run("--port", "0", "--unixsocket", "socket", "--dir", other.folder, NULL);
-    process_expect(&end, EX_SOFTWARE, "dump.snapshot is no snapshot of a Tarn server");
+    process_expect(&end, EX_SOFTWARE, "dump.snapshot is not a Tarn snapshot");
     server_remove_folder(other.folder);
     file_remove(server.folder, "dump.snapshot");
     ask(&server, "+OK", "SAVE");
@@ -307,7 +307,7 @@ START_TEST(a_file_in_the_place_of_the_unix_socket_stays) {
     snprintf(path, sizeof(path), "%s/socket", server.folder);
     struct process_end end =
         process_run("--port", "0", "--unixsocket", path, "--dir", server.folder, NULL);
-    process_expect(&end, EX_UNAVAILABLE, "a file that is no socket has its path");
+    process_expect(&end, EX_UNAVAILABLE, "the path exists and is not a socket");
     expect_text(server.folder, "socket", "mine");
     server_remove_folder(server.folder);
 }

@@ -194,10 +194,10 @@ START_TEST(what_may_have_been_right_is_kept_and_can_be_replayed) {
     tarn_log_expect(output, "value");
     /* It may be wrong as well, so it goes only if it is named. */
     tarn_log_run(output, "replay %s 127.0.0.1 %d --write", two.folder, one.port);
-    ck_assert_ptr_null(strstr(output, "went"));
+    ck_assert_ptr_null(strstr(output, "restored"));
     find_in_log(&two, "diverged replay ", "`", command, sizeof(command));
     ck_assert_int_eq(tarn_log_run(output, "%s", command + strlen("diverged ")), 0);
-    tarn_log_expect(output, "1 keys went, 0 stay");
+    tarn_log_expect(output, "1 keys restored, 0 skipped");
     snprintf(command, sizeof(command), "GET %s", key);
     EXPECT(primary, "value", command);
     expect_same(primary, replica);

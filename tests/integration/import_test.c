@@ -273,7 +273,7 @@ START_TEST(server_that_is_asked_to_end_does_not_wait_for_an_import) {
     int status = 0;
     ck_assert_int_eq(waitpid(server.pid, &status, 0), server.pid);
     ck_assert(WIFEXITED(status) && WEXITSTATUS(status) == 0);
-    server_expect_log(&server, "Asked to end while the data is loaded.");
+    server_expect_log(&server, "Shutdown requested while loading data.");
     ck_assert(server_has(&server, "dump.rdb"));
     ck_assert(!server_has(&server, "dump.snapshot"));
     redis_remove_folder(&redis);
@@ -393,7 +393,7 @@ START_TEST(a_file_that_comes_too_late_to_be_imported_is_told) {
     ck_assert_ptr_nonnull(file);
     ck_assert_int_eq(fclose(file), 0);
     server_restart(&server, server_worker_options[_i], NULL);
-    server_expect_log(&server, "dump.rdb of a redis-server is not loaded");
+    server_expect_log(&server, "The Redis file dump.rdb is not loaded");
     ck_assert_int_eq(unlink(path), 0);
     server_stop(&server);
 }

@@ -102,7 +102,7 @@ START_TEST(lines_of_the_official_images_get_one_line_in_the_log) {
     server_restart(&server, option, "--loadmodule rejson.so", NULL);
     file_write(server.folder, "image.conf", "search-timeout 700\ncf-bucket-size 2\n");
     kill(server.pid, SIGHUP);
-    server_expect_log(&server, "'cf-bucket-size' of a module is accepted");
+    server_expect_log(&server, "'cf-bucket-size' belongs to a module and is ignored");
     ck_assert_uint_eq(server_log_count(&server, "is not loaded"), 4);
     ck_assert_uint_eq(server_log_count(&server, "'search-timeout'"), 1);
     ck_assert_uint_eq(server_log_count(&server, "'ARSET' is not renamed"), 1);
@@ -113,8 +113,8 @@ END_TEST
 
 START_TEST(lines_that_may_guard_the_data_are_refused_with_the_cause) {
     static const char *const lines[][3] = {
-        {"--loadmodule", "/opt/login-filter.so", "an unknown module might guard the data"},
-        {"--ldap.servers", "ldap://directory.invalid", "cannot check logins by LDAP"},
+        {"--loadmodule", "/opt/login-filter.so", "could leave data unprotected"},
+        {"--ldap.servers", "ldap://directory.invalid", "does not support LDAP authentication"},
         {"--ts-port", "6380", "tls-port"},
         {"--rename-command FLUSHAL", "x", "No such command"},
     };
@@ -190,7 +190,7 @@ START_TEST(the_unix_socket_belongs_to_unixsocketgroup) {
     struct process_end end =
         process_run("--check-config", "--dir", server.folder, "--port", "0", "--unixsocket", text,
                     "--unixsocketgroup", "no such", NULL);
-    process_expect(&end, EX_CONFIG, "unixsocketgroup 'no such' is no group");
+    process_expect(&end, EX_CONFIG, "unixsocketgroup 'no such' does not exist");
     server_stop(&server);
 }
 END_TEST

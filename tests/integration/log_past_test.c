@@ -119,7 +119,7 @@ END_TEST
 START_TEST(what_cannot_be_done_is_refused_and_changes_nothing) {
     struct fixture fixture;
     fixture_open(&fixture);
-    expect_shell(&fixture, "$log cut . --to $second", EX_UNAVAILABLE, "a server has the log open");
+    expect_shell(&fixture, "$log cut . --to $second", EX_UNAVAILABLE, "in use by a server");
     stop(&fixture);
     expect_shell(&fixture, "ls -lR dump.* log undo > aside", 0, "");
     expect_shell(&fixture, "$log cut . --to '1d ago'", EX_DATAERR,
@@ -127,7 +127,7 @@ START_TEST(what_cannot_be_done_is_refused_and_changes_nothing) {
     expect_shell(&fixture, "$log cut . --to noon", EX_USAGE, "\"noon\" is no time");
     expect_shell(&fixture, "$log cut . 0 --to $first", EX_USAGE, "usage");
     expect_shell(&fixture, "$log cut . --to", EX_USAGE, "usage");
-    expect_shell(&fixture, "$log export . dump.rdb", EX_CANTCREAT, "is there already");
+    expect_shell(&fixture, "$log export . dump.rdb", EX_CANTCREAT, "already exists");
     expect_shell(&fixture, "$log export . new.aof", EX_USAGE, "must end in .rdb or .snapshot");
     expect_shell(&fixture, "$log export . new.rdb --at '1d ago'", EX_DATAERR,
                  "earliest recoverable point in time");
@@ -169,7 +169,7 @@ START_TEST(a_cut_passes_over_a_damaged_snapshot_to_the_empty_start) {
     expect_shell(&fixture,
                  "printf damage | dd of=undo/$(ls undo | head -n 1) bs=1 seek=170 conv=notrunc && "
                  "mkdir cluster && $log cut log --to $second --no-copy && rmdir cluster",
-                 EX_OK, "the log has all of the data");
+                 EX_OK, "The WAL contains all data");
     ck_assert_ptr_nonnull(strstr(fixture.output, "chunk checksum"));
     ck_assert_ptr_nonnull(strstr(fixture.output, "tarn-cluster undo"));
     ck_assert_int_ne(shell(&fixture, "ls -d before-cut-*"), 0);
@@ -201,7 +201,7 @@ START_TEST(a_cut_is_refused_if_two_snapshots_may_be_the_one_that_a_start_loads) 
     expect_shell(
         &fixture,
         "for end in snapshot rdb rdb.id; do cp dump.$end mine.$end; done; $log cut . --to $second",
-        EX_DATAERR, "The next start would load it");
+        EX_DATAERR, "The next startup would load it");
     expect_shell(&fixture, "rm mine.snapshot mine.rdb mine.rdb.id", EX_OK, "");
     start(&fixture);
     EXPECT(fixture.client, "last", "GET key");

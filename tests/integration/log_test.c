@@ -186,7 +186,7 @@ START_TEST(segments_are_listed_and_a_whole_log_is_verified) {
     assert_says(fixture, "parent=none\n");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log verify ."), EX_OK);
     char text[128];
-    snprintf(text, sizeof(text), "positions 0 to %llu, 220 frames, 220 effects\n",
+    snprintf(text, sizeof(text), "positions 0 to %llu, 220 record batches, 220 records\n",
              (unsigned long long)fixture->end);
     assert_says(fixture, text);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log verify nowhere"), EX_NOINPUT);
@@ -200,7 +200,7 @@ START_TEST(the_folder_of_a_server_stands_for_the_log_in_it) {
     struct fixture *fixture = fixture_open();
     ck_assert_int_eq(run(fixture, "mkdir -p server/log && cp *.log server/log"), 0);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log verify server"), EX_OK);
-    assert_says(fixture, " 220 frames, 220 effects\n");
+    assert_says(fixture, " 220 record batches, 220 records\n");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged list server"), EX_OK);
     assert_says(fixture, "nothing has diverged");
     ck_assert_int_eq(run(fixture, "ls server server/log | grep lock; rm -r server"), 0);
@@ -214,19 +214,20 @@ START_TEST(what_is_no_log_is_named_with_the_command_for_it_and_nothing_is_writte
         const char *arguments;
         const char *says;
     } runs[] = {
-        {"verify empty", "\"empty\" is not a log of Tarn, but an empty folder"},
-        {"verify other", "\"other\" is not a log of Tarn, but a folder of something else"},
-        {"list other", "a folder of something else"},
-        {"dump other", "a folder of something else"},
-        {"cut other 0", "a folder of something else"},
-        {"export-aof other new.aof", "a folder of something else"},
-        {"diverged list other", "a folder of something else"},
-        {"diverged keys other", "a folder of something else"},
-        {"diverged export-aof other new.aof", "a folder of something else"},
-        {"diverged list .", "but a log of Tarn. Try: tarn-log verify '.'"},
+        {"verify empty", "\"empty\" is not a Tarn WAL directory, but an empty directory"},
+        {"verify other",
+         "\"other\" is not a Tarn WAL directory, but a directory of unrelated files"},
+        {"list other", "a directory of unrelated files"},
+        {"dump other", "a directory of unrelated files"},
+        {"cut other 0", "a directory of unrelated files"},
+        {"export-aof other new.aof", "a directory of unrelated files"},
+        {"diverged list other", "a directory of unrelated files"},
+        {"diverged keys other", "a directory of unrelated files"},
+        {"diverged export-aof other new.aof", "a directory of unrelated files"},
+        {"diverged list .", "but a Tarn WAL directory. Try: tarn-log verify '.'"},
         {"diverged keys empty", "nothing has diverged"},
         {"verify redis", "Try: tarn-snapshot import 'redis/dump.rdb' new.snapshot"},
-        {"verify redis/dump.rdb", "but an RDB file of Redis. Try: tarn-snapshot import "},
+        {"verify redis/dump.rdb", "but a Redis RDB file. Try: tarn-snapshot import "},
         {"verify \"it's\"", "Try: tarn-snapshot verify 'it'\\''s'"},
         {"verify 00000000000000000000-0000000001.log", "Try: tarn-log verify '.'"},
         {"verify nowhere", "cannot read \"nowhere\": No such file"},
@@ -286,7 +287,7 @@ START_TEST(cut_takes_frames_away_and_wants_the_end_of_one) {
                      "\\([0-9]*\\).*/\\1/') && $bin/tarn-log cut . $p && $bin/tarn-log verify ."),
         EX_OK);
     assert_says(fixture, " 1 segments, ");
-    assert_says(fixture, " 20 frames, 20 effects\n");
+    assert_says(fixture, " 20 record batches, 20 records\n");
     fixture_close(fixture);
 }
 END_TEST
@@ -308,8 +309,8 @@ START_TEST(log_is_not_cut_while_a_snapshot_has_what_would_go) {
     /* The snapshot is not replaced for a copy of the log. */
     ck_assert_int_eq(run(fixture, "cp -r s/log s/copy && $bin/tarn-log cut s/copy $(cat position)"),
                      EX_DATAERR);
-    assert_says(fixture, "not cut: \"dump.snapshot\", beside the log, has the changes up to ");
-    assert_says(fixture, "move dump.snapshot, dump.rdb and dump.rdb.id to another folder");
+    assert_says(fixture, "not cut: the snapshot \"dump.snapshot\" contains writes up to ");
+    assert_says(fixture, "move dump.snapshot, dump.rdb and dump.rdb.id to another directory");
     ck_assert_int_eq(run(fixture, "cd s/copy && $bin/tarn-log cut . $(cat ../../position)"),
                      EX_DATAERR);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log cut s $(cat position) --what"), EX_USAGE);
@@ -331,7 +332,7 @@ START_TEST(log_is_not_cut_if_no_start_could_load_what_is_left) {
                                   "'s/^frame position=\\([0-9]*\\).*/\\1/p' | sed -n 3p >position"),
                      0);
     ck_assert_int_eq(run(fixture, "$bin/tarn-log cut part $(cat position)"), EX_DATAERR);
-    assert_says(fixture, "no snapshot beside it ends between there and position ");
+    assert_says(fixture, "no snapshot ends between there and position ");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log cut part $(cat position) --force"), EX_OK);
     ck_assert_int_eq(run(fixture, "rm -r part position"), 0);
     fixture_close(fixture);
@@ -379,15 +380,17 @@ START_TEST(a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log) {
                          "kill -9 $pid; wait",
                          start),
                      0);
-    ck_assert_int_eq(run(fixture, "$bin/tarn-log verify s/log | grep -o '[0-9]* frames'"), 0);
-    ck_assert_str_eq(fixture->output, "3 frames\n");
+    ck_assert_int_eq(run(fixture, "$bin/tarn-log verify s/log | grep -o '[0-9]* record batches'"),
+                     0);
+    ck_assert_str_eq(fixture->output, "3 record batches\n");
     ck_assert_int_eq(
         run(fixture, "$bin/tarn-log cut s/log $($bin/tarn-log dump s/log | "
                      "awk -F '[ =]' '/^frame/ && ++n == 2 { print $3 }') && test ! -e s/log/tail"),
         EX_OK);
     ck_assert_int_eq(
-        run(fixture, "$bin/tarn-log verify s/before-cut-*/log | grep -o '[0-9]* frames'"), 0);
-    ck_assert_str_eq(fixture->output, "3 frames\n");
+        run(fixture, "$bin/tarn-log verify s/before-cut-*/log | grep -o '[0-9]* record batches'"),
+        0);
+    ck_assert_str_eq(fixture->output, "3 record batches\n");
     ck_assert_int_eq(run(fixture, "%s $cli KEYS '*'; kill -9 $pid; wait", start), 0);
     ck_assert_str_eq(fixture->output, "kept\n");
 
@@ -479,7 +482,7 @@ START_TEST(what_has_diverged_is_listed_with_its_keys_and_exported) {
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged list divergence"), EX_OK);
     assert_says(fixture, " flushes=0 swaps\n");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged replay divergence ::1 1"), EX_DATAERR);
-    assert_says(fixture, "a swap of two databases");
+    assert_says(fixture, "contain a SWAPDB");
     ck_assert_int_eq(run(fixture, "$bin/tarn-log diverged dump divergence"), EX_OK);
     assert_says(fixture, "integer_put database=0");
     assert_says(fixture, "database_swap number=");
@@ -523,7 +526,7 @@ START_TEST(replay_is_refused_by_who_is_no_primary_of_that_log) {
             "$bin/tarn-log diverged replay divergence 127.0.0.1 $port || exit $code",
             server_free_port()),
         EX_UNAVAILABLE);
-    assert_says(fixture, "is no primary that gives its log");
+    assert_says(fixture, "did not respond as a Tarn primary");
     assert_says(fixture, "cannot connect to 127.0.0.1:");
     close_diverged(fixture);
 }

@@ -436,8 +436,8 @@ START_TEST(metrics_hosts_limits_the_names_of_all_routes) {
     EXPECT(watched.client, "+OK", "CONFIG SET protected-mode yes");
     ck_assert_int_eq(ask_under(watched.port, taken[0]), 200);
     ck_assert_int_eq(ask_under(watched.port, refused[0]), 403);
-    EXPECT_PART(watched.client, "is no host name", "CONFIG SET metrics-hosts tarn.example:80");
-    EXPECT_PART(watched.client, "is no host name", "CONFIG SET metrics-hosts *");
+    EXPECT_PART(watched.client, "is not a host name", "CONFIG SET metrics-hosts tarn.example:80");
+    EXPECT_PART(watched.client, "is not a host name", "CONFIG SET metrics-hosts *");
     watched_stop(&watched);
 }
 END_TEST
@@ -474,7 +474,7 @@ START_TEST(bind_and_protected_mode_hold_as_for_clients) {
     ck_assert_int_eq(ask_from_outside(watched.port, REQUEST("")), -1);
     EXPECT(watched.client, "+OK", "CONFIG SET bind *");
     ck_assert_int_eq(ask_from_outside(watched.port, REQUEST("")), 403);
-    ck_assert_ptr_nonnull(strstr(response, "only this machine"));
+    ck_assert_ptr_nonnull(strstr(response, "only local requests"));
     EXPECT(watched.client, "+OK", "CONFIG SET requirepass secret");
     ck_assert_int_eq(ask_from_outside(watched.port, AS_DEFAULT), 200);
     watched_stop(&watched);

@@ -339,7 +339,8 @@ START_TEST(a_reload_of_the_log_checks_it_before_the_data_goes) {
     ck_assert_int_eq(fseek(file, 20000, SEEK_SET), 0);
     ck_assert_uint_eq(fwrite("damaged", 7, 1, file), 1);
     ck_assert_int_eq(fclose(file), 0);
-    EXPECT(client, "-ERR Error trying to load the log, check server logs.", "DEBUG LOADAOF");
+    EXPECT(client, "-ERR Error trying to load the append-only log, check server logs.",
+           "DEBUG LOADAOF");
     EXPECT(client, digest.bytes, "DEBUG DIGEST");
     redisFree(client);
     server_kill(&server);

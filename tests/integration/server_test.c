@@ -227,7 +227,7 @@ START_TEST(a_second_start_leaves_the_first_its_socket_and_pid_file) {
     snprintf(pidfile, sizeof(pidfile), "%s/pid", folder);
     struct process_end end = process_run("--port", "0", "--unixsocket", socket, "--pidfile",
                                          pidfile, "--dir", server.folder, NULL);
-    process_expect(&end, EX_UNAVAILABLE, "belongs to another server");
+    process_expect(&end, EX_UNAVAILABLE, "is in use by another server");
     expect_served(socket);
     /* In a folder of its own nothing but the socket is in its way. */
     end = process_run("--port", "0", "--unixsocket", socket, "--pidfile", pidfile, "--dir", folder,
@@ -391,7 +391,7 @@ START_TEST(a_service_stays_in_the_foreground_and_logs_where_it_can) {
     server_expect_log(&server, "daemonize has no effect");
     server_expect_log(&server,
                       "Can't open the log file /none/redis.log: No such file or directory. "
-                      "The log goes to standard output.");
+                      "Logging to standard output instead.");
     redisContext *client = server_connect(&server);
     EXPECT(client, "+OK", "CONFIG SET loglevel notice timeout 7");
     EXPECT(client, "+OK", "CONFIG REWRITE");

@@ -141,7 +141,7 @@ START_TEST(a_whole_file_is_verified) {
     assert_says(fixture, "keys 101\n");
     assert_says(fixture, "slots 16384\n");
     assert_says(fixture, "positions 100 to 200\n");
-    assert_says(fixture, "The file is whole.\n");
+    assert_says(fixture, "The file is valid.\n");
     fixture_close(fixture);
 }
 END_TEST
@@ -229,12 +229,12 @@ START_TEST(what_is_no_snapshot_is_named_with_the_command_for_it) {
         const char *text;
         const char *says;
     } files[] = {
-        {"REDIS0011", "\"other\" is not a snapshot of Tarn, but an RDB file of Redis. Try: "
+        {"REDIS0011", "\"other\" is not a Tarn snapshot, but a Redis RDB file. Try: "
                       "tarn-snapshot import 'other' new.snapshot"},
-        {"file appendonly.aof.1.base.rdb seq 1 type b\n", "but an append only file of Redis"},
-        {"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n", "but an append only file of Redis"},
-        {"TARNLOG", "but one file of a log"},
-        {"some text", "but a file of another kind"},
+        {"file appendonly.aof.1.base.rdb seq 1 type b\n", "but a Redis append-only file"},
+        {"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n", "but a Redis append-only file"},
+        {"TARNLOG", "but a single WAL segment"},
+        {"some text", "but a file of an unknown type"},
         {"", "but an empty file"},
     };
     struct fixture *fixture = fixture_open();
@@ -246,9 +246,9 @@ START_TEST(what_is_no_snapshot_is_named_with_the_command_for_it) {
         assert_says(fixture, files[i].says);
     }
     ck_assert_int_eq(run(fixture, "import " NAME " new"), EX_DATAERR);
-    assert_says(fixture, "but a snapshot of Tarn");
+    assert_says(fixture, "but a Tarn snapshot");
     ck_assert_int_eq(run(fixture, "verify /etc"), EX_NOINPUT);
-    assert_says(fixture, "a folder of something else");
+    assert_says(fixture, "a directory of unrelated files");
     char path[128];
     snprintf(path, sizeof(path), "%s/other", fixture->folder);
     unlink(path);

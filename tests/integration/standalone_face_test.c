@@ -132,9 +132,9 @@ static void expect_refused(const char *options, const char *reason) {
 START_TEST(ports_that_cannot_work_are_refused_at_the_start) {
     expect_refused("--cluster-standalone-port 1", "cluster-standalone-port needs cluster-enabled");
     expect_refused("--cluster-enabled yes --cluster-standalone-port 1 --sentinel-port 1",
-                   "sentinel-port: 1 is the cluster-standalone-port, too");
+                   "sentinel-port: port 1 is already used by cluster-standalone-port");
     expect_refused("--cluster-enabled yes --cluster-standalone-port 1 --cluster-port 1",
-                   "cluster-standalone-port: 1 is the cluster-port, too");
+                   "cluster-standalone-port: port 1 is already used by cluster-port");
     expect_refused("--cluster-enabled yes --cluster-standalone-tls-port 1",
                    "cluster-standalone-tls-port needs tls-cert-file");
     expect_refused("--cluster-enabled yes --sentinel-port 1",

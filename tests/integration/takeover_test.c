@@ -144,7 +144,7 @@ START_TEST(tool_says_what_it_cannot_convert) {
         {"import dump.rdb made.snapshot --databases 3", EX_DATAERR,
          "database index is out of range"},
         {"export dump.rdb made.rdb", EX_DATAERR, "dump.rdb"},
-        {"import dump.rdb dump.rdb", EX_CANTCREAT, "there already"},
+        {"import dump.rdb dump.rdb", EX_CANTCREAT, "already exists"},
     };
     struct redis redis;
     leave_behind(&redis, "--appendonly no");

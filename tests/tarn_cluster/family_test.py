@@ -50,7 +50,7 @@ class Family(undo_test.Tools):
             self.assertNotEqual(run(f"{BUILT}/tarn-log", "history", self.folder, "--since", text).returncode, 64, text)
         for text in ("nowhere", "10m", "24:00", "10:42 CET", "2020-02-30 10:00", "2020-01-31", "17"):
             self.assertRaisesRegex(ValueError, "is no time", parse_time, text)
-            self.assertIn("is no time", run(f"{BUILT}/tarn-log", "history", self.folder, "--since", text).stdout)
+            self.assertIn("not a valid time", run(f"{BUILT}/tarn-log", "history", self.folder, "--since", text).stdout)
 
     def test_each_tool_reads_its_own_password_variable_and_then_the_others(self) -> None:
         new, old = self.start(), self.start()
@@ -71,7 +71,7 @@ class Family(undo_test.Tools):
         for words, own in ((replay, "TARN_PASSWORD"), (status, "REDISCLI_AUTH")):
             self.assertIn(f"Set {own}", run(*words).stdout)
             self.assertRegex(run(*words, **{**dict.fromkeys(PASSWORD_VARIABLES, "right"), own: "wrong"}).stdout,
-                             f"password (of|was read from) {own}")
+                             f"password (from|was read from) {own}")
         self.assertIn("Set REDISCLI_AUTH",
                       run(f"{UTILS}/move-from-redis", *new.address, "--tarn", old, TARN_AUTH="right").stdout)
 

@@ -70,14 +70,14 @@ static void check_one(const struct options *options, size_t index, int64_t bus_p
     if (!options->cluster.enabled) {
         buffer_format(error, "%s needs cluster-enabled yes\n", port.option);
     } else if (rival != NULL) {
-        buffer_format(error, "%s: %lld is the %s, too\n", port.option, (long long)port.number,
-                      rival);
+        buffer_format(error, "%s: port %lld is already used by %s\n", port.option,
+                      (long long)port.number, rival);
     } else if (port.is_tls && options->tls.server.cert_file[0] == '\0') {
         buffer_format(error, "%s needs tls-cert-file and tls-key-file\n", port.option);
     } else if (!has_standalone_port) {
         buffer_format(error,
-                      "%s needs cluster-standalone-port or cluster-standalone-tls-port: a Sentinel "
-                      "sends its clients there\n",
+                      "%s needs cluster-standalone-port or cluster-standalone-tls-port, because "
+                      "Sentinel clients are directed to that port\n",
                       port.option);
     }
 }

@@ -31,7 +31,7 @@ static bool fits(const char *text, size_t room, struct buffer *error) {
     if (strlen(text) < room) {
         return true;
     }
-    buffer_format(error, "It may have %zu bytes at most", room - 1);
+    buffer_format(error, "The value must be at most %zu bytes long", room - 1);
     return false;
 }
 
@@ -91,7 +91,7 @@ static bool settle_zone(const struct option *row, void *place, struct buffer *er
     char *const *name = place;
     for (const char *byte = *name; *byte != '\0'; byte++) {
         if ((unsigned char)*byte < ' ' || *byte == '\x7f') {
-            buffer_append_string(error, "It must not contain control characters");
+            buffer_append_string(error, "The value must not contain control characters");
             return false;
         }
     }
@@ -107,7 +107,8 @@ static bool settle_sentinel_name(const struct option *row, void *place, struct b
         is_valid = is_valid && *byte > ' ' && *byte <= '~' && *byte != ',';
     }
     if (!is_valid) {
-        buffer_append_string(error, "It must be one word of ASCII characters, without a comma");
+        buffer_append_string(
+            error, "The name must be one word of printable ASCII characters, without commas");
     }
     return is_valid;
 }
@@ -123,7 +124,7 @@ static bool settle_voters(const struct option *row, void *place, struct buffer *
     const int64_t *voters = place;
     bool is_valid = *voters == 0 || (*voters >= 3 && *voters % 2 != 0);
     if (!is_valid) {
-        buffer_append_string(error, "It must be 0, 3, 5 or 7");
+        buffer_append_string(error, "The number of voters must be 0, 3, 5 or 7");
     }
     return is_valid;
 }
@@ -143,123 +144,159 @@ static bool settle_voters(const struct option *row, void *place, struct buffer *
 static const struct option rows[] = {
     {.name = NULL, .help = "Cluster"},
     BOOL("cluster-enabled", enabled, OPTION_IMMUTABLE, "no",
-         "Takes part in a cluster, at first one of its own."),
-    INTEGER("cluster-node-timeout", node_timeout_ms, 0, "1000", 0, INT64_MAX,
-            "Milliseconds of silence after which a node is down; what is below 200 or above 60000 "
-            "counts as that. A primary whose node is silent for a quarter of it is replaced."),
+         "Runs the server in cluster mode. A new node starts as a single-node cluster until it "
+         "joins another one."),
+    INTEGER(
+        "cluster-node-timeout", node_timeout_ms, 0, "1000", 0, INT64_MAX,
+        "Time in milliseconds after which an unreachable node is marked as failed. Values are "
+        "clamped to the range 200 to 60000. An unreachable primary is replaced after a quarter of "
+        "this time. A primary that is busy with one command is replaced after the full time, but "
+        "not before 30 seconds. The option also sets the heartbeat interval, so lower it on all "
+        "nodes within a tenth of the previous value, for example with tarn-cluster config. "
+        "Otherwise, nodes that still use a much higher value can be marked as failed."),
     {ROW("cluster-voters", voters, 0, "0",
-         "Nodes that decide on the map: 3, 5 or 7; 0 is as many of these as there are nodes for. "
-         "They are chosen by themselves, over zones and hosts."),
+         "Number of nodes that vote on failovers and other changes to the cluster topology: 3, 5 "
+         "or 7. With 0, the cluster uses the largest of these numbers for which it has enough "
+         "nodes. Voters are chosen automatically and distributed across zones and hosts."),
      .type = OPTION_INTEGER, .min = 0, .max = 7, .settle = settle_voters},
-    PORT("cluster-port", port, OPTION_IMMUTABLE,
-         "Port for the other nodes; 0 is 10000 above port. It is 10000 above tls-port if the node "
-         "starts with tls-cluster, or with port 0."),
+    PORT(
+        "cluster-port", port, OPTION_IMMUTABLE,
+        "TCP port of the cluster bus, which nodes use to communicate with each other. 0 means port "
+        "plus 10000, or tls-port plus 10000 if the node starts with tls-cluster yes or port 0."),
     PORT("cluster-standalone-port", standalone_port, OPTION_IMMUTABLE,
-         "Port for clients that do not know clusters; 0 is none. There the node acts as one "
-         "standalone primary that has all keys."),
+         "TCP port for clients without Redis Cluster support. On this port the node acts as a "
+         "standalone primary that has all keys, and forwards requests to other shards as needed. 0 "
+         "disables the port."),
     PORT("sentinel-port", sentinel_port, OPTION_IMMUTABLE,
-         "Port at which the node answers as a Sentinel; 0 is none. The node sends clients to the "
-         "cluster-standalone-port of a primary."),
+         "TCP port on which the node emulates Redis Sentinel. Clients are directed to the "
+         "cluster-standalone-port of a primary. 0 disables the port."),
     {ROW("sentinel-name", sentinel_name, 0, "mymaster",
-         "Name under which clients ask the Sentinel port for the primary. Set it on all nodes."),
+         "Master name that Sentinel clients use to look up the primary. Set the same name on all "
+         "nodes."),
      .type = OPTION_STRING, .settle = settle_sentinel_name},
     {ROW("sentinel-requirepass", sentinel_requirepass, OPTION_SENSITIVE, "",
-         "Password for the Sentinel port. It gives no access to data, and a login as a user does "
-         "as well. Without it anybody may ask that port for the addresses of the nodes."),
+         "Password for the Sentinel port. It grants no access to data. Clients may also "
+         "authenticate as an ACL user. If it is empty, any client can query that port for node "
+         "addresses."),
      .type = OPTION_STRING},
-    PORT(
-        "sentinel-replica-port", replica_port, OPTION_IMMUTABLE,
-        "Port for clients that ask a Sentinel for a replica and insist on one; 0 is none. It works "
-        "as cluster-standalone-port does, but the node calls itself a replica there."),
+    PORT("sentinel-replica-port", replica_port, OPTION_IMMUTABLE,
+         "TCP port for Sentinel clients that require a replica. It works like "
+         "cluster-standalone-port, except that the node reports its role as replica. 0 disables "
+         "the port."),
     {ROW("cluster-secret", secret, OPTION_SENSITIVE, "",
-         "What the nodes of a cluster prove to each other that they know. Links that are there "
-         "stay "
-         "when it changes. Without one only nodes on this machine are spoken to."),
+         "Shared secret that cluster nodes use to authenticate each other. It must be the same on "
+         "all nodes, and makes masterauth unnecessary. Changing it does not close existing "
+         "connections, so it can be changed one node at a time. If it is empty, only nodes on the "
+         "same machine (127.0.0.1 or ::1) are accepted."),
      .type = OPTION_STRING, .settle = settle_secret},
     BOOL("cluster-allow-unauthenticated-nodes", allow_unauthenticated_nodes, 0, "no",
-         "Without a cluster-secret, whoever can reach the bus may join the cluster, read all and "
-         "change all."),
+         "Accepts nodes from other machines when cluster-secret is not set. Anyone who can reach "
+         "the cluster bus port can then join the cluster, and read and modify all data."),
     {ROW("cluster-link-sendbuf-limit", link_sendbuf_limit, 0, "0",
-         "What may wait to be sent to a node before its link is closed; 0 is 64 MiB."),
+         "Maximum amount of data queued for another node on the cluster bus. The connection is "
+         "closed when the limit is exceeded. 0 means 64 MiB."),
      .type = OPTION_MEMORY, .min = 0, .max = INT64_MAX},
     STRING("cluster-announce-ip", announce_ip, settle_ip,
-           "Address or name that a node gives of itself; empty is the address that the others see. "
-           "A name of more than 45 characters is the node's hostname, too."),
+           "IP address or host name that this node advertises to clients and other nodes. If it is "
+           "empty, the address that other nodes observe is used. A name longer than 45 characters "
+           "also becomes the node's hostname."),
     PORT("cluster-announce-port", announce_port, 0,
-         "Port that a node gives of itself; 0 is the port it has, as for the next two."),
+         "Client port that this node advertises, for use behind NAT or in a container. 0 "
+         "advertises the listening port."),
     PORT("cluster-announce-tls-port", announce_tls_port, 0,
-         "TLS port that a node gives of itself."),
+         "TLS port that this node advertises. 0 advertises tls-port."),
     PORT("cluster-announce-bus-port", announce_bus_port, 0,
-         "Bus port that a node gives of itself."),
-    PORT(
-        "cluster-announce-standalone-port", announce_standalone_port, 0,
-        "Port that Sentinel ports name in place of this node's cluster-standalone-port, behind NAT "
-        "or in a container. 0 is the port itself, as for the next five."),
+         "Cluster bus port that this node advertises. 0 advertises the listening port."),
+    PORT("cluster-announce-standalone-port", announce_standalone_port, 0,
+         "Port advertised to Sentinel clients instead of this node's cluster-standalone-port, for "
+         "use behind NAT or in a container. 0 advertises the listening port."),
     PORT("cluster-announce-standalone-tls-port", announce_standalone_tls_port, 0,
-         "Port that is named in place of this node's cluster-standalone-tls-port."),
+         "Port advertised to Sentinel clients instead of this node's cluster-standalone-tls-port. "
+         "0 advertises the listening port."),
     PORT("cluster-announce-sentinel-port", announce_sentinel_port, 0,
-         "Port that is named in place of this node's sentinel-port."),
+         "Port advertised to Sentinel clients instead of this node's sentinel-port. 0 advertises "
+         "the listening port."),
     PORT("cluster-announce-sentinel-tls-port", announce_sentinel_tls_port, 0,
-         "Port that is named in place of this node's sentinel-tls-port."),
+         "Port advertised to Sentinel clients instead of this node's sentinel-tls-port. 0 "
+         "advertises the listening port."),
     PORT("cluster-announce-sentinel-replica-port", announce_replica_port, 0,
-         "Port that is named in place of this node's sentinel-replica-port."),
+         "Port advertised to Sentinel clients instead of this node's sentinel-replica-port. 0 "
+         "advertises the listening port."),
     PORT("cluster-announce-sentinel-replica-tls-port", announce_replica_tls_port, 0,
-         "Port that is named in place of this node's sentinel-replica-tls-port."),
-    STRING(
-        "cluster-announce-hostname", announce_hostname, settle_host_name,
-        "Host name that a node gives of itself. Other nodes look for it there if it is silent at "
-        "its address."),
+         "Port advertised to Sentinel clients instead of this node's sentinel-replica-tls-port. 0 "
+         "advertises the listening port."),
+    STRING("cluster-announce-hostname", announce_hostname, settle_host_name,
+           "Host name that this node advertises. Other nodes try this name if the node is "
+           "unreachable at its IP address. Clients are redirected to it if "
+           "cluster-preferred-endpoint-type is hostname."),
     STRING("cluster-announce-human-nodename", announce_human_nodename, settle_word,
-           "Name for people that a node gives of itself. Other nodes see up to 255 bytes of it."),
+           "Human-readable name that this node advertises. Other nodes see the first 255 bytes."),
     STRING("availability-zone", availability_zone, settle_zone,
-           "Where the node stands: what fails together has one name. Its first 63 bytes count."),
+           "Name of this node's failure domain, such as a rack or cloud zone. The cluster "
+           "distributes voters and automatically placed replicas across zones. Only the first 63 "
+           "bytes are significant."),
     {ROW("cluster-preferred-endpoint-type", preferred_endpoint_type, 0, "ip",
-         "What clients are sent to."),
+         "Selects the kind of node address that clients receive in redirections and in CLUSTER "
+         "SLOTS."),
      .type = OPTION_ENUM, .words = endpoint_words},
     INTEGER("cluster-migration-barrier", migration_barrier, 0, "1", 0, INT32_MAX,
-            "Replicas that a primary keeps when one moves."),
+            "Minimum number of replicas that a primary keeps when one of them is automatically "
+            "reassigned to another shard. A primary always keeps at least one."),
     BOOL("cluster-allow-replica-migration", allow_replica_migration, 0, "yes",
-         "Replicas move to primaries that have none, and a primary to whom its last slot went."),
+         "Allows replicas to be reassigned automatically to a primary that has lost all of its "
+         "replicas. Also makes a primary that loses its last slot a replica of the slot's new "
+         "owner."),
     {ROW("cluster-rebalance", rebalance, 0, "off",
-         "With auto, the cluster moves slots by itself, so that each shard has its share of the "
-         "data "
-         "and the load. With suggest, CLUSTER REBALANCE only shows the moves. The leader's value "
-         "counts, as for the next four, so set them on all nodes."),
+         "Controls automatic rebalancing. With auto, the cluster migrates slots to even out data "
+         "and load across shards. With suggest, CLUSTER REBALANCE only shows the proposed "
+         "migrations. The cluster leader's value applies, so set it on all nodes."),
      .type = OPTION_ENUM, .words = rebalance_words},
     INTEGER("cluster-rebalance-threshold", rebalance_threshold, 0, "10", 1, 100,
-            "Slots move once the data of a shard is so many percent from its share."),
-    INTEGER("cluster-rebalance-moves", rebalance_moves, 0, "2", 1, MAP_MOVES_RUNNING_MAX,
-            "Moves that the balancer runs at once. A move has one source and one target."),
+            "Percentage by which a shard's data size may deviate from its target before "
+            "rebalancing starts. Rebalancing continues until all shards are within a quarter of "
+            "this percentage. The cluster leader's value applies."),
+    INTEGER(
+        "cluster-rebalance-moves", rebalance_moves, 0, "2", 1, MAP_MOVES_RUNNING_MAX,
+        "Maximum number of concurrent slot migrations for automatic rebalancing. Each migration "
+        "has one source shard and one target shard. The cluster leader's value applies."),
     {ROW("cluster-rebalance-rate", rebalance_rate, 0, "64mb",
-         "Bytes per second that the balancer's moves copy together; 0 is no limit."),
+         "Maximum combined transfer rate of automatic rebalancing, in bytes per second. 0 means no "
+         "limit. Client writes during a migration are not counted, and a running migration keeps "
+         "its rate. The cluster leader's value applies."),
      .type = OPTION_MEMORY, .min = 0, .max = INT64_MAX},
     INTEGER("cluster-rebalance-period", rebalance_period_ms, 0, "5000", 100, 3600000,
-            "Milliseconds between two measurements of the slots. Slots move once the cluster was "
-            "uneven three times in a row."),
-    INTEGER("cluster-rebalance-weight", rebalance_weight, 0, "100", 0, UINT16_MAX,
-            "Share of this node's shard beside the others, while the node is its primary. With 0 "
-            "the node is leaving: the balancer moves all its slots away."),
+            "Interval in milliseconds at which the balancer measures the size and load of slots. "
+            "Rebalancing starts after three consecutive measurements show an imbalance. The "
+            "cluster leader's value applies."),
+    INTEGER(
+        "cluster-rebalance-weight", rebalance_weight, 0, "100", 0, UINT16_MAX,
+        "Relative weight of this node's shard for rebalancing. With 0, the balancer migrates all "
+        "slots off the shard. The primary's value applies, so give its replicas the same value."),
     BOOL("cluster-require-full-coverage", require_full_coverage, 0, "yes",
-         "Serves nothing while a slot is not covered."),
+         "Stops serving all keys while any slot has no working primary."),
     {ROW("cluster-replica-no-failover", replica_no_failover, 0, "no",
-         "As a replica it takes over by CLUSTER FAILOVER only."),
+         "Prevents automatic promotion of this replica. CLUSTER FAILOVER can still promote it, and "
+         "it still counts toward write-quorum. While it may be the only replica with some "
+         "acknowledged writes, no other replica is promoted."),
      .alias = "cluster-slave-no-failover", .type = OPTION_BOOL},
     {ROW("cluster-replica-reads", replica_reads, 0, "stale",
-         "With lease, a replica answers a READONLY client only while it is as fresh as its "
-         "primary, and writes wait for such replicas. Set it on all nodes."),
+         "Sets the consistency of READONLY reads on replicas. With stale, a replica may return "
+         "outdated data, as in Redis. With lease, a replica serves reads only while it is up to "
+         "date with its primary, and writes wait for such replicas. Set it on all nodes."),
      .type = OPTION_ENUM, .words = replica_reads_words},
     BOOL("cluster-allow-reads-when-down", allow_reads_when_down, 0, "no",
-         "Answers reads while the cluster is down."),
+         "Allows reads while the cluster is down."),
     BOOL("cluster-allow-pubsubshard-when-down", allow_pubsubshard_when_down, 0, "yes",
-         "Serves sharded channels while the cluster is down."),
+         "Allows sharded Pub/Sub while the cluster is down."),
     {ROW("cluster-databases", databases, OPTION_IMMUTABLE, "1",
-         "Databases below this number are spread over the slots. Each other one lies whole on the "
-         "shard of slot 16383, for clients of cluster-standalone-port. A node that joins a "
-         "cluster takes the cluster's number, which CLUSTER SET-DATABASES changes."),
+         "Number of sharded databases, counted from database 0. Each higher database is unsharded: "
+         "it is stored entirely on the shard that owns slot 16383, and is available through "
+         "cluster-standalone-port. A joining node adopts the cluster's value, which CLUSTER "
+         "SET-DATABASES changes. Values above 65536 are treated as 65536."),
      .type = OPTION_INTEGER, .min = 1, .max = INT32_MAX, .settle = settle_databases},
     BOOL("cluster-allow-cross-slot", allow_cross_slot, 0, "no",
-         "Serves commands, transactions and scripts whose keys are in several slots of one shard. "
-         "They are refused again once one of these slots has moved to another shard."),
+         "Allows commands, transactions and scripts to use keys in different slots of the same "
+         "shard. Such a request fails again after one of its slots migrates to another shard."),
 };
 
 const struct option_table cluster_option_table = {

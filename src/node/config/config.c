@@ -235,7 +235,7 @@ static bool assignment_read(struct assignment *assignment, struct buffer *reason
         return false;
     }
     if ((row->flags & OPTION_UNSUPPORTED) != 0 && !option_is_default(row, assignment->other)) {
-        buffer_append_string(reason, "this server does not support it");
+        buffer_append_string(reason, "Tarn supports only the default value of this option");
         return false;
     }
     return true;
@@ -518,7 +518,7 @@ bool config_reload(struct config *config, struct buffer *notes, struct buffer *e
         if (!span_equal(buffer_span(&config->renames), buffer_span(&fresh->renames))) {
             buffer_clear(&config->renames);
             buffer_append_span(&config->renames, buffer_span(&fresh->renames));
-            buffer_append_string(notes, "What rename-command says anew needs a restart\n");
+            buffer_append_string(notes, "Changes to rename-command need a restart\n");
         }
         for (size_t i = 0; i < config->count; i++) {
             struct config_entry *entry = &config->entries[i];

@@ -44,6 +44,7 @@ enum config_request {
     CONFIG_REQUEST_PRINT_CONFIG,     /* --print-config, likewise */
     CONFIG_REQUEST_PRINT_NEW_CONFIG, /* --print-new-config, likewise */
     CONFIG_REQUEST_PRINT_MAN,        /* --print-man: the option section of the manual page */
+    CONFIG_REQUEST_PRINT_OPTIONS,    /* --print-options: the option reference */
     CONFIG_REQUEST_PRINT_METRICS,    /* --print-metrics: their list for the manual */
     CONFIG_REQUEST_PRINT_ALERTS,     /* --print-alerts: rules for Prometheus */
     CONFIG_REQUEST_PRINT_DASHBOARD,  /* --print-dashboard: for Grafana */
@@ -113,5 +114,7 @@ void config_print_file(const struct config *config, struct buffer *text);
  * defaults of later versions. Passwords are left out as above. */
 void config_print_new_file(const struct config *config, struct buffer *text);
 void config_print_man(struct buffer *text); /* roff, with the man macros */
+/* Appends the option reference in Markdown (docs/options.md), including hidden options. */
+void config_print_reference(struct buffer *text);
 
 #endif

@@ -29,6 +29,7 @@ static const struct {
     {"print-config", CONFIG_REQUEST_PRINT_CONFIG},
     {"print-new-config", CONFIG_REQUEST_PRINT_NEW_CONFIG},
     {"print-man", CONFIG_REQUEST_PRINT_MAN},
+    {"print-options", CONFIG_REQUEST_PRINT_OPTIONS},
     {"print-metrics", CONFIG_REQUEST_PRINT_METRICS},
     {"print-alerts", CONFIG_REQUEST_PRINT_ALERTS},
     {"print-dashboard", CONFIG_REQUEST_PRINT_DASHBOARD},

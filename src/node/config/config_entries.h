@@ -52,7 +52,8 @@ struct config_entry *config_find(const struct config *config, struct span name);
 bool config_entry_is(const struct config_entry *entry, struct span text);
 
 /* The sentence for the log about an option without meaning; %s is its name. */
-#define CONFIG_NO_MEANING_NOTE "The option '%s' has no meaning here: it is accepted, without effect"
+#define CONFIG_NO_MEANING_NOTE                                                                     \
+    "The option '%s' is accepted for compatibility, but has no effect in Tarn"
 
 /* As config_new(), for sources with relative paths that begin where those of another one do. */
 struct config *config_new_as(const struct config *config, struct options *options);

@@ -1,5 +1,5 @@
-/* Texts made from the rows: what --help, --version, --print-config, --print-new-config and
- * --print-man print. */
+/* Texts made from the rows: what --help, --version, --print-config, --print-new-config,
+ * --print-man and --print-options print. */
 #include "node/config/config_entries.h"
 
 #include "base/build_commit.h"
@@ -112,20 +112,21 @@ void config_print_help(const char *program, struct buffer *text) {
     buffer_format(text,
                   "Usage: %s [CONFIG-FILE] [-] [--OPTION VALUE...]...\n"
                   "\n"
-                  "A cache and store that speaks the Redis protocol. Options are those of the\n"
-                  "config file, whose syntax is that of redis.conf. With -, more options are\n"
+                  "A Redis-compatible cache and data store. The config file uses redis.conf\n"
+                  "syntax, and every option can also be an argument. With -, more options are\n"
                   "read from standard input. Options on the command line override both.\n"
                   "\n"
-                  "  -h, --help       this text\n"
-                  "  -v, --version    the compatible Redis version, and the version of Tarn\n"
-                  "  --check-config   checks file and options without starting the server\n"
+                  "  -h, --help       prints this help\n"
+                  "  -v, --version    prints the compatible Redis version and the Tarn version\n"
+                  "  --check-config   checks the configuration without starting the server\n"
                   "  --print-config   prints the resulting configuration with explanations\n"
                   "  --print-new-config  prints a file for a new installation, which sets only\n"
                   "                   the given options and an hourly save\n"
-                  "  --print-man      the options for the manual page\n"
-                  "  --print-metrics  the list of metrics, in Markdown\n"
-                  "  --print-alerts   alert rules for Prometheus\n"
-                  "  --print-dashboard  a dashboard for Grafana\n"
+                  "  --print-man      prints the options section of the man page\n"
+                  "  --print-options  prints the option reference, in Markdown\n"
+                  "  --print-metrics  prints the metric reference, in Markdown\n"
+                  "  --print-alerts   prints alert rules for Prometheus\n"
+                  "  --print-dashboard  prints a dashboard for Grafana\n"
                   "\n"
                   "Examples: %s --port 7777 --maxmemory 1gb\n"
                   "          %s /etc/tarn/tarn.conf --loglevel verbose\n",
@@ -170,7 +171,8 @@ static void file_row(const struct walk *walk, const struct option *row) {
         buffer_append_span(text, buffer_span(&line));
         bool is_secret = (row->flags & OPTION_SENSITIVE) != 0;
         buffer_format(text, "\n%s%s",
-                      is_secret ? "# It is set, and not shown: put it behind the name.\n" : "",
+                      is_secret ? "# The value is set but hidden. Add it after the option name.\n"
+                                : "",
                       row->name);
         if (!is_secret) {
             buffer_append_byte(text, ' ');
@@ -195,8 +197,9 @@ static void new_file_row(const struct walk *walk, const struct option *row) {
         buffer_format(
             text,
             "# Default: %s\n"
-            "# The log has every write, so one save an hour is enough. Remove the rule if\n"
-            "# you set appendonly no: a crash then loses all writes since the last save.\n"
+            "# The append-only log has every write, so one save an hour is enough. Remove\n"
+            "# this rule if you set appendonly no: a crash then loses all writes since\n"
+            "# the last save.\n"
             "save %d 1\n",
             row->default_text, CONFIG_SAVE_SECONDS_ADVISED);
         return;
@@ -208,14 +211,12 @@ static void new_file_row(const struct walk *walk, const struct option *row) {
 
 /* Appends the comment at the top of a config file. */
 static void file_head(struct buffer *text) {
-    buffer_append_string(text,
-                         "# Configuration of tarn-server.\n"
-                         "#\n"
-                         "# A line is a name and a value. Values with spaces stand in \"quotes\"; "
-                         "sizes may have\n"
-                         "# units (1k is 1000, 1kb is 1024, and so on with m and g). "
-                         "`include path` reads\n"
-                         "# another file, or all that match path/*.conf.\n");
+    buffer_append_string(
+        text, "# Configuration of tarn-server.\n"
+              "#\n"
+              "# Each line has an option name and a value. Put values with spaces in \"quotes\".\n"
+              "# Sizes accept units (1k is 1000, 1kb is 1024, and likewise m, mb, g and gb).\n"
+              "# `include path` reads another file, or all files matching path/*.conf.\n");
 }
 
 /* Appends all options, each by `row`, and the lines of rename-command. */
@@ -228,7 +229,7 @@ static void file_body(const struct config *config,
                              .title = file_title,
                              .row = row});
     if (config->renames.length != 0) {
-        file_title(text, "Other names of commands");
+        file_title(text, "Renamed commands");
         buffer_append_byte(text, '\n');
         buffer_append_span(text, buffer_span(&config->renames));
     }
@@ -295,16 +296,87 @@ static void man_row(const struct walk *walk, const struct option *row) {
         buffer_append_string(text, ".\n");
     }
     if ((row->flags & OPTION_IMMUTABLE) != 0) {
-        buffer_append_string(text, "Cannot be changed while the server runs.\n");
+        buffer_append_string(text, "Cannot be changed with CONFIG SET.\n");
     }
     buffer_free(&part);
 }
 
 void config_print_man(struct buffer *text) {
-    buffer_append_string(text,
-                         ".SH OPTIONS\n"
-                         "Each option is shown with its default. In the config file it is a line,\n"
-                         "on the command line it is \\-\\-name value.\n");
+    buffer_append_string(
+        text, ".SH OPTIONS\n"
+              "Each option is shown with its default. Write it as a line in the config file,\n"
+              "or as \\-\\-name value on the command line.\n");
     walk_rows(
         &(struct walk){.text = text, .without = NOT_IN_MANUAL, .title = man_title, .row = man_row});
+}
+
+/* ---- the option reference ---- */
+
+/* Appends plain text, escaping the characters that Markdown would interpret. */
+static void markdown_append(struct buffer *text, struct span words) {
+    for (size_t i = 0; i < words.length; i++) {
+        const char byte = words.bytes[i];
+        if (byte == '<') {
+            buffer_append_string(text, "&lt;");
+        } else {
+            buffer_format(text, "%s%c", strchr("\\*_[", byte) != NULL ? "\\" : "", byte);
+        }
+    }
+}
+
+/* Appends the heading of a group of options. The prefix keeps its anchor distinct from the anchor
+ * of an option with the same name. */
+static void reference_title(struct buffer *text, const char *title) {
+    buffer_format(text, "\n## %s%s\n", strstr(title, "options") == NULL ? "Options: " : "", title);
+}
+
+/* Describes whether CONFIG SET can change the option. */
+static const char *reference_mutability(const struct option *row) {
+    if ((row->flags & (OPTION_IMMUTABLE | OPTION_FILE_ONLY | OPTION_UNSUPPORTED)) != 0) {
+        return "no";
+    }
+    return (row->flags & OPTION_PROTECTED) != 0
+               ? "only with [`enable-protected-configs`](#enable-protected-configs)"
+               : "yes";
+}
+
+/* Appends the section of one option: its heading, description and properties. */
+static void reference_row(const struct walk *walk, const struct option *row) {
+    struct buffer *text = walk->text;
+    buffer_format(text, "\n### %s\n\n", row->name);
+    if ((row->flags & OPTION_NO_MEANING) != 0) {
+        buffer_append_string(text, "**Accepted but ignored.** ");
+    } else if ((row->flags & OPTION_UNSUPPORTED) != 0) {
+        buffer_append_string(text, "**Only the default is supported.** ");
+    }
+    markdown_append(text, span_of_string(row->help));
+
+    struct buffer type = BUFFER_EMPTY;
+    option_describe_type(row, &type);
+    buffer_append_string(text, "\n\n- Type: ");
+    markdown_append(text, buffer_span(&type));
+    buffer_free(&type);
+    buffer_append_string(text, "\n- Default: `");
+    default_append(row, text);
+    buffer_format(text, "`\n- Changeable with CONFIG SET: %s\n", reference_mutability(row));
+    if (row->alias != NULL) {
+        buffer_format(text, "- Alias: `%s`\n", row->alias);
+    }
+    if ((row->flags & (OPTION_HIDDEN | OPTION_FILE_ONLY)) == OPTION_HIDDEN) {
+        buffer_append_string(text, "- Hidden: CONFIG GET returns it only for its exact name\n");
+    }
+}
+
+void config_print_reference(struct buffer *text) {
+    buffer_append_string(
+        text,
+        "<!-- Generated from the server's option tables by utils/generate-reference. -->\n"
+        "# Option reference\n\n"
+        "This page lists every server option, including the Redis and Valkey options that Tarn\n"
+        "accepts but ignores. Set an option in the config file (`maxmemory 1gb`), on the command\n"
+        "line (`--maxmemory 1gb`), or at run time (`CONFIG SET maxmemory 1gb`).\n"
+        "[Configuration](configuration.md) describes the config file and its other directives.\n\n"
+        "Sizes are in bytes unless they have a unit: `k`, `m` and `g` are powers of 1000, and\n"
+        "`kb`, `mb` and `gb` are powers of 1024. `\"\"` is the empty value.\n");
+    walk_rows(&(struct walk){.text = text, .title = reference_title, .row = reference_row});
 }

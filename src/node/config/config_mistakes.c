@@ -15,8 +15,9 @@ static const struct {
     size_t words;
     const char *value;
 } other_lines[] = {
-    {"include", 2, "one path, of a file or with a pattern such as /etc/tarn/*.conf"},
-    {"rename-command", 3, "two names, the command's and its new one, or \"\" to switch it off"},
+    {"include", 2, "one path: a file name, or a pattern such as /etc/tarn/*.conf"},
+    {"rename-command", 3,
+     "two names: the command and its new name, or \"\" to disable the command"},
 };
 
 static char folded(char byte) {
@@ -167,11 +168,11 @@ static const char *odd_sign(struct span text) {
         const char *last;
         const char *cause;
     } signs[] = {
-        {"\xc2\xa0", "\xc2\xa0", "a no-break space (U+00A0), which separates no words"},
-        {"\xe2\x80\x80", "\xe2\x80\x8b", "a space of a special width, which separates no words"},
-        {"\xe2\x80\x98", "\xe2\x80\x9f", "typographic quotes, which quote nothing here"},
-        {"\xe2\x80\xaf", "\xe2\x80\xaf", "a narrow no-break space, which separates no words"},
-        {"\xe3\x80\x80", "\xe3\x80\x80", "an ideographic space, which separates no words"},
+        {"\xc2\xa0", "\xc2\xa0", "a no-break space (U+00A0). Replace it with a normal space"},
+        {"\xe2\x80\x80", "\xe2\x80\x8b", "a special Unicode space. Replace it with a normal space"},
+        {"\xe2\x80\x98", "\xe2\x80\x9f", "typographic quotes. Replace them with straight quotes"},
+        {"\xe2\x80\xaf", "\xe2\x80\xaf", "a narrow no-break space. Replace it with a normal space"},
+        {"\xe3\x80\x80", "\xe3\x80\x80", "an ideographic space. Replace it with a normal space"},
     };
     for (size_t i = 0; i < COUNT_OF(signs); i++) {
         size_t length = strlen(signs[i].first);
@@ -210,7 +211,7 @@ static bool hint_assignment(const struct subject *subject, struct buffer *text) 
     if (behind.length == 0 || (behind.bytes[0] != '=' && behind.bytes[0] != ':')) {
         return false;
     }
-    buffer_format(text, "Name and value stand with a space between them, without '%c': %s%s VALUE",
+    buffer_format(text, "Separate the name and the value with a space, not with '%c': %s%s VALUE",
                   behind.bytes[0], mistake->is_argument ? "--" : "", subject->row->name);
     return true;
 }
@@ -226,7 +227,7 @@ static bool hint_comment(const struct subject *subject, struct buffer *text) {
                       begins_with(mistake->words[i], "//"));
     }
     if (has_other_sign || is_behind) {
-        buffer_append_string(text, "A comment stands on a line of its own, which begins with #");
+        buffer_append_string(text, "A comment must be on a line of its own that begins with #");
     }
     return has_other_sign || is_behind;
 }
@@ -239,23 +240,24 @@ static bool hint_dashes(const struct subject *subject, struct buffer *text) {
         if (!begins_with(mistake->line, "--")) {
             return false;
         }
-        buffer_append_string(text, "In a file, names have no dashes in front");
+        buffer_append_string(text, "In a config file, write option names without leading dashes");
         return true;
     }
     if (subject->row != NULL && mistake->count > 1 && begins_with(mistake->words[1], "--")) {
-        buffer_format(text, "The argument behind --%s is its value: it has none",
+        buffer_format(text, "--%s has no value, so the next option was read as its value",
                       subject->row->name);
         return true;
     }
     if (mistake->count > 2 &&
         glob_match(span_of_string("*.conf"), mistake->words[mistake->count - 1])) {
-        buffer_append_string(text, "The config file stands in front of all options");
+        buffer_append_string(text, "The config file must come before all options");
         return true;
     }
     for (size_t i = 1; i < mistake->count; i++) {
         if (begins_with(mistake->words[i], "--") ||
             glob_match(span_of_string("* --*"), mistake->words[i])) {
-            buffer_append_string(text, "One argument holds several options: give each its own");
+            buffer_append_string(
+                text, "One argument contains several options. Pass each as a separate argument");
             return true;
         }
     }
@@ -264,11 +266,12 @@ static bool hint_dashes(const struct subject *subject, struct buffer *text) {
 
 static bool hint_other_file(const struct subject *subject, struct buffer *text) {
     if (!subject->mistake->is_argument && begins_with(subject->mistake->line, "[")) {
-        buffer_append_string(text, "The file has no [sections]");
+        buffer_append_string(text, "Config files do not support [sections]");
         return true;
     }
     if (span_is(subject->name, "sentinel")) {
-        buffer_append_string(text, "This is a file for redis-sentinel, which this server is not");
+        buffer_append_string(text, "This is a redis-sentinel config file, which Tarn cannot use. "
+                                   "See the sentinel-port option");
         return true;
     }
     return false;
@@ -332,7 +335,7 @@ static bool hint_size(const struct subject *subject, struct buffer *text) {
         (mistake->count == 2 && number_parse_memory(mistake->words[1], &size_bytes))) {
         return false;
     }
-    buffer_append_string(text, "A size is a whole number with its unit in the same word: ");
+    buffer_append_string(text, "A size must be an integer followed directly by its unit, such as ");
     size_bytes = fraction_parse(mistake->words[1]);
     if (size_bytes > 0) {
         option_format_quoted(row, &size_bytes, text);
@@ -340,7 +343,7 @@ static bool hint_size(const struct subject *subject, struct buffer *text) {
         buffer_append_string(text, "100mb, 2gb");
     }
     if (is_percentage) {
-        buffer_format(text, "; %s takes no percentage", row->name);
+        buffer_format(text, "; %s does not accept a percentage", row->name);
     }
     return true;
 }
@@ -348,7 +351,7 @@ static bool hint_size(const struct subject *subject, struct buffer *text) {
 static bool hint_value(const struct subject *subject, struct buffer *text) {
     const struct option *row = subject->row;
     if (row != NULL && subject->mistake->count == 1) {
-        buffer_format(text, "The value of %s is missing: ", row->name);
+        buffer_format(text, "The value of %s is missing. Expected: ", row->name);
         option_describe_type(row, text);
         return true;
     }
@@ -358,7 +361,7 @@ static bool hint_value(const struct subject *subject, struct buffer *text) {
         return true;
     }
     if (row != NULL && row->type == OPTION_STRING && subject->mistake->count > 2) {
-        buffer_append_string(text, "A value with spaces stands in quotes");
+        buffer_append_string(text, "A value with spaces must be in quotes");
         return true;
     }
     return false;

@@ -11,7 +11,7 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 #define LDAP_MODULE "valkey_ldap"
-#define LDAP_REFUSAL "this server cannot check logins by LDAP. Give the users passwords instead"
+#define LDAP_REFUSAL "Tarn does not support LDAP authentication. Give the users passwords instead"
 
 /* File names, without "lib" in front and without what follows the first dot. */
 static const char *const official_modules[] = {
@@ -79,17 +79,17 @@ bool loading_module(struct loading *loading, const struct span *arguments, size_
     }
     const char *module = official_module_at(arguments[0]);
     if (module == NULL) {
-        buffer_append_string(reason, "this server loads no modules, and an unknown module might "
-                                     "guard the data. Remove the line if the module is not needed");
+        buffer_append_string(reason,
+                             "Tarn cannot load modules, and ignoring an unknown module could leave "
+                             "data unprotected. Remove the line if the module is not needed");
         return false;
     }
     if (strcmp(module, LDAP_MODULE) == 0 && count > 1) {
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
-    loading_note(
-        loading, "The module", span_of_string(module),
-        "is not loaded: this server loads no modules. JSON and Bloom filters are built in");
+    loading_note(loading, "The module", span_of_string(module),
+                 "is not loaded: Tarn cannot load modules. JSON and Bloom filters are built in");
     return true;
 }
 
@@ -112,6 +112,6 @@ bool loading_module_option(struct loading *loading, const struct span *words, si
         buffer_append_string(reason, LDAP_REFUSAL);
         return false;
     }
-    loading_note(loading, "The option", words[0], "of a module is accepted, without effect");
+    loading_note(loading, "The option", words[0], "belongs to a module and is ignored");
     return true;
 }

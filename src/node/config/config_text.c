@@ -17,7 +17,7 @@ bool loading_include(struct loading *loading, struct span pattern, struct buffer
         return false;
     }
     if (loading->depth == CONFIG_INCLUDE_DEPTH_MAX) {
-        buffer_format(reason, "files include each other more than %d deep",
+        buffer_format(reason, "include directives are nested more than %d deep",
                       CONFIG_INCLUDE_DEPTH_MAX);
         return false;
     }

@@ -124,8 +124,9 @@ bool loading_settle_users(struct loading *loading) {
         return true;
     }
     if (options->aclfile[0] != '\0') {
-        buffer_append_string(loading->error, "Users are defined both by aclfile and by lines "
-                                             "'user'. Use only one of the two\n");
+        buffer_append_string(
+            loading->error,
+            "Users are defined both by aclfile and by 'user' lines. Use only one of the two\n");
         return false;
     }
     struct users users;
@@ -138,8 +139,8 @@ bool loading_settle_users(struct loading *loading) {
     } else if (options->requirepass[0] != '\0' &&
                !user_password_fits(users.default_user, span_of_string(options->requirepass))) {
         buffer_append_string(loading->notes,
-                             "The line 'user default' names another password than "
-                             "requirepass: the line counts, as with redis-server\n");
+                             "The 'user default' line and requirepass set different passwords. The "
+                             "'user default' line takes precedence, as in Redis\n");
     }
     config_users_set_option(options, &users);
     users_free(&users);

@@ -144,8 +144,8 @@ static void log_absent_names(const struct users *users, const struct command_tab
         }
     }
     if (count != 0) {
-        log_notice("ACL rules for commands or categories that this server lacks are kept, without "
-                   "effect. The users have %zu, such as %.*s",
+        log_notice("ACL rules for commands or categories that Tarn does not have are kept but "
+                   "ignored. Found %zu, such as %.*s",
                    count, (int)first.length, first.bytes);
     }
     buffer_free(&first);
@@ -176,8 +176,8 @@ bool config_users_load(const struct config *config, struct users *users, struct 
         user_set_password(users->default_user, span_of_string(options->requirepass));
     } else if (is_done && options->aclfile[0] != '\0' && options->requirepass[0] != '\0' &&
                !user_password_fits(users->default_user, span_of_string(options->requirepass))) {
-        log_warning("The ACL file gives the default user another password than requirepass. The "
-                    "file counts, as with redis-server.");
+        log_warning("The ACL file and requirepass set different passwords for the default user. "
+                    "The ACL file takes precedence, as in Redis.");
     }
     return is_done;
 }

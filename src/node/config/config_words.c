@@ -58,7 +58,7 @@ static void note(struct loading *loading, struct config_entry *entry, struct spa
     } else if (row->type == OPTION_INTEGER && number_parse(first, &given) &&
                given > *(const int64_t *)entry->place) {
         loading_note(loading, "The option", span_of_string(row->name),
-                     "is lowered to the maximum of this server");
+                     "is lowered to the maximum that Tarn supports");
     }
 }
 
@@ -128,8 +128,8 @@ static bool entry_load(struct loading *loading, struct config_entry *entry,
         return false;
     }
     if ((row->flags & OPTION_UNSUPPORTED) != 0 && !option_is_default(row, entry->place)) {
-        buffer_append_string(reason, "this server does not support it, and ignoring it would not "
-                                     "be what it says");
+        buffer_append_string(reason, "Tarn supports only the default value of this option, and "
+                                     "ignoring another value would be unsafe. Remove the line");
         return false;
     }
     entry->seen = true;
@@ -151,7 +151,8 @@ static bool rename_load(struct loading *loading, struct span name, struct span n
                         struct buffer *reason) {
     struct config *config = loading->config;
     if (command_table_find(config->commands, name) == NULL && absent_names_have_command(name)) {
-        loading_note(loading, "The command", name, "is not renamed: this server does not have it");
+        loading_note(loading, "The command", name,
+                     "is not renamed, because Tarn does not have this command");
     } else {
         const char *error = command_table_rename(config->commands, name, new_name);
         if (error != NULL) {
@@ -178,7 +179,8 @@ bool loading_words(struct loading *loading, const struct span *words, size_t cou
         return loading_module_option(loading, words, count, reason);
     }
     if (is_among(words[0], without_row, COUNT_OF(without_row)) && count == 2) {
-        loading_note(loading, "The option", words[0], "is accepted, without effect");
+        loading_note(loading, "The option", words[0],
+                     "is accepted for compatibility, but has no effect in Tarn");
         return true;
     }
     if (span_is(words[0], "rename-command") && count == 3) {

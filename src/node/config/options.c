@@ -118,8 +118,8 @@ static bool settle_hosts(const struct option *row, void *place, struct buffer *e
         const bool is_address = strchr(host, '/') == NULL && address_range_parse(host, &address);
         if (!is_name && !is_address) {
             option_quote(span_of_string(host), error);
-            buffer_append_string(error, " is no host name such as tarn.example.com or "
-                                        "*.example.com. Leave out the scheme and the port");
+            buffer_append_string(error, " is not a host name such as tarn.example.com or "
+                                        "*.example.com. Omit the scheme and the port");
             return false;
         }
     }
@@ -350,7 +350,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = 65535,
         .default_text = "6379",
-        .help = "TCP port to listen on; 0 listens on none.",
+        .help = "TCP port for client connections. 0 disables the port.",
     },
     {
         .name = "bind",
@@ -359,8 +359,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, bind),
         .settle = settle_bind,
         .default_text = "* -::*",
-        .help = "Addresses to listen on. With a - in front, an address that this machine does "
-                "not have is skipped. * is every IPv4 and ::* every IPv6 address.",
+        .help = "Addresses to listen on. An address with the prefix - is skipped if it is not "
+                "available. * means all IPv4 addresses, and ::* means all IPv6 addresses.",
     },
     {
         .name = "unixsocket",
@@ -368,7 +368,7 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, unixsocket),
         .default_text = "",
-        .help = "Path of a Unix socket to listen on; empty for none.",
+        .help = "Path of a Unix socket to listen on. An empty value disables the socket.",
     },
     {
         .name = "unixsocketperm",
@@ -378,7 +378,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = 0777,
         .default_text = "0",
-        .help = "Permissions of the Unix socket; 0 leaves them to the umask.",
+        .help = "File permissions of the Unix socket. With 0, the umask determines them.",
     },
     {
         .name = "unixsocketgroup",
@@ -386,7 +386,8 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, unixsocketgroup),
         .default_text = "",
-        .help = "Group that owns the Unix socket; empty for the group of the process.",
+        .help = "Group that owns the Unix socket. If it is empty, the group of the server process "
+                "is used.",
     },
     {
         .name = "tcp-backlog",
@@ -396,7 +397,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "511",
-        .help = "Connections that the system keeps waiting until they are accepted.",
+        .help = "Maximum length of the kernel's queue of connections waiting to be accepted.",
     },
     {
         .name = "socket-mark-id",
@@ -406,8 +407,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = UINT32_MAX,
         .default_text = "0",
-        .help = "Mark that the packets of listening sockets carry, for firewalls and routing; 0 "
-                "for none.",
+        .help = "Packet mark (SO_MARK) set on listening sockets, for firewall and routing rules. 0 "
+                "sets no mark.",
     },
     {
         .name = "metrics-port",
@@ -416,8 +417,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = UINT16_MAX,
         .default_text = "0",
-        .help = "TCP port for HTTP, with metrics for Prometheus at /metrics; 0 listens on none. "
-                "Addresses, protected mode, users and TLS are those of the clients.",
+        .help = "HTTP port for the web UI, Prometheus metrics (/metrics) and health checks. It "
+                "uses the same bind addresses, protected mode, users and TLS settings as client "
+                "connections. 0 disables the port.",
     },
     {
         .name = "metrics-allow",
@@ -426,8 +428,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, metrics_allow),
         .settle = settle_ranges,
         .default_text = "",
-        .help = "Addresses and networks, such as 10.0.0.0/8, that may also get /metrics by HTTP "
-                "at the clients' ports.",
+        .help = "IP addresses and networks, such as 10.0.0.0/8, that may also request /metrics "
+                "over HTTP on the client ports.",
     },
     {
         .name = "metrics-hosts",
@@ -436,17 +438,17 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, metrics_hosts),
         .settle = settle_hosts,
         .default_text = "",
-        .help = "Host names, such as tarn.example.com or *.example.com, under which the page and "
-                "/metrics answer; empty is any. IP addresses, localhost and this machine's name "
-                "always work. It keeps web sites from reading an open page by DNS rebinding.",
+        .help = "Host names allowed in URLs of the web UI and /metrics, such as tarn.example.com "
+                "or *.example.com. An empty list allows any name. IP addresses, localhost and this "
+                "machine's name are always allowed. This protects a server without a password "
+                "against DNS rebinding.",
     },
     {
         .name = "protected-mode",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, protected_mode),
         .default_text = "yes",
-        .help = "While the default user needs no password, only clients on this machine are "
-                "served.",
+        .help = "Accepts only local clients as long as the default user has no password.",
     },
     {
         .name = "requirepass",
@@ -454,7 +456,8 @@ static const struct option rows[] = {
         .flags = OPTION_SENSITIVE,
         .offset = offsetof(struct server_options, requirepass),
         .default_text = "",
-        .help = "Password of the default user, for AUTH or HELLO; empty for none.",
+        .help = "Password of the default user, for AUTH or HELLO. If it is empty, no password is "
+                "required.",
     },
     {
         .name = "user",
@@ -462,7 +465,8 @@ static const struct option rows[] = {
         .flags = OPTION_ADDITIVE | OPTION_SENSITIVE | OPTION_HIDDEN | OPTION_FILE_ONLY,
         .offset = offsetof(struct server_options, user),
         .default_text = "",
-        .help = "Defines a user: a name and rules, as for ACL SETUSER. Each user has a line.",
+        .help = "Defines an ACL user with a name and rules, as in ACL SETUSER. Use one line for "
+                "each user.",
     },
     {
         .name = "aclfile",
@@ -470,8 +474,9 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, aclfile),
         .default_text = "",
-        .help = "File with the users and their rules, for the start, ACL LOAD and ACL SAVE. A "
-                "relative path begins at dir. With it the config file must not define users.",
+        .help = "File that defines ACL users. It is read at startup and by ACL LOAD, and written "
+                "by ACL SAVE. A relative path is resolved against dir. It cannot be combined with "
+                "user lines in the config file.",
     },
     {
         .name = "acl-pubsub-default",
@@ -479,7 +484,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, acl_pubsub_default),
         .words = channels_words,
         .default_text = "resetchannels",
-        .help = "Whether a new user may use all Pub/Sub channels, or none.",
+        .help = "Sets whether new ACL users may access all Pub/Sub channels (allchannels) or none "
+                "(resetchannels).",
     },
     {.name = NULL, .help = "Process"},
     {
@@ -491,7 +497,8 @@ static const struct option rows[] = {
         .min = 1,
         .max = OPTIONS_WORKERS_MAX,
         .default_text = "1",
-        .help = "Threads that serve clients. auto: one for each core that the process may use.",
+        .help = "Number of threads that serve clients. auto starts one for each CPU core available "
+                "to the process, according to its CPU affinity and cgroup limit.",
     },
     {
         .name = "databases",
@@ -502,7 +509,7 @@ static const struct option rows[] = {
         .max = INT32_MAX,
         .settle = settle_databases,
         .default_text = "16",
-        .help = "Databases to choose from with SELECT. A number above 65536 counts as 65536.",
+        .help = "Number of databases available to SELECT. Values above 65536 are treated as 65536.",
     },
     {
         .name = "dir",
@@ -511,7 +518,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, dir),
         .settle = settle_dir,
         .default_text = ".",
-        .help = "Working directory: files of the server are created there.",
+        .help = "Data directory, where the server stores its append-only log, snapshots and other "
+                "files.",
     },
     {
         .name = "pidfile",
@@ -519,8 +527,8 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, pidfile),
         .default_text = "",
-        .help = "File that holds the process id while the server runs; empty for none, unless "
-                "daemonize asks for one.",
+        .help = "File that contains the process ID while the server runs. If it is empty, a PID "
+                "file is written only with daemonize yes.",
     },
     {
         .name = "daemonize",
@@ -528,7 +536,7 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, daemonize),
         .default_text = "no",
-        .help = "Leaves the terminal and goes on in the background.",
+        .help = "Runs the server in the background as a daemon.",
     },
     {
         .name = "supervised",
@@ -537,8 +545,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, supervised),
         .words = supervisors,
         .default_text = "no",
-        .help = "Who started the server and waits to hear that it is ready: systemd, or auto to "
-                "find out.",
+        .help = "Selects the service manager to notify when the server is ready. auto detects "
+                "systemd from the environment.",
     },
     {
         .name = "set-proc-title",
@@ -546,7 +554,7 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, set_proc_title),
         .default_text = "yes",
-        .help = "Shows in the process list what the server is and where it listens.",
+        .help = "Sets the process title, as shown by ps, from proc-title-template.",
     },
     {
         .name = "proc-title-template",
@@ -554,8 +562,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, proc_title_template),
         .settle = settle_title,
         .default_text = "{title} {listen-addr} {server-mode}",
-        .help = "What the process list shows. Known: {title} {listen-addr} {server-mode} {port} "
-                "{tls-port} {unixsocket} {config-file}.",
+        .help = "Template for the process title. Available variables: {title} {listen-addr} "
+                "{server-mode} {port} {tls-port} {unixsocket} {config-file}.",
     },
     {
         .name = "disable-thp",
@@ -563,9 +571,8 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, disable_thp),
         .default_text = "yes",
-        .help = "Goes without the system's huge pages. With them a command may take a little less "
-                "of the processor, and now and then one waits for milliseconds while such a page "
-                "is made.",
+        .help = "Disables transparent huge pages for the server process. Huge pages can save a "
+                "little CPU time, but cause occasional latency spikes of several milliseconds.",
     },
     {
         .name = "control-group-root",
@@ -573,7 +580,8 @@ static const struct option rows[] = {
         .flags = OPTION_HIDDEN | OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, control_group_root),
         .default_text = "",
-        .help = "For tests: the folder in which /proc and /sys tell the memory limit.",
+        .help = "Root directory under which /proc and /sys are read to find the cgroup memory "
+                "limit. Intended for tests.",
     },
     {
         .name = "key-load-delay",
@@ -583,7 +591,8 @@ static const struct option rows[] = {
         .min = INT32_MIN,
         .max = INT32_MAX,
         .default_text = "0",
-        .help = "Microseconds that an import of Redis' files waits at each piece that it reads.",
+        .help = "Delay in microseconds for each block read while importing Redis files. Intended "
+                "for tests.",
     },
     {
         .name = "rdb-key-save-delay",
@@ -593,7 +602,7 @@ static const struct option rows[] = {
         .min = INT32_MIN,
         .max = INT32_MAX,
         .default_text = "0",
-        .help = "Microseconds that SAVE and its like wait at each key of the RDB file.",
+        .help = "Delay in microseconds for each key written to an RDB file. Intended for tests.",
     },
     {
         .name = "shutdown-timeout",
@@ -602,7 +611,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "10",
-        .help = "Seconds that a shutdown waits for replicas that are behind.",
+        .help = "Maximum time in seconds that a shutdown waits for lagging replicas to catch up.",
     },
     {
         .name = "shutdown-on-sigint",
@@ -612,7 +621,7 @@ static const struct option rows[] = {
         .words = shutdown_words,
         .settle = settle_shutdown,
         .default_text = "default",
-        .help = "How the server stops on SIGINT. See shutdown-on-sigterm.",
+        .help = "SHUTDOWN modifiers to apply on SIGINT. See shutdown-on-sigterm.",
     },
     {
         .name = "shutdown-on-sigterm",
@@ -622,19 +631,18 @@ static const struct option rows[] = {
         .words = shutdown_words,
         .settle = settle_shutdown,
         .default_text = "default",
-        .help =
-            "How the server stops on SIGTERM, as by the words of SHUTDOWN. With safe, a primary "
-            "of a cluster goes on if no replica has taken its slots. failover changes nothing: "
-            "a primary always tries to hand over, except with now.",
+        .help = "SHUTDOWN modifiers to apply on SIGTERM. With safe, a cluster primary keeps "
+                "running if no replica has taken over its slots. failover has no effect, because a "
+                "primary always attempts a planned failover unless now is given.",
     },
-    {.name = NULL, .help = "Log"},
+    {.name = NULL, .help = "Server log"},
     {
         .name = "loglevel",
         .type = OPTION_ENUM,
         .offset = offsetof(struct server_options, loglevel),
         .words = log_levels,
         .default_text = "notice",
-        .help = "The least important lines that are still logged.",
+        .help = "Minimum severity of messages written to the server log.",
     },
     {
         .name = "logfile",
@@ -642,7 +650,9 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, logfile),
         .default_text = "",
-        .help = "File to log to, in dir unless its path is absolute; empty for standard output.",
+        .help =
+            "File for the server log. A relative path is resolved against dir. If it is empty, the "
+            "server logs to standard output. The file can be rotated without sending a signal.",
     },
     {
         .name = "syslog-enabled",
@@ -650,7 +660,7 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, syslog_enabled),
         .default_text = "no",
-        .help = "Logs to the system log too.",
+        .help = "Also sends the server log to syslog.",
     },
     {
         .name = "syslog-ident",
@@ -658,7 +668,7 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, syslog_ident),
         .default_text = "redis",
-        .help = "Name of the server in the system log.",
+        .help = "Program name used in syslog messages.",
     },
     {
         .name = "syslog-facility",
@@ -667,9 +677,9 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, syslog_facility),
         .words = facilities,
         .default_text = "local0",
-        .help = "Facility of the lines in the system log.",
+        .help = "Facility used for syslog messages.",
     },
-    {.name = NULL, .help = "What clients may do to the server"},
+    {.name = NULL, .help = "Privileged operations"},
     {
         .name = "enable-protected-configs",
         .type = OPTION_ENUM,
@@ -677,8 +687,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, enable_protected_configs),
         .words = scopes,
         .default_text = "no",
-        .help = "Who may change dir and dbfilename with CONFIG SET: nobody, everybody, or "
-                "clients on this machine.",
+        .help = "Allows CONFIG SET to change protected options such as dir and dbfilename. local "
+                "allows it only for local connections.",
     },
     {
         .name = "enable-debug-command",
@@ -687,7 +697,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, enable_debug_command),
         .words = scopes,
         .default_text = "no",
-        .help = "Who may use DEBUG: nobody, everybody, or clients on this machine.",
+        .help = "Allows the DEBUG command. local allows it only for local connections.",
     },
     {
         .name = "enable-module-command",
@@ -696,7 +706,7 @@ static const struct option rows[] = {
         .offset = OPTION_NO_FIELD,
         .words = scopes,
         .default_text = "no",
-        .help = "Who may load modules; there are none.",
+        .help = "In Redis, allows clients to load modules. Tarn cannot load modules.",
     },
     {.name = NULL, .help = "Persistence"},
     {
@@ -704,8 +714,9 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, appendonly),
         .default_text = "yes",
-        .help = "Keeps a log of all changes on disk. CONFIG SET switches it behind the snapshot "
-                "under way, with another one; aof_rewrite_in_progress tells until when.",
+        .help = "Records every write in the append-only log (WAL). A change with CONFIG SET waits "
+                "for any running snapshot and then takes a new one. INFO shows "
+                "aof_rewrite_in_progress:1 until the change is complete.",
     },
     {
         .name = "appendfsync",
@@ -713,8 +724,9 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, appendfsync),
         .words = fsync_policies,
         .default_text = "everysec",
-        .help = "When that log is forced to disk: with each write, every second, or when the "
-                "system likes.",
+        .help = "Sets when the append-only log is flushed to disk with fsync: before a write is "
+                "acknowledged (always), once per second (everysec), or when the operating system "
+                "decides (no).",
     },
     {
         .name = "save",
@@ -724,9 +736,10 @@ static const struct option rows[] = {
         .custom = &save_points,
         .words_per_line = SAVE_WORDS,
         .default_text = "3600 1 300 100 60 10000",
-        .help = "Saves after so many seconds if there were at least so many changes: a snapshot, "
-                "and of it an RDB file. Several pairs may be given; empty saves only when asked. "
-                "The default rules do not apply with cold-size-max.",
+        .help =
+            "Saves a snapshot and an RDB file after the given number of seconds if at least the "
+            "given number of changes occurred. Up to 64 rules can be given. An empty value "
+            "disables periodic saves. The default rules do not apply when cold-size-max is set.",
     },
     {
         .name = "dbfilename",
@@ -735,10 +748,10 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, dbfilename),
         .settle = settle_file_name,
         .default_text = "dump.rdb",
-        .help = "Name of the RDB file in dir, for backups and redis-server, that SAVE, BGSAVE and "
-                "save write. The snapshot beside it has .snapshot in place of .rdb. Only snapshots "
-                "under the name and in the folder of the server's start let the log be trimmed: "
-                "others are copies, and a start would not find them.",
+        .help = "Name of the RDB file that SAVE, BGSAVE and the save rules write in dir. Tarn's "
+                "own snapshot has the same name with .snapshot instead of .rdb. If dbfilename or "
+                "dir is changed at run time, saves produce extra copies only: they do not allow "
+                "the append-only log to be trimmed, because a restart would not find them.",
     },
     {
         .name = "appendfilename",
@@ -747,7 +760,7 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, appendfilename),
         .settle = settle_file_name,
         .default_text = "appendonly.aof",
-        .help = "Name of redis-server's append only file, which is imported at the first start.",
+        .help = "Name of the Redis append-only file (AOF) to import at first startup.",
     },
     {
         .name = "appenddirname",
@@ -756,14 +769,15 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, appenddirname),
         .settle = settle_file_name,
         .default_text = "appendonlydir",
-        .help = "Folder of redis-server's append only files.",
+        .help = "Directory of the Redis append-only files to import at first startup.",
     },
     {
         .name = "stop-writes-on-bgsave-error",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, stop_writes_on_bgsave_error),
         .default_text = "yes",
-        .help = "Refuses writes after a snapshot has failed; not if only its RDB file has.",
+        .help = "Rejects writes after a snapshot has failed. A failure to write only the RDB file "
+                "does not stop writes.",
     },
     {
         .name = "rdbcompression",
@@ -778,14 +792,15 @@ static const struct option rows[] = {
         .flags = OPTION_IMMUTABLE,
         .offset = offsetof(struct server_options, rdbchecksum),
         .default_text = "yes",
-        .help = "Ends RDB files with a checksum. Snapshots always have theirs.",
+        .help = "Adds a checksum to RDB files. Snapshots always have checksums.",
     },
     {
         .name = "aof-load-truncated",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, aof_load_truncated),
         .default_text = "yes",
-        .help = "Cuts off a log's torn tail at the start; no refuses to start with one.",
+        .help = "Discards an incomplete write at the end of the append-only log at startup, as a "
+                "crash can leave one. With no, the server refuses to start instead.",
     },
     {
         .name = "auto-aof-rewrite-percentage",
@@ -794,10 +809,11 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "100",
-        .help = "Takes a snapshot, behind which old segments go, when the log has grown by so "
-                "much of the last snapshot's data, not compressed; 0 never does. Under heavy "
-                "writes the snapshot waits for ten times the duration of the last one, but only "
-                "until the log has grown four times as much, or by 1gb if that is more.",
+        .help = "Takes a snapshot and trims the append-only log when the log has grown by this "
+                "percentage of the last snapshot's uncompressed size. 0 disables these snapshots. "
+                "Under heavy write load, the snapshot is postponed for ten times the duration of "
+                "the previous one, but only until the log has grown by four times the threshold or "
+                "by 1gb, whichever is more.",
     },
     {
         .name = "auto-aof-rewrite-min-size",
@@ -806,8 +822,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "64mb",
-        .help = "The least growth of the log for which a snapshot is taken. A value below 64mb "
-                "also lowers the 1gb of auto-aof-rewrite-percentage, to 16 times the value.",
+        .help = "Minimum growth of the append-only log that triggers an automatic snapshot. A "
+                "value below 64mb also lowers the 1gb limit described under "
+                "auto-aof-rewrite-percentage to 16 times this value.",
     },
     {
         .name = "log-segment-size",
@@ -817,7 +834,8 @@ static const struct option rows[] = {
         .min = 4096,
         .max = INT64_C(1) << 40,
         .default_text = "64mb",
-        .help = "Size from which on the log goes on in a new file; old files go one by one.",
+        .help = "Size at which the append-only log starts a new segment file. Disk space is "
+                "reclaimed one segment at a time.",
     },
     {
         .name = "log-direct",
@@ -825,10 +843,11 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, log_direct),
         .words = log_direct_modes,
         .default_text = "auto",
-        .help = "Whether the log, and the snapshots that shorten it, bypass the page cache on ext4 "
-                "and XFS. That saves processor time, and a crash loses no more. With auto, the log "
-                "does so while it grows by 8mb a second. Its newest writes are then in the file "
-                "log/tail: never remove that file. no switches this off. yes is for tests.",
+        .help = "Writes the append-only log, and the snapshots that trim it, with direct I/O on "
+                "ext4 and XFS. Bypassing the page cache saves CPU time and does not reduce "
+                "durability. With auto, the log uses direct I/O while it grows by at least 8mb per "
+                "second. The newest writes are then in the file log/tail, which must never be "
+                "deleted. no disables direct I/O, and yes is intended for tests.",
     },
     {
         .name = "log-size-max",
@@ -837,12 +856,13 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "50%",
-        .help = "What the log, undo, log.old and the divergence files may take on disk, in bytes "
-                "or as a part of the file system that dir is on. At half of it the undo window "
-                "gives way, and then a snapshot is taken, so that the log can go; at three "
-                "quarters what is kept for replicas that are away, log.old and the oldest "
-                "divergence files go; at seven eighths writes are refused until there is room, but "
-                "for commands that delete. 0 is no maximum; no maximum is less than 1mb.",
+        .help = "Maximum disk space for the append-only log and the undo, log.old and divergence "
+                "directories, in bytes or as a percentage of the file system that contains dir. At "
+                "50% of the limit, Tarn shortens point-in-time recovery retention and then takes a "
+                "snapshot to trim the log. At 75%, it deletes log segments kept for disconnected "
+                "replicas, log.old and the oldest divergence files. At 87.5%, it rejects writes "
+                "other than deletions until space is freed. 0 means no limit. Other values below "
+                "1mb are treated as 1mb.",
     },
     {
         .name = "undo-window",
@@ -852,8 +872,9 @@ static const struct option rows[] = {
         .max = INT32_MAX,
         .default_text = "1h",
         .help =
-            "How far back an undo can reach: the server keeps the snapshots and the log that "
-            "rebuild any moment of this time. It needs appendonly yes. 0 keeps nothing for that.",
+            "Retention period for point-in-time recovery (undo). The server keeps the snapshots "
+            "and append-only log needed to restore any point in this period. Requires appendonly "
+            "yes. 0 retains nothing extra. CONFIG GET shows the value in seconds.",
     },
     {
         .name = "undo-window-size",
@@ -862,9 +883,10 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "10%",
-        .help = "What the snapshots and the log that only undo-window needs may take on disk, in "
-                "bytes or as a part of the file system that dir is on. Beyond it the window gets "
-                "shorter. With 0, only log-size-max and the free room limit them.",
+        .help = "Maximum disk space for files kept only for point-in-time recovery, in bytes or as "
+                "a percentage of the file system that contains dir. At the limit, retention "
+                "becomes shorter than undo-window. With 0, only log-size-max and free disk space "
+                "limit these files.",
     },
     {
         .name = "cold-dir",
@@ -872,11 +894,13 @@ static const struct option rows[] = {
         .flags = OPTION_PROTECTED,
         .offset = offsetof(struct server_options, cold_dir),
         .default_text = "cold",
-        .help = "The folder for cold-size-max, best on a local SSD. A relative path begins at dir. "
-                "Each start writes the files anew, so they need no backup. Once cold-size-max "
-                "has been set, another folder needs a restart.",
+        .help =
+            "Directory for tiered storage (see cold-size-max), preferably on a local SSD. A "
+            "relative path is resolved against dir. Each server needs a dedicated directory, which "
+            "cannot be dir itself. The files are rebuilt at every startup and need no backup. Once "
+            "tiered storage has been enabled, changing the directory requires a restart.",
     },
-    {.name = NULL, .help = "What a primary does for its replicas"},
+    {.name = NULL, .help = "Replication on a primary"},
     {
         .name = "repl-backlog-size",
         .type = OPTION_MEMORY,
@@ -884,8 +908,9 @@ static const struct option rows[] = {
         .min = 1,
         .max = INT64_MAX,
         .default_text = "1mb",
-        .help = "Bytes of the log that are kept for replicas that come, once there has been one. "
-                "CONFIG SET makes 16kb of what is less.",
+        .help =
+            "Amount of recent writes kept so that a reconnecting replica can use a partial sync. "
+            "It applies once a replica has connected. CONFIG SET raises smaller values to 16kb.",
     },
     {
         .name = "repl-backlog-ttl",
@@ -895,8 +920,9 @@ static const struct option rows[] = {
         .max = INT64_MAX,
         .settle = settle_seconds,
         .default_text = "3600",
-        .help = "Seconds for which they are kept, and without appendonly a log at all, when no "
-                "replica is connected; 0 is for ever.",
+        .help = "Time in seconds for which the replication backlog is kept after the last replica "
+                "disconnects. With appendonly no, the server then stops recording writes for "
+                "replication. 0 keeps the backlog forever.",
     },
     {
         .name = "repl-absent-log-size",
@@ -905,8 +931,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "1gb",
-        .help = "Bytes of the log on disk that are kept for replicas that were here and are away, "
-                "so that they can go on where they were.",
+        .help = "Maximum amount of append-only log kept on disk for disconnected replicas, so that "
+                "they can resume with a partial sync.",
     },
     {
         .name = "repl-absent-log-seconds",
@@ -915,7 +941,7 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "86400",
-        .help = "How old what is kept for them may be.",
+        .help = "Maximum age in seconds of the append-only log kept for disconnected replicas.",
     },
     {
         .name = "digest-check-period",
@@ -924,8 +950,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "86400",
-        .help = "Seconds in which all slots of replicas are compared with the primary's, by "
-                "digests; what differs is told in the log and healed. 0 compares nothing.",
+        .help = "Period in seconds over which every slot is compared between the primary and its "
+                "replicas, using checksums. Differences are repaired and reported in the server "
+                "log. 0 disables the check.",
     },
     {
         .name = "repl-timeout",
@@ -934,7 +961,7 @@ static const struct option rows[] = {
         .min = 1,
         .max = INT32_MAX,
         .default_text = "60",
-        .help = "Seconds of silence that end a replication link.",
+        .help = "Time in seconds without traffic after which a replication connection is closed.",
     },
     {
         .name = "repl-ping-replica-period",
@@ -944,14 +971,15 @@ static const struct option rows[] = {
         .min = 1,
         .max = INT32_MAX,
         .default_text = "10",
-        .help = "Seconds between pings to replicas that are redis-servers.",
+        .help = "Interval in seconds between pings to replicas that run Redis.",
     },
     {
         .name = "repl-disable-tcp-nodelay",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, repl_disable_tcp_nodelay),
         .default_text = "no",
-        .help = "Fewer and larger packets to replicas, which come later.",
+        .help = "Disables TCP_NODELAY on connections to replicas. This sends fewer, larger packets "
+                "but increases replication lag.",
     },
 };
 
@@ -995,7 +1023,7 @@ bool server_options_check_log_file(const struct server_options *options, struct 
     for (size_t i = 0; is_free && i < sizeof(names) / sizeof(names[0]); i++) {
         is_free = first.length == 0 || !span_is(first, names[i]);
         if (!is_free) {
-            buffer_format(error, "%s in dir is for the server's data", names[i]);
+            buffer_format(error, "the name %s in dir is reserved for the server's data", names[i]);
         }
     }
     memory_free(path);

@@ -194,7 +194,7 @@ char *process_write_pid_file(const struct server_options *options) {
         return NULL;
     }
     if (has_other_content(path)) {
-        log_warning("Failed to write PID file: %s holds something else", path);
+        log_warning("Failed to write PID file: %s exists and is not a PID file", path);
         return NULL;
     }
     FILE *file = fopen(path, "we");

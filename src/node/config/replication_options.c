@@ -22,7 +22,7 @@ static bool settle_replicaof(const struct option *row, void *place, struct buffe
 }
 
 static const struct option rows[] = {
-    {.name = NULL, .help = "Replication: as a replica"},
+    {.name = NULL, .help = "Replication on a replica"},
     {
         .name = "replicaof",
         .alias = "slaveof",
@@ -32,8 +32,8 @@ static const struct option rows[] = {
         .settle = settle_replicaof,
         .nothing = "no one",
         .default_text = "",
-        .help = "Host and port of the server to copy; REPLICAOF changes it. Empty, or no one, for "
-                "a primary.",
+        .help = "Host and port of the primary to replicate. An empty value or \"no one\" makes the "
+                "server a primary. Use the REPLICAOF command to change it at run time.",
     },
     {
         .name = "masterauth",
@@ -42,7 +42,7 @@ static const struct option rows[] = {
         .flags = OPTION_SENSITIVE,
         .offset = offsetof(struct server_options, masterauth),
         .default_text = "",
-        .help = "Password for the server to copy.",
+        .help = "Password that this replica uses to authenticate with its primary.",
     },
     {
         .name = "masteruser",
@@ -51,15 +51,16 @@ static const struct option rows[] = {
         .flags = OPTION_SENSITIVE,
         .offset = offsetof(struct server_options, masteruser),
         .default_text = "",
-        .help = "User that the password is of; empty for the default user.",
+        .help = "ACL user that this replica uses to authenticate with its primary. If it is empty, "
+                "the default user is used.",
     },
     {
         .name = "bind-source-addr",
         .type = OPTION_STRING,
         .offset = offsetof(struct server_options, bind_source_addr),
         .default_text = "",
-        .help = "Address that connections to other servers come from; empty leaves it to the "
-                "system.",
+        .help = "Source address for outgoing connections to other servers. If it is empty, the "
+                "operating system chooses one.",
     },
     {
         .name = "replica-priority",
@@ -69,14 +70,15 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT32_MAX,
         .default_text = "100",
-        .help = "Order in which Sentinel promotes replicas, the least first; 0 is never.",
+        .help = "Priority of this replica for promotion by Redis Sentinel. Lower values are "
+                "preferred, and 0 prevents promotion.",
     },
     {
         .name = "replica-announced",
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, replica_announced),
         .default_text = "yes",
-        .help = "Sentinel tells clients of this replica.",
+        .help = "Allows Redis Sentinel to report this replica to clients.",
     },
     {
         .name = "replica-announce-ip",
@@ -84,7 +86,8 @@ static const struct option rows[] = {
         .type = OPTION_STRING,
         .offset = offsetof(struct server_options, replica_announce_ip),
         .default_text = "",
-        .help = "Address that a replica gives of itself; empty for the one that it connects from.",
+        .help = "Address that this replica advertises to its primary. If it is empty, the source "
+                "address of the connection is used.",
     },
     {
         .name = "replica-announce-port",
@@ -94,7 +97,8 @@ static const struct option rows[] = {
         .min = 0,
         .max = 65535,
         .default_text = "0",
-        .help = "Port that a replica gives of itself; 0 for the one that it listens on.",
+        .help =
+            "Port that this replica advertises to its primary. 0 advertises the listening port.",
     },
     {
         .name = "divergence-size-max",
@@ -103,8 +107,9 @@ static const struct option rows[] = {
         .min = 0,
         .max = INT64_MAX,
         .default_text = "1gb",
-        .help = "What a replica cuts off its log, since its primary has never had it, is kept in "
-                "files in the folder divergence; beyond this size the oldest go. 0 is no maximum.",
+        .help = "Maximum total size of divergence files, which preserve writes that this node had "
+                "but its new primary never received. The oldest files are deleted when the limit "
+                "is exceeded. 0 means no limit.",
     },
 };
 

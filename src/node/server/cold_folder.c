@@ -67,7 +67,7 @@ const char *cold_folder_find(const char *home, const struct server_options *opti
     path[0] = '\0';
     int error = resolve(home, options->cold_dir, path);
     if (error == 0 && is_taken(home, options, path)) {
-        return "the server keeps other files there, and cold values need a folder of their own";
+        return "the server keeps other files there, and tiered storage needs a dedicated directory";
     }
     error = error != 0 ? error : check_access(path);
     return error == 0 ? NULL : strerror(error);
@@ -85,7 +85,7 @@ const char *cold_folder_open(struct disk *claim, const char *path, struct disk *
         return NULL;
     }
     disk_close(claim);
-    return error == -EBUSY ? "the folder is in use by another server" : strerror(-error);
+    return error == -EBUSY ? "the directory is in use by another server" : strerror(-error);
 }
 
 static void clean_found(void *has_files, const char *name) {

@@ -26,8 +26,8 @@
 /* Checks a cold-size-max that is not 0 against the other options. False: `error` says why not. */
 static bool check_size(const struct options *options, uint32_t workers, struct buffer *error) {
     if (!options->server.appendonly) {
-        buffer_append_string(error, "cold-size-max needs appendonly yes: values on disk are "
-                                    "rebuilt from the snapshot and the log");
+        buffer_append_string(error, "cold-size-max needs appendonly yes, because tiered storage is "
+                                    "rebuilt from the snapshot and the append-only log at startup");
         return false;
     }
     const int64_t bytes_min = workers * COLD_SETUP_WORKER_BYTES_MIN;
@@ -77,14 +77,15 @@ static bool check_in_use(const struct server *server, struct buffer *error) {
     const struct cold_setup *setup = server->cold_setup;
     const struct options *options = server->options;
     if (!options->server.appendonly && cold_status_live_bytes(&server->node) != 0) {
-        buffer_append_string(error, "values on disk need appendonly yes. Set cold-size-max 0 "
+        buffer_append_string(error, "tiered storage needs appendonly yes. Set cold-size-max 0 "
                                     "first, and wait until tarn_cold_bytes in INFO is 0");
         return false;
     }
     if (options->store.cold_size_max == 0 || strcmp(options->server.cold_dir, setup->option) == 0) {
         return true;
     }
-    buffer_format(error, "cold-dir '%s' is in use. Another folder needs a restart", setup->option);
+    buffer_format(error, "cold-dir '%s' is in use. Changing the directory needs a restart",
+                  setup->option);
     return false;
 }
 
@@ -116,7 +117,7 @@ static bool open_space(struct server *server, struct buffer *error) {
         .value_bytes_min = drills(node) ? 1 : COLD_VALUE_BYTES_MIN,
     });
     if (space == NULL) {
-        buffer_format(error, "Cannot start a thread for cold values: %s", strerror(errno));
+        buffer_format(error, "Cannot start a thread for tiered storage: %s", strerror(errno));
         disk_close(&setup->claim);
         return false;
     }
@@ -205,18 +206,18 @@ static void advise(struct server *server, const struct cold_space *space) {
     setup->has_told_no_maxmemory = options->store.maxmemory == 0;
     if (options->server.save.count > 0 && !setup->has_told_save) {
         setup->has_told_save = true;
-        log_notice("%s",
-                   options->server.save_is_suspended
-                       ? "The default save rules do not apply with cold-size-max. The log has "
-                         "every write. BGSAVE still writes an RDB file."
-                       : "Each save reads all values on disk, and writes them twice. The log has "
-                         "every write: set save \"\" unless your backups need the RDB file.");
+        log_notice("%s", options->server.save_is_suspended
+                             ? "The default save rules do not apply with cold-size-max. The "
+                               "append-only log has every write. BGSAVE still writes an RDB file."
+                             : "Each save reads all values in tiered storage and writes them "
+                               "twice. The append-only log has every write, so set save \"\" "
+                               "unless your backups need the RDB file.");
     }
     const uint64_t size_max = cold_figure(&space->size_max);
     if (cold_space_limit(space) < size_max && setup->told_size_max != size_max) {
         setup->told_size_max = size_max;
-        log_notice("The disk leaves less room for cold files than cold-size-max: %" PRIu64 " MiB "
-                   "at present.",
+        log_notice("Free disk space currently limits tiered storage to %" PRIu64
+                   " MiB, which is less than cold-size-max.",
                    cold_space_limit(space) >> 20);
     }
 }
@@ -238,7 +239,7 @@ static void tell_status(struct server *server, int64_t now_us) {
     } else if (status == COLD_STATUS_OK && setup->told_statuses != 0 &&
                now_us - setup->troubled_us > CALM_US) {
         setup->told_statuses = 0;
-        log_notice("There is room for values on disk again.");
+        log_notice("Tiered storage is accepting values again.");
     }
 }
 

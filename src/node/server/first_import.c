@@ -217,7 +217,7 @@ static struct first_import *import_new(struct server *server, const struct find 
     struct first_import *import = memory_alloc_zeroed(sizeof(*import));
     int error = disk_open(&import->folder, find->folder);
     if (error != 0) {
-        log_warning("Cannot open the folder %s: %s", find->folder, strerror(-error));
+        log_warning("Cannot open the directory %s: %s", find->folder, strerror(-error));
         memory_free(import);
         *code = EX_NOINPUT;
         return NULL;
@@ -250,10 +250,10 @@ struct first_import *first_import_begin(struct server *server, int *code) {
     if (import == NULL) {
         return NULL;
     }
-    log_notice("Importing %s of a redis-server", import->name);
+    log_notice("Importing Redis data from %s", import->name);
     int error = thread_start(&import->thread, THREAD_IMPORT, thread_main, import);
     if (error != 0) {
-        log_warning("Cannot start the thread that imports: %s", strerror(error));
+        log_warning("Cannot start the import thread: %s", strerror(error));
         import_free(import);
         *code = EX_OSERR;
         return NULL;
@@ -291,13 +291,13 @@ int first_import_end(struct first_import *import, struct import_result *result) 
     *result = import->result;
     enum import_status status = import->status;
     if (is_done && result->failed_commands > 0) {
-        log_warning("Not imported: %llu commands that answered an error. The first is %s",
+        log_warning("Not imported: %llu commands that returned an error. The first is %s",
                     (unsigned long long)result->failed_commands, result->failure);
     }
     importer_log_left_out(result->left_out);
     if (is_done) {
-        log_notice("Imported %s of a redis-server: %llu keys, %llu commands, %llu expired keys "
-                   "left out, %.3f seconds",
+        log_notice("Imported Redis data from %s: %llu keys, %llu commands, %llu expired keys "
+                   "skipped, %.3f seconds",
                    import->name, (unsigned long long)result->keys,
                    (unsigned long long)result->commands, (unsigned long long)result->expired_keys,
                    (double)(clock_monotonic_us() - import->started_us) / 1e6);

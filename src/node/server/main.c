@@ -49,6 +49,9 @@ static int answer(enum config_request request, const struct config *config, cons
     case CONFIG_REQUEST_PRINT_MAN:
         config_print_man(&text);
         break;
+    case CONFIG_REQUEST_PRINT_OPTIONS:
+        config_print_reference(&text);
+        break;
     case CONFIG_REQUEST_PRINT_METRICS:
         metrics_print_manual(&text);
         break;
@@ -75,7 +78,8 @@ static bool open_log(struct server_options *options, bool is_supervised, struct 
         return true;
     }
     if (is_supervised) {
-        buffer_format(notes, "Can't open the log file %s: %s. The log goes to standard output.\n",
+        buffer_format(notes,
+                      "Can't open the log file %s: %s. Logging to standard output instead.\n",
                       options->logfile, strerror(errno));
         options->logs_without_file = true;
         return server_configure_logger(options);
@@ -96,11 +100,10 @@ static int serve(struct config *config, struct options *options, struct buffer *
         return EX_CANTCREAT;
     }
     if (options->server.daemonize && is_supervised) {
-        buffer_append_string(notes,
-                             "daemonize has no effect: who started the server waits for this "
-                             "process\n");
+        buffer_append_string(
+            notes, "daemonize has no effect, because the server runs under a service manager\n");
     } else if (options->server.daemonize && process_daemonize() != 0) {
-        fprintf(stderr, "Can't go to the background: %s\n", strerror(errno));
+        fprintf(stderr, "Can't daemonize: %s\n", strerror(errno));
         return EX_OSERR;
     }
     if (options->server.disable_thp) {
@@ -113,7 +116,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
                SERVER_VERSION, REDIS_VERSION, (int)getpid());
     log_notice("Built from commit %s", build_commit.name);
     if (config_file(config)[0] == '\0') {
-        log_notice("No config file is named, the defaults and the command line hold.");
+        log_notice("No config file specified. Using the defaults and command-line options.");
     }
     server_log_lines(LOG_NOTICE, notes);
     struct server *server = server_new(config, options, title);

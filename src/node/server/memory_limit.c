@@ -33,10 +33,9 @@ static bool measure(struct memory_limit *limit) {
     atomic_store(&limit->used_bytes, group.used_bytes);
     if (atomic_exchange(&limit->limit_bytes, group.limit_bytes) != group.limit_bytes) {
         if (group.limit_bytes == 0) {
-            log_notice("The control group no longer limits the memory.");
+            log_notice("The cgroup memory limit has been removed.");
         } else {
-            log_notice("The control group limits the memory to %" PRIu64 " MiB.",
-                       in_mib(group.limit_bytes));
+            log_notice("The cgroup memory limit is %" PRIu64 " MiB.", in_mib(group.limit_bytes));
         }
     }
     const uint64_t available = group.limit_bytes != 0 ? group.limit_bytes : machine;
@@ -49,10 +48,11 @@ static void advise_on_maxmemory(struct memory_limit *limit, uint64_t maxmemory) 
     const bool is_unguarded =
         limit_bytes != 0 && (maxmemory == 0 || maxmemory > limit_bytes * NEAR_PERCENT / 100);
     if (!atomic_exchange(&limit->is_unguarded, is_unguarded) && is_unguarded) {
-        log_warning("The memory limit of the control group is %" PRIu64 " MiB, and maxmemory %s. "
-                    "The kernel kills a server that reaches the limit. Set 'maxmemory 75%%'.",
+        log_warning("The cgroup memory limit is %" PRIu64
+                    " MiB, and maxmemory %s. The kernel kills a server that reaches the limit. Set "
+                    "'maxmemory 75%%'.",
                     in_mib(limit_bytes),
-                    maxmemory == 0 ? "is not set" : "leaves no room for buffers below it");
+                    maxmemory == 0 ? "is not set" : "is too high to leave memory for buffers");
     }
 }
 
@@ -105,11 +105,11 @@ static void warn_of_use(struct memory_limit *limit) {
     }
     if (level > limit->warned_percent && level >= (is_unguarded ? EARLY_PERCENT : NEAR_PERCENT)) {
         limit->warned_percent = level;
-        log_warning("The control group uses %" PRIu64 "%% of its memory limit: %" PRIu64
-                    " of %" PRIu64 " MiB. The kernel kills a server that reaches the limit. Raise "
-                    "the limit, or %s.",
-                    percent, in_mib(used_bytes), in_mib(limit_bytes),
-                    is_unguarded ? "set 'maxmemory 75%'" : "lower maxmemory");
+        log_warning(
+            "The cgroup uses %" PRIu64 "%% of its memory limit: %" PRIu64 " of %" PRIu64
+            " MiB. The kernel kills a server that reaches the limit. Raise the limit, or %s.",
+            percent, in_mib(used_bytes), in_mib(limit_bytes),
+            is_unguarded ? "set 'maxmemory 75%'" : "lower maxmemory");
     }
 }
 

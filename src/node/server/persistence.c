@@ -80,7 +80,7 @@ static int complain(const char *what, const struct buffer *report, bool is_unrea
 static int settle_snapshot(const struct persistence *persistence) {
     int error = persistence->folder.sync_names(persistence->folder.context);
     if (error != 0) {
-        log_warning("Cannot sync the folder of the snapshot: %s", strerror(-error));
+        log_warning("Cannot fsync the snapshot directory: %s", strerror(-error));
     }
     return error == 0 ? 0 : EX_IOERR;
 }
@@ -99,7 +99,7 @@ static int find_snapshot(const struct server *server, struct persistence *persis
                    : complain("Cannot load the snapshot", &report, status == SNAPSHOT_READ_FAILED);
     buffer_free(&report);
     if (code != 0 && own_file_check(&persistence->folder, name, OWN_FILE_MAGIC) == 0) {
-        log_warning("%s is no snapshot of a Tarn server: move it away, or set another dbfilename.",
+        log_warning("%s is not a Tarn snapshot. Move it elsewhere, or set a different dbfilename.",
                     name);
     }
     if (code == 0) {
@@ -122,13 +122,13 @@ static int claim_log(const struct server *server, struct persistence *persistenc
     int error = disk_make_inside(folder, &persistence->folder, SAVING_LOG);
     if (error != 0) {
         memory_free(folder);
-        log_warning("Cannot open the folder " SAVING_LOG ": %s", strerror(-error));
+        log_warning("Cannot open the directory " SAVING_LOG ": %s", strerror(-error));
         return EX_CANTCREAT;
     }
     persistence->log_folder = folder;
     error = folder->lock(folder->context);
     if (error != 0) {
-        log_warning("The folder " SAVING_LOG " in %s belongs to another server: %s",
+        log_warning("The directory " SAVING_LOG " in %s is in use by another server: %s",
                     server->options->server.dir, strerror(-error));
         return EX_UNAVAILABLE;
     }
@@ -160,7 +160,8 @@ static void lineage_recovered(struct persistence *persistence,
 static int begin_without_log(struct persistence *persistence, const struct buffer *found) {
     struct buffer report = BUFFER_EMPTY;
     persistence->is_partial = true;
-    log_warning("The log is put away as " SAVING_LOG_OLD ", and the primary asked: %.*s",
+    log_warning("The append-only log cannot be loaded. Moving it to " SAVING_LOG_OLD
+                " and resyncing from the primary: %.*s",
                 (int)found->length, found->bytes);
     disk_close(persistence->log_folder);
     int error = log_folder_put_away(&persistence->folder, false, &report) ? 0 : -EIO;
@@ -170,7 +171,7 @@ static int begin_without_log(struct persistence *persistence, const struct buffe
     if (error != 0) {
         memory_free(persistence->log_folder);
         persistence->log_folder = NULL;
-        log_warning("Cannot begin another log: %.*s%s", (int)report.length, report.bytes,
+        log_warning("Cannot create a new append-only log: %.*s%s", (int)report.length, report.bytes,
                     report.length == 0 ? strerror(-error) : "");
     }
     buffer_free(&report);
@@ -215,18 +216,19 @@ static int check_log(const struct server *server, struct persistence *persistenc
     } else if (status == OPLOG_DAMAGED && start_may_lack_log(&found)) {
         code = begin_without_log(persistence, &recovery.report);
     } else if (status != OPLOG_DONE) {
-        code = complain("Cannot load the log", &recovery.report, status == OPLOG_FAILED);
+        code =
+            complain("Cannot load the append-only log", &recovery.report, status == OPLOG_FAILED);
         if (!server->options->server.appendonly) {
-            log_warning(
-                "appendonly is no: to begin without what the log holds beyond the snapshot, "
-                "rename the folder " SAVING_LOG);
+            log_warning("appendonly is no. To start from the snapshot alone and discard later "
+                        "writes, rename the directory " SAVING_LOG);
         }
     } else {
         if (recovery.report.length > 0) {
-            log_warning("The log: %.*s", (int)recovery.report.length, recovery.report.bytes);
+            log_warning("Append-only log: %.*s", (int)recovery.report.length,
+                        recovery.report.bytes);
         }
         if (recovery.lacks_tail) {
-            log_warning("The log: " OPLOG_LACKS_TAIL);
+            log_warning("Append-only log: " OPLOG_LACKS_TAIL);
         }
         persistence->history = recovery.history;
         lineage_recovered(persistence, &recovery);
@@ -283,7 +285,7 @@ static int check_rdb(const struct server *server, struct persistence *persistenc
     if (is_first || persistence->rdb == RDB_KNOWN_YES) {
         int error = rdb_known_accept(&persistence->folder, name);
         if (error != 0) {
-            log_warning("Cannot write beside %s which file it is: %s", name, strerror(-error));
+            log_warning("Cannot write the ID file for %s: %s", name, strerror(-error));
         }
         return 0;
     }
@@ -292,9 +294,9 @@ static int check_rdb(const struct server *server, struct persistence *persistenc
     }
     char snapshot[DISK_NAME_BYTES_MAX];
     saving_file_name(name, snapshot);
-    log_warning("%s in %s has been replaced since this server wrote or loaded it last, and the "
-                "folder has newer data of the server's own. To load %s, move " SAVING_LOG
-                " and %s away, and start again. To go on with the server's own data, move %s away.",
+    log_warning("%s in %s has been replaced since this server last wrote or loaded it, and the "
+                "directory contains newer Tarn data. To load %s, move " SAVING_LOG
+                " and %s elsewhere and restart. To keep the Tarn data, move %s elsewhere.",
                 name, options->dir, name, snapshot, name);
     return EX_SOFTWARE;
 }
@@ -304,7 +306,7 @@ static int start_check(struct server *server) {
     persistence->to_check_bytes = bytes_to_check(persistence);
     int error = thread_start(&persistence->checker, THREAD_LOG_CHECK, check, server);
     if (error != 0) {
-        log_warning("Cannot start the thread that checks the log: %s", strerror(error));
+        log_warning("Cannot start the thread that checks the append-only log: %s", strerror(error));
         return EX_OSERR;
     }
     persistence->has_checker = true;
@@ -347,8 +349,8 @@ static int check_folders(const struct server *server, struct log_folder *log) {
                     report.bytes);
     }
     if (code == EX_CANTCREAT) {
-        log_warning("Give the server a folder of its own (the option dir), or move what is not its "
-                    "own away.");
+        log_warning("Set dir to a directory dedicated to this server, or move the unrelated files "
+                    "elsewhere.");
     }
     buffer_free(&report);
     return code;
@@ -361,7 +363,8 @@ int persistence_claim(struct server *server) {
     clock_condition_init(&persistence->changed);
     int error = disk_open(&persistence->folder, ".");
     if (error != 0) {
-        log_warning("Cannot open the folder %s: %s", server->options->server.dir, strerror(-error));
+        log_warning("Cannot open the directory %s: %s", server->options->server.dir,
+                    strerror(-error));
         return EX_CANTCREAT;
     }
     persistence->has_folder = true;
@@ -380,7 +383,8 @@ int persistence_prepare(struct server *server) {
     loading_announce(&server->node);
     int error = saving_remove_unfinished(&persistence->folder);
     if (error != 0) {
-        log_warning("Cannot read the folder %s: %s", server->options->server.dir, strerror(-error));
+        log_warning("Cannot read the directory %s: %s", server->options->server.dir,
+                    strerror(-error));
         return EX_IOERR;
     }
     random_seed_bytes(server->replication->node_id, sizeof(server->replication->node_id));
@@ -453,13 +457,13 @@ static void tell_progress(struct persistence *persistence) {
         return;
     }
     if (loading == NULL) {
-        log_notice("Checking the log: %llu of %llu MiB",
+        log_notice("Checking the append-only log: %llu of %llu MiB",
                    (unsigned long long)(atomic_load(&persistence->checked_bytes) / MIB),
                    (unsigned long long)(persistence->to_check_bytes / MIB));
         return;
     }
     uint64_t done = atomic_load(&loading->bytes_done);
-    log_notice("Loading: %llu of %llu MiB, %llu keys of images, %llu effects of the log",
+    log_notice("Loading: %llu of %llu MiB, %llu keys from snapshots, %llu WAL records",
                (unsigned long long)(done / MIB), (unsigned long long)(loading->plan.bytes / MIB),
                (unsigned long long)atomic_load(&loading->keys),
                (unsigned long long)atomic_load(&loading->effects));
@@ -543,7 +547,7 @@ static int open_log(struct server *server, struct saving_plan *plan) {
     int error = 0;
     plan->log = oplog_open(&log, &error);
     if (plan->log == NULL) {
-        log_warning("Cannot begin the log in " SAVING_LOG ": %s", strerror(-error));
+        log_warning("Cannot create the append-only log in " SAVING_LOG ": %s", strerror(-error));
         return EX_IOERR;
     }
     plan->log_folder = persistence->log_folder;
@@ -629,8 +633,9 @@ static void log_folder_close(struct persistence *persistence) {
 static void tell_of_ignored(const struct server *server) {
     enum rdb_known rdb = server->persistence->rdb;
     if (server->persistence->is_found && (rdb == RDB_KNOWN_UNSAID || rdb == RDB_KNOWN_REPLACED)) {
-        log_warning("%s of a redis-server is not loaded: the folder has data of this server's own",
-                    server->options->server.dbfilename);
+        log_warning(
+            "The Redis file %s is not loaded, because the directory already contains Tarn data",
+            server->options->server.dbfilename);
     }
 }
 
@@ -680,7 +685,7 @@ static int save_base(struct saving *saving) {
     bool has_failed = false;
     while (!saving_is_done(saving, number, &has_failed)) {
         if (signals_wait_end(BASE_LOOK_MS) != 0) {
-            log_warning("Asked to end while what was imported is saved.");
+            log_warning("Shutdown requested while saving the imported data.");
             return SERVER_ENDED;
         }
     }
@@ -782,7 +787,9 @@ void persistence_stop(struct server *server) {
     if (saving != NULL) {
         int error = saving_free(saving);
         if (error != 0) {
-            log_warning("The log is not whole on disk: %s", strerror(-error));
+            log_warning("The log is not whole on disk: %s. The latest writes may be missing from "
+                        "the append-only log. Check the disk.",
+                        strerror(-error));
         }
     }
     if (persistence->loading != NULL) {

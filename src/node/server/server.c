@@ -271,8 +271,8 @@ static void fit_maxclients(struct server *server) {
     int64_t *maxclients = &server->options->worker.maxclients;
     int64_t fitting = server_reserve_descriptors(server);
     if (fitting < *maxclients) {
-        log_warning("The system does not allow files enough for %lld clients: maxclients is now "
-                    "%lld.",
+        log_warning("The open file limit is too low (it does not allow files enough for %lld "
+                    "clients): maxclients is now %lld. Raise ulimit -n or LimitNOFILE.",
                     (long long)*maxclients, (long long)fitting);
         *maxclients = fitting;
     }
@@ -280,7 +280,8 @@ static void fit_maxclients(struct server *server) {
 
 static void mark_socket(int fd, uint32_t mark) {
     if (setsockopt(fd, SOL_SOCKET, SO_MARK, &mark, sizeof(mark)) != 0) {
-        log_warning("Cannot set the mark %u of a listening socket: %s", mark, strerror(errno));
+        log_warning("Cannot set socket-mark-id %u on a listening socket: %s", mark,
+                    strerror(errno));
     }
 }
 
@@ -356,15 +357,17 @@ static bool load_tls(struct server *server) {
 static bool set_socket_group(const struct server_options *options) {
     gid_t group = 0;
     if (!options_find_group(options->unixsocketgroup, &group)) {
-        log_warning("Failed opening Unix socket: unixsocketgroup '%s' is no group of this system",
-                    options->unixsocketgroup);
+        log_warning(
+            "Failed opening Unix socket: unixsocketgroup '%s' does not exist on this system",
+            options->unixsocketgroup);
         return false;
     }
     if (lchown(options->unixsocket, (uid_t)-1, group) != 0 ||
         (options->unixsocketperm != 0 &&
          chmod(options->unixsocket, (mode_t)options->unixsocketperm) != 0)) {
-        log_warning("Failed opening Unix socket: cannot give it to unixsocketgroup '%s': %s",
-                    options->unixsocketgroup, strerror(errno));
+        log_warning(
+            "Failed opening Unix socket: cannot change its group to unixsocketgroup '%s': %s",
+            options->unixsocketgroup, strerror(errno));
         return false;
     }
     return true;
@@ -385,7 +388,7 @@ static bool listen_unix(struct server *server) {
         const char *reason = strerror(errno);
         bool is_file = lstat(options->unixsocket, &status) == 0 && !S_ISSOCK(status.st_mode);
         log_warning("Failed opening Unix socket: bind: %s",
-                    is_file ? "a file that is no socket has its path" : reason);
+                    is_file ? "the path exists and is not a socket" : reason);
         return false;
     }
     if (has_group && !set_socket_group(options)) {
@@ -441,7 +444,7 @@ static int make_workers(struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         node->workers[i] = worker_new(node, i);
         if (node->workers[i] == NULL) {
-            log_warning("Cannot make the event loop of worker %u: %s", i, strerror(errno));
+            log_warning("Cannot create the event loop of worker %u: %s", i, strerror(errno));
             free_workers(node, i);
             return EX_OSERR;
         }
@@ -505,7 +508,7 @@ static int load(struct server *server) {
     while (!persistence_wait(server, LOADING_LOOK_MS)) {
         memory_limit_watch(server->memory_limit);
         if (signals_wait_end(0) != 0) {
-            log_warning("Asked to end while the data is loaded.");
+            log_warning("Shutdown requested while loading data.");
             return SERVER_ENDED;
         }
     }
@@ -517,8 +520,7 @@ static int load_users(struct server *server) {
     struct buffer error = BUFFER_EMPTY;
     bool is_done = server_users_load(server, NULL, &error);
     if (!is_done) {
-        log_warning("The start is refused because of ACL errors: %.*s", (int)error.length,
-                    error.bytes);
+        log_warning("Cannot start because of ACL errors: %.*s", (int)error.length, error.bytes);
     }
     buffer_free(&error);
     return is_done ? 0 : EX_CONFIG;
@@ -674,13 +676,13 @@ static void reload_run(void *context) {
     if (!server_configure_logger(options)) {
         log_warning("Can't open the log file %s: %s", options->logfile, strerror(errno));
     }
-    log_notice("Received SIGHUP: the log is reopened, the configuration read again.");
+    log_notice("Received SIGHUP: reopening the server log and reloading the configuration.");
     ASSERT(node_is_stopped(&reload->server->node));
     reload->is_done = config_reload(reload->server->config, &reload->notes, &reload->error);
     server_users_follow_reload(reload->server, &reload->error);
     cluster_profile_changed(reload->server);
     if (!load_tls(reload->server)) {
-        log_warning("The old certificates stay.");
+        log_warning("The previous TLS certificates remain in use.");
     }
 }
 
@@ -692,7 +694,7 @@ static void reload(struct server *server) {
     server_log_lines(LOG_NOTICE, &reload.notes);
     server_log_lines(LOG_WARNING, &reload.error);
     if (!reload.is_done) {
-        log_warning("The configuration stays as it was.");
+        log_warning("Reload failed. The configuration stays as it was.");
     }
     buffer_free(&reload.notes);
     buffer_free(&reload.error);

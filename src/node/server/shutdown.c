@@ -86,8 +86,8 @@ static void count_replicas(void *context) {
         bool is_behind = links[i].stage != FEED_LOG || figures->applied < end;
         census->behind += is_behind;
         if (is_behind && census->is_told) {
-            log_warning("Lagging replica %s:%u reported position %" PRIu64 ", the log ends at "
-                        "%" PRIu64 ".",
+            log_warning("Lagging replica %s:%u reported offset %" PRIu64
+                        ", but the primary is at %" PRIu64 ".",
                         links[i].address, links[i].port, figures->applied, end);
         }
     }
@@ -217,7 +217,8 @@ void shutdown_at_once(struct server *server) {
 static bool is_partial(struct server *server) {
     bool is_whole = replica_is_whole(server->replica);
     if (!is_whole) {
-        log_warning("This replica does not have all data yet: there is nothing whole to save.");
+        log_warning(
+            "Cannot save a snapshot, because this replica has not completed its full sync.");
     }
     return !is_whole;
 }
@@ -259,7 +260,8 @@ static bool end(struct server *server, const struct shutdown_step *step,
                 enum shutdown_action action, uint64_t asked) {
     if (action == SHUTDOWN_END) {
         if (step->lacks_rdb) {
-            log_warning("Exiting without a new %s: the snapshot has all data, that file is older.",
+            log_warning("Exiting without a new %s. That file is outdated, but the snapshot "
+                        "contains all data.",
                         server->options->server.dbfilename);
         }
         return true;
@@ -277,7 +279,8 @@ static bool end(struct server *server, const struct shutdown_step *step,
         log_warning("Error trying to save the DB, can't exit.");
     }
     if (!atomic_exchange(&server->is_shutting_down, false)) {
-        log_warning("The signal to end is without effect: see above.");
+        log_warning("The shutdown requested by a signal was canceled. See the previous messages "
+                    "for the reason.");
     }
     cluster_stay(server);
     atomic_store(&server->shutdowns_refused, asked);

@@ -51,7 +51,7 @@ static int socket_refusal(const char *path) {
 
 static void path_check(const char *option, const char *path, int refusal, struct buffer *text) {
     if (path[0] != '\0' && refusal != 0) {
-        buffer_format(text, "%s: '%s' cannot be made or written: %s\n", option, path,
+        buffer_format(text, "%s: '%s' cannot be created or written: %s\n", option, path,
                       strerror(refusal));
     }
 }
@@ -60,8 +60,8 @@ static void paths_check(const struct server_options *options, struct buffer *not
                         struct buffer *error) {
     bool has_log = access(SAVING_LOG, F_OK) == 0;
     if (options->appendonly && access(has_log ? SAVING_LOG : ".", W_OK | X_OK) != 0) {
-        buffer_format(error, "dir: the log cannot be written in '%s': %s\n", options->dir,
-                      strerror(errno));
+        buffer_format(error, "dir: the append-only log cannot be written in '%s': %s\n",
+                      options->dir, strerror(errno));
     } else if (options->save.count != 0 && access(".", W_OK | X_OK) != 0) {
         buffer_format(notes, "dir: no snapshot can be written in '%s': %s\n", options->dir,
                       strerror(errno));
@@ -71,7 +71,7 @@ static void paths_check(const struct server_options *options, struct buffer *not
     gid_t group;
     if (options->unixsocket[0] != '\0' && options->unixsocketgroup[0] != '\0' &&
         !options_find_group(options->unixsocketgroup, &group)) {
-        buffer_format(error, "unixsocketgroup '%s' is no group of this system\n",
+        buffer_format(error, "unixsocketgroup '%s' does not exist on this system\n",
                       options->unixsocketgroup);
     }
     path_check("pidfile", options->pidfile, file_refusal(options->pidfile), notes);
@@ -84,7 +84,7 @@ static bool address_check(const char *address, struct buffer *error) {
         &(struct network_listen_options){.bind = address, .port = 0, .is_trial = true}, fds);
     if (count < 0) {
         buffer_format(error, "bind: cannot listen on '%s': %s\n", address,
-                      errno == EINVAL ? "the name is not known" : strerror(errno));
+                      errno == EINVAL ? "the host name cannot be resolved" : strerror(errno));
     }
     for (int i = 0; i < count; i++) {
         network_close(fds[i]);
@@ -104,7 +104,8 @@ static void network_check(const struct options *all, struct buffer *error) {
         buffer_append_string(error, "port, bind and unixsocket leave nothing to listen on\n");
     }
     if (options->port != 0 && options->port == all->tls.port) {
-        buffer_format(error, "tls-port: %lld is the plain port, too\n", (long long)options->port);
+        buffer_format(error, "tls-port: %lld is already used as the non-TLS port\n",
+                      (long long)options->port);
     }
 }
 
@@ -125,11 +126,12 @@ static void cluster_check(const struct options *options, struct buffer *notes,
     int64_t bus_port = cluster_bus_port(options);
     if (bus_port > UINT16_MAX) {
         buffer_format(error,
-                      "port: %lld is too high in a cluster: other nodes speak on the port %d above "
-                      "it, or on cluster-port\n",
+                      "port: %lld is too high for cluster mode, because the cluster bus uses this "
+                      "port plus %d. Lower it, or set cluster-port\n",
                       (long long)port, CLUSTER_BUS_PORT_DISTANCE);
     } else if (bus_port == port || bus_port == options->tls.port) {
-        buffer_format(error, "cluster-port: %lld is the port for clients\n", (long long)bus_port);
+        buffer_format(error, "cluster-port: %lld is already used as a client port\n",
+                      (long long)bus_port);
     }
     if (options->server.replicaof.count != 0) {
         buffer_append_string(notes, "replicaof has no effect in a cluster\n");
@@ -165,7 +167,7 @@ bool start_check(const struct config *config, const struct options *options, str
     /* What the network says of an address that fails is said by `error`. */
     logger_configure(&(struct logger_options){.level = LOG_NOTHING});
     if (chdir(dir) != 0) {
-        buffer_format(error, "dir: cannot go to '%s': %s\n", dir, strerror(errno));
+        buffer_format(error, "dir: cannot change to '%s': %s\n", dir, strerror(errno));
         return false;
     }
     users_check(config, error);

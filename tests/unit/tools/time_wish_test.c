@@ -65,7 +65,7 @@ START_TEST(other_text_is_refused) {
         "@1x",  "10 ago",    "10m",     "-1s ago", "2026-00-10 10:00", "@1798281725250",
     };
     for (size_t i = 0; i < UNIT_COUNT(texts); i++) {
-        expect_problem(texts[i], NOW_MS, "is no time");
+        expect_problem(texts[i], NOW_MS, "is not a valid time");
     }
     expect_problem("@1798281726", NOW_MS, "future");
     expect_problem("99999999999d ago", NOW_MS, "before 1970");
@@ -74,8 +74,8 @@ END_TEST
 
 START_TEST(a_local_time_that_summer_time_doubles_or_skips_needs_its_offset) {
     expect_problem("2026-03-29 02:30", NOW_MS, "was skipped");
-    expect_problem("2026-10-25 02:30", NOW_MS, "came twice");
-    expect_problem("02:50", AUTUMN_MS, "came twice");
+    expect_problem("2026-10-25 02:30", NOW_MS, "occurred twice");
+    expect_problem("02:50", AUTUMN_MS, "occurred twice");
     ck_assert_int_eq(read_at("2026-10-25 02:00+01:00", NOW_MS), AUTUMN_MS);
     ck_assert_int_eq(read_at("2026-10-25 03:00", NOW_MS), AUTUMN_MS + HOUR_MS);
     ck_assert_int_eq(read_at("01:00", AUTUMN_MS), AUTUMN_MS - 2 * HOUR_MS);

@@ -97,7 +97,7 @@ static void flip_bit_command(struct session *session) {
     if (effect_flip_bit(&place, (uint64_t)bit)) {
         reply_ok(session->reply);
     } else {
-        reply_error(session->reply, "ERR the value has no bytes");
+        reply_error(session->reply, "ERR the value is empty");
     }
 }
 
@@ -209,7 +209,8 @@ static void record_command(struct session *session) {
         reply_usage_error(session);
     } else if (node->keyspace->pins == NULL || node_is_led(node) ||
                node_has_flag(node, NODE_IS_LOADING)) {
-        reply_error(session->reply, "ERR Only a primary of a cluster changes records");
+        reply_error(session->reply,
+                    "ERR Transaction records can be changed only on a cluster primary");
     } else {
         struct call call = call_of(session);
         call_emit_record(&call, (uint16_t)slot, session->args[3],
@@ -287,7 +288,7 @@ static void htstats_command(struct session *session) {
     struct buffer text = BUFFER_EMPTY;
     buffer_format(&text, "[Dictionary HT]\nHash tables of %u slots:\n", tables);
     append_statistics(&text, &sum, keyspace_keys(keyspace, (uint32_t)database));
-    buffer_format(&text, "[Expires HT]\nKeys with an expiry, which stands in their entry: %llu\n",
+    buffer_format(&text, "[Expires HT]\nKeys with an expiry (stored in the main table): %llu\n",
                   (unsigned long long)keyspace_volatile_keys(keyspace, (uint32_t)database));
     reply_verbatim(session->reply, "txt", buffer_span(&text));
     buffer_free(&text);
@@ -520,51 +521,52 @@ static const struct subcommand {
     const char *summary;
 } subcommands[] = {
     {"change-repl-id", 2, 2, change_replication_id_command, "",
-     "Gives the replication stream for redis-servers a new id."},
+     "Changes the replication ID used for replicas that run Redis."},
     {"digest", 2, 2, debug_digest, "",
-     "Answers a digest of all data, the one that redis-server has for the same data."},
+     "Returns a digest of the dataset. Redis computes the same digest for the same data."},
     {"digest-value", 2, UINT32_MAX, debug_digest_values, "[key ...]",
-     "Answers a digest of each key's value."},
-    {"error", 3, 3, error_command, "message", "Answers this error."},
+     "Returns a digest of each key's value."},
+    {"error", 3, 3, error_command, "message", "Returns this error."},
     {"flip-bit", 4, 4, flip_bit_command, "key bit",
-     "Flips a bit of the value in this node's memory, as bad memory would. Neither the log nor "
-     "replicas are told."},
+     "Flips one bit of a value to simulate memory corruption. The change is not persisted or "
+     "replicated."},
     {"help", 2, 2, help_command, "", ""},
-    {"htstats", 3, 3, htstats_command, "database", "Shows statistics of a database's tables."},
+    {"htstats", 3, 3, htstats_command, "database", "Shows hash table statistics for a database."},
     {"htstats-key", 3, 3, htstats_key_command, "key",
-     "Shows statistics of the table that a key holds."},
+     "Shows hash table statistics for the value of a key."},
     {"loadaof", 2, 2, debug_load_log, "",
-     "Loads the last snapshot and the log again, as at the start."},
-    {"log", 3, 3, log_command, "message", "Writes a line to the log."},
-    {"object", 3, 4, object_command, "key", "Shows how a key is kept."},
-    {"pause-cron", 3, 3, accept_command, "<0|1>", "Is accepted, and changes nothing."},
+     "Reloads the last snapshot and the append-only log, as at startup."},
+    {"log", 3, 3, log_command, "message", "Writes a message to the server log."},
+    {"object", 3, 4, object_command, "key", "Shows how a key is stored internally."},
+    {"pause-cron", 3, 3, accept_command, "<0|1>", "Accepted for compatibility, but has no effect."},
     {"pause-moves", 3, 3, pause_moves_command, "<copying|catching-up|ending|committing|off>",
-     "Makes the moves of slots away from this node stand still at that stage."},
+     "Pauses outgoing slot migrations at the given stage."},
     {"populate", 3, 5, populate_command, "count [prefix] [size]",
-     "Creates keys PREFIX:NUMBER that are not there yet, of SIZE bytes."},
+     "Creates keys named PREFIX:NUMBER with values of SIZE bytes. Existing keys are skipped."},
     {"probe", 4, 4, probe_command, "key value",
-     "Sets the key in a way that version 0.1.0 of Tarn does not know. It is refused while a node "
-     "or replica of that version is there."},
+     "Sets a key using a log record that Tarn 0.1.0 does not support, to test upgrades. Fails "
+     "while any node or replica runs that version."},
     {"protocol", 3, 3, protocol_command,
      "<string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false>",
-     "Answers an example of this type."},
+     "Returns a sample reply of the given RESP type."},
     {"quicklist-packed-threshold", 3, 3, packed_threshold_command, "size",
-     "Is accepted, and changes nothing."},
+     "Accepted for compatibility, but has no effect."},
     {"record", 2, 5, record_command, "[slot name [value]]",
-     "Lists the records of transactions over shards. With a name it deletes that record, and with "
-     "a value it puts the record. A name that begins with p or s pins the slot."},
+     "Lists the records of cross-shard transactions. With a name, deletes that record. With a name "
+     "and a value, stores the record. A name that begins with p or s locks the slot."},
     {"reload", 2, UINT32_MAX, debug_reload, "[NOSAVE] [NOFLUSH] [MERGE]",
-     "Saves all data, drops it, and loads it again. NOSAVE loads the last snapshot, NOFLUSH drops "
-     "nothing, MERGE replaces keys that are there by those that are loaded."},
+     "Saves, flushes and reloads the dataset. NOSAVE loads the last snapshot, NOFLUSH skips the "
+     "flush, and MERGE lets loaded keys replace existing keys."},
     {"replybuffer", 4, 4, reply_buffer_command,
-     "<PEAK-RESET-TIME <NEVER|RESET|time>|RESIZING <0|1>>", "Is accepted, and changes nothing."},
+     "<PEAK-RESET-TIME <NEVER|RESET|time>|RESIZING <0|1>>",
+     "Accepted for compatibility, but has no effect."},
     {"set-active-expire", 3, 3, set_active_expire_command, "<0|1>",
-     "Switches the removal of expired keys in the background off or on."},
+     "Disables or enables background deletion of expired keys."},
     {"set-disable-deny-scripts", 3, 3, accept_command, "<0|1>",
-     "Is accepted, and changes nothing."},
-    {"sleep", 3, 3, sleep_command, "seconds", "Holds up the server."},
+     "Accepted for compatibility, but has no effect."},
+    {"sleep", 3, 3, sleep_command, "seconds", "Blocks the server for the given time."},
     {"stringmatch-len", 4, 4, stringmatch_command, "pattern string",
-     "Answers 1 if the pattern matches."},
+     "Returns 1 if the pattern matches."},
 };
 
 static void help_command(struct session *session) {

@@ -46,7 +46,7 @@ static void reply_reloaded(struct session *session, enum reload_status status,
                            const struct buffer *report, const char *load_error) {
     if (status != RELOAD_DONE) {
         log_warning("DEBUG: cannot %s: %.*s",
-                    status == RELOAD_NOT_SAVED ? "save" : "load what was saved",
+                    status == RELOAD_NOT_SAVED ? "save" : "load the saved data",
                     (int)report->length, report->bytes);
     }
     switch (status) {
@@ -91,8 +91,8 @@ void debug_reload(struct session *session) {
         return;
     }
     if (options.no_save && node_state(&server->node)->is_replica) {
-        reply_error(session->reply, "ERR DEBUG RELOAD NOSAVE on a replica would change its log, "
-                                    "which is its primary's");
+        reply_error(session->reply, "ERR DEBUG RELOAD NOSAVE is not allowed on a replica, because "
+                                    "its data must match the primary's");
         return;
     }
     struct buffer report = BUFFER_EMPTY;
@@ -110,7 +110,7 @@ void debug_load_log(struct session *session) {
         return;
     }
     if (node_state(&server->node)->log == NULL || !node_state(&server->node)->log_gates) {
-        reply_error(session->reply, "ERR The log is off: appendonly is no");
+        reply_error(session->reply, "ERR The append-only log is disabled (appendonly no)");
         return;
     }
     if (saving_is_running(saving)) {
@@ -120,6 +120,6 @@ void debug_load_log(struct session *session) {
     struct buffer report = BUFFER_EMPTY;
     enum reload_status status = reload_log(server, &report);
     reply_reloaded(session, status, &report,
-                   "ERR Error trying to load the log, check server logs.");
+                   "ERR Error trying to load the append-only log, check server logs.");
     buffer_free(&report);
 }

@@ -162,8 +162,8 @@ static void append_event_report(struct buffer *text, uint32_t number,
     }
     int64_t period = last_sample(event)->second - latency_sample_at(event, 0)->second;
     buffer_format(text,
-                  "%u. %s: in %u of the seconds observed, on average %.0f ms with a mean deviation "
-                  "of %.0f ms, every %.2f seconds. The longest ever took %lld ms.\n",
+                  "%u. %s: %u latency spikes, average %.0f ms, mean deviation %.0f ms, one every "
+                  "%.2f seconds. The longest ever took %lld ms.\n",
                   number, event->name, event->count, mean, deviation / event->count,
                   (double)period / event->count, (long long)event->max_ms);
 }
@@ -183,21 +183,21 @@ static void append_advice(struct buffer *text, const struct latency_event *event
     }
     if (is_about(event, "command")) {
         buffer_append_string(
-            text, "- Commands: SLOWLOG GET shows which ones; LATENCY HISTOGRAM how often. Commands "
-                  "over many elements (KEYS, HGETALL of large hashes) hold up all others of "
-                  "their worker: use SCAN and HSCAN.\n");
+            text, "- Commands: SLOWLOG GET lists slow commands, and LATENCY HISTOGRAM shows how "
+                  "often they are slow. Commands that read many elements (KEYS, HGETALL on large "
+                  "hashes) block other clients of the same worker. Use SCAN and HSCAN instead.\n");
     }
     if (is_about(event, "expire")) {
-        buffer_append_string(text, "- Expiry: many keys expire at once. Spread their times a "
-                                   "little, or lower active-expire-effort.\n");
+        buffer_append_string(text, "- Expiry: many keys expire at once. Add random jitter to their "
+                                   "TTLs, or lower active-expire-effort.\n");
     }
     if (is_about(event, "evict")) {
         buffer_append_string(text, "- Eviction: memory fills faster than it is freed. Raise "
-                                   "maxmemory, or write less at a time.\n");
+                                   "maxmemory, or reduce the write rate.\n");
     }
     if (event->max_ms >= LEAST_WORRYING_MS && !is_about(event, "command")) {
-        buffer_append_string(text, "- Look whether the machine swaps, or whether other processes "
-                                   "take the processors.\n");
+        buffer_append_string(text, "- Check whether the machine is swapping or other processes are "
+                                   "competing for the CPU.\n");
     }
 }
 
@@ -210,11 +210,10 @@ static void doctor_command(struct session *session) {
         append_event_report(&text, count + 1, &event);
     }
     if (count > 0) {
-        buffer_append_string(&text, "\nWhat may help:\n");
+        buffer_append_string(&text, "\nRecommendations:\n");
     } else if (node->options->latency_monitor_threshold == 0) {
-        buffer_append_string(&text, "Latency is not monitored. To have events of so many "
-                                    "milliseconds or more noted: CONFIG SET "
-                                    "latency-monitor-threshold <milliseconds>.\n");
+        buffer_append_string(&text, "Latency is not monitored. To record events above a threshold, "
+                                    "use CONFIG SET latency-monitor-threshold <milliseconds>.\n");
     } else {
         buffer_format(&text, "Nothing has taken %lld ms or longer.\n",
                       (long long)node->options->latency_monitor_threshold);

@@ -147,38 +147,40 @@ static void doctor_command(struct session *session) {
     uint64_t clients = atomic_load(&session_node(session)->counters.clients);
     struct buffer text = BUFFER_EMPTY;
     if (memory_figures_ratio(figures.peak, figures.used) > DOCTOR_PEAK_RATIO) {
-        buffer_append_string(&text, " * Peak: much more memory was in use once than now. The "
-                                    "allocator may keep some of it; MEMORY PURGE gives it "
-                                    "back.\n");
+        buffer_append_string(
+            &text, " * Peak: peak memory usage was much higher than current usage. The allocator "
+                   "may still hold some of that memory. MEMORY PURGE releases it.\n");
     }
     if (is_waste(allocator->active, allocator->allocated)) {
-        buffer_append_string(&text, " * Holes: the allocator's pages are only partly used. Where "
-                                    "sizes of values change much, that is to be expected.\n");
+        buffer_append_string(&text, " * Fragmentation: the allocator's pages are only partly used. "
+                                    "This is expected when value sizes change often.\n");
     }
     if (is_waste(allocator->resident, allocator->active)) {
-        buffer_append_string(&text, " * Free pages: the allocator keeps pages that it does not "
-                                    "use; MEMORY PURGE gives them back.\n");
+        buffer_append_string(
+            &text,
+            " * Free pages: the allocator holds unused pages. MEMORY PURGE releases them.\n");
     }
     if (is_waste(figures.resident, allocator->resident)) {
-        buffer_append_string(&text, " * Other memory: much of the process' memory is not the "
-                                    "allocator's.\n");
+        buffer_append_string(
+            &text,
+            " * Other memory: much of the resident memory was allocated outside the allocator.\n");
     }
     if (clients > 0 && figures.clients / clients > DOCTOR_CLIENT_BYTES) {
-        buffer_append_string(&text, " * Clients: their buffers are large. Some send faster than "
-                                    "they read, or ask for much at once; CLIENT LIST shows "
-                                    "which.\n");
+        buffer_append_string(
+            &text, " * Clients: client buffers are large. Some clients read replies too slowly or "
+                   "request very large replies. Use CLIENT LIST to find them.\n");
     }
     const char *cold_advice = cold_status_advice(cold_status_of(session_node(session)));
     if (cold_advice != NULL) {
-        buffer_format(&text, " * Values on disk: %s\n", cold_advice);
+        buffer_format(&text, " * Tiered storage: %s\n", cold_advice);
     }
     struct buffer report = BUFFER_EMPTY;
     if (figures.used < DOCTOR_BYTES_MIN && cold_advice == NULL) {
-        buffer_append_string(&report, "There is too little data here to judge by.\n");
+        buffer_append_string(&report, "There is too little data to analyze memory usage.\n");
     } else if (text.length == 0) {
-        buffer_append_string(&report, "Memory is used as it should be.\n");
+        buffer_append_string(&report, "No memory problems were found.\n");
     } else {
-        buffer_append_string(&report, "Worth a look:\n\n");
+        buffer_append_string(&report, "Possible memory problems:\n\n");
         buffer_append_span(&report, buffer_span(&text));
     }
     reply_verbatim(session->reply, "txt", buffer_span(&report));

@@ -154,7 +154,8 @@ void page_serve_data(struct web_request *request) {
     const struct page_viewer viewer = {page->server, page->survey, request->user, &page->events};
     uint32_t samples = 0;
     if (page->survey == NULL) {
-        web_answer_sentence(request, HTTP_UNAVAILABLE, "The node has no figures yet.");
+        web_answer_sentence(request, HTTP_UNAVAILABLE,
+                            "The node has not collected metrics yet. Try again shortly.");
         return;
     }
     if (!read_query(request->query, page->survey->map, &samples)) {

@@ -118,7 +118,7 @@ static void compare_slots(const struct comparison *maps) {
             struct page_event event = {
                 .time_ms = maps->now_ms, .kind = "move", .slots = end - first};
             char letters[2][PAGE_LETTER_TEXT_BYTES];
-            snprintf(event.text, sizeof(event.text), "moved from shard %s to shard %s",
+            snprintf(event.text, sizeof(event.text), "migrated from shard %s to shard %s",
                      page_letter_format(letters[0], maps->events->letters[source]),
                      page_letter_format(letters[1], maps->letters[target]));
             push(maps->events, event);
@@ -176,7 +176,7 @@ void page_events_follow_role(struct page_events *events, const struct survey *su
         const bool is_up = span_is(survey_field(survey, "master_link_status"), "up");
         snprintf(event.text, sizeof(event.text), "The node is a replica of %.*s:%.*s%s",
                  (int)host.length, host.bytes, (int)port.length, port.bytes,
-                 is_up ? "" : ", without a link");
+                 is_up ? "" : " (link down)");
     }
     events->since_ms = events->since_ms == 0 ? now_ms : events->since_ms;
     if (events->count == 0 || strcmp(events->list[0].text, event.text) != 0) {

@@ -40,6 +40,6 @@ void page_serve_file(struct web_request *request) {
         }
     }
     web_answer_sentence(request, HTTP_NOT_FOUND,
-                        "There is nothing at this path. The page is at /, metrics are at /metrics. "
-                        "Health checks are at /health/alive, /health/ready and /health/primary.");
+                        "Not found. The web UI is at /, and metrics are at /metrics. Health checks "
+                        "are at /health/alive, /health/ready and /health/primary.");
 }

@@ -19,17 +19,18 @@ enum condition {
 };
 
 static const char *const sentences[] = {
-    [LOADING] = "The node loads its data.",
+    [LOADING] = "The node is loading its data.",
     [UNLINKED] = "The node is a replica without a link to its primary.",
     [CATCHING_UP] = "The node is a replica that is not in the in-sync set.",
-    [WITHOUT_LEADER] = "The node is a replica that hears no leader of the cluster.",
+    [WITHOUT_LEADER] = "The node is a replica that cannot reach the cluster leader.",
     [REPLICA] = "The node is a replica in sync.",
-    [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
-    [WITHOUT_LEASE] = "The node is a primary without a lease.",
+    [WITHOUT_CLUSTER] = "The node does not belong to a cluster with assigned slots.",
+    [WITHOUT_LEASE] =
+        "The node is a primary without a lease from the cluster, so it cannot serve requests.",
     [WITHOUT_SLOTS] = "The node is a primary without slots.",
-    [PRIMARY] = "The node is a primary that serves.",
-    [STOPPING] = "The node shuts down.",
-    [STUCK] = "A long command or script holds a worker.",
+    [PRIMARY] = "The node is a primary and is serving requests.",
+    [STOPPING] = "The node is shutting down.",
+    [STUCK] = "A long-running command or script is blocking a worker.",
 };
 
 /* The condition of a replica whose map shows it in sync. Without a leader that map may be out of
@@ -76,7 +77,7 @@ static enum condition condition_of(const struct server *server) {
 }
 
 void health_serve_alive(struct web_request *request) {
-    web_answer_sentence(request, HTTP_OK, "The node runs.");
+    web_answer_sentence(request, HTTP_OK, "The node is running.");
 }
 
 void health_serve_ready(struct web_request *request) {

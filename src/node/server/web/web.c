@@ -61,7 +61,7 @@ static void acceptable(void *context, unsigned events) {
     if (status == NETWORK_ACCEPTED) {
         exchanges_accept(listener->web->exchanges, fd);
     } else if (status != NETWORK_ACCEPT_NONE) {
-        log_warning("Accepting a connection at metrics-port: %s", strerror(errno));
+        log_warning("Cannot accept a connection on metrics-port: %s", strerror(errno));
         loop_watch_change(listener->web->loop, &listener->watch, 0); /* Until the next period. */
     }
 }
@@ -70,10 +70,10 @@ static void acceptable(void *context, unsigned events) {
 static void advise_on_hosts(struct web *web) {
     const bool is_exposed = web->port != 0 && web->takes_any_host && web_is_open(web->server);
     if (is_exposed && !web->has_advised) {
-        log_warning("The page at metrics-port needs no password, and answers under any host name. "
-                    "So a web site can read keys and values through the browser of a visitor who "
-                    "reaches this port (DNS rebinding). Set metrics-hosts to the names that you "
-                    "use, or set a password.");
+        log_warning("The web UI on metrics-port requires no password and accepts any host name. A "
+                    "malicious website could read keys and values through the browser of anyone "
+                    "who can reach this port (DNS rebinding). Set metrics-hosts to the names that "
+                    "you use, or set a password.");
     }
     web->has_advised = is_exposed;
 }
@@ -256,7 +256,7 @@ static bool follow_listeners(struct web *web, const struct server_options *optio
 static bool open_loop(struct web *web) {
     web->loop = loop_new();
     if (web->loop == NULL) {
-        log_warning("Cannot make the event loop for HTTP: %s", strerror(errno));
+        log_warning("Cannot create the event loop for HTTP: %s", strerror(errno));
         return false;
     }
     inbox_init(&web->inbox, web->loop, web->server);

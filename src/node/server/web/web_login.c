@@ -104,8 +104,8 @@ static bool is_listed(const struct web_policy *policy, struct span host) {
 static const char *protection_against(const struct web_policy *policy, int fd, struct span host) {
     const bool is_protected = policy->is_protected && web_is_open(policy->server);
     if (is_protected && !network_peer_is_local(fd)) {
-        return "Protected mode: no password is set, so only this machine may ask. Set a password "
-               "(requirepass), or switch protected-mode off.";
+        return "Protected mode: no password is set, so only local requests are accepted. Set a "
+               "password (requirepass), or disable protected-mode.";
     }
     if (names_this_machine(host) || is_listed(policy, host)) {
         return NULL;
@@ -170,7 +170,7 @@ static bool find_user(struct web_login *login, const struct web_policy *policy,
 enum http_status web_login(struct web_login *login, const struct web_policy *policy,
                            const struct transport *transport, struct http_request *request) {
     request->error = policy->needs_tls && !transport_is_tls(transport)
-                         ? "This server's clients must use TLS, so HTTP needs it, too: use https."
+                         ? "This server requires TLS: use https."
                          : protection_against(policy, transport->fd, request->host);
     if (request->error != NULL) {
         return HTTP_FORBIDDEN;

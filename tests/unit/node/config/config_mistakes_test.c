@@ -30,8 +30,8 @@ static void says(const char *line, const char *cause) {
 }
 
 START_TEST(a_mistake_is_told_with_its_cause) {
-    static const char comment[] = "A comment stands on a line of its own, which begins with #\n";
-    static const char assignment[] = "Name and value stand with a space between them, without '";
+    static const char comment[] = "A comment must be on a line of its own that begins with #\n";
+    static const char assignment[] = "Separate the name and the value with a space, not with '";
     static const char space[] = "The line has a no-break space (U+00A0)";
     static const struct {
         const char *line;
@@ -46,19 +46,19 @@ START_TEST(a_mistake_is_told_with_its_cause) {
         {"maxmemory = 100mb", assignment},
         {"maxmemory=100mb", assignment},
         {"maxmemory: 100mb", assignment},
-        {"maxmemory 1.5gb", "word: 1536mb\n"},
-        {"maxmemory 0,5mb", "word: 512kb\n"},
-        {"maxmemory 100 mb", "A size is a whole number with its unit in the same word"},
-        {"repl-backlog-size 50%", "repl-backlog-size takes no percentage\n"},
+        {"maxmemory 1.5gb", "such as 1536mb\n"},
+        {"maxmemory 0,5mb", "such as 512kb\n"},
+        {"maxmemory 100 mb", "A size must be an integer followed directly by its unit"},
+        {"repl-backlog-size 50%", "repl-backlog-size does not accept a percentage\n"},
         {"maxmemmory 100mb", "Did you mean maxmemory?\n"},
         {"maxmemory_policy noeviction", "Did you mean maxmemory-policy?\n"},
         {"hz_", "Did you mean hz?\n"},
         {"inculde x", "Did you mean include?\n"},
-        {"maxmemory", "The value of maxmemory is missing: size or percentage\n"},
+        {"maxmemory", "The value of maxmemory is missing. Expected: size or percentage\n"},
         {"save 900", "save takes pairs of seconds and changes\n"},
-        {"--port 7000", "In a file, names have no dashes in front\n"},
-        {"logfile /my logs/x", "A value with spaces stands in quotes\n"},
-        {"[server]", "The file has no [sections]\n"},
+        {"--port 7000", "In a config file, write option names without leading dashes\n"},
+        {"logfile /my logs/x", "A value with spaces must be in quotes\n"},
+        {"[server]", "Config files do not support [sections]\n"},
         {"sentinel monitor a 1 2 3", "redis-sentinel"},
         {"rename-command GET", "rename-command takes two names"},
         {"maxmemory\xc2\xa0"
@@ -153,27 +153,27 @@ static void argues(const char *const *arguments, const char *expected) {
 
 START_TEST(a_mistake_on_the_command_line_is_told_with_its_cause) {
     ARGUES(COMMAND_LINE "maxmemory=100mb'\nBad directive or wrong number of arguments\n"
-                        "Name and value stand with a space between them, without '=': "
+                        "Separate the name and the value with a space, not with '=': "
                         "--maxmemory VALUE\n",
            "--maxmemory=100mb", "--port", "7000");
     ARGUES(COMMAND_LINE "maxmemmory 100mb'\nBad directive or wrong number of arguments\n"
                         "Did you mean --maxmemory?\n",
            "--maxmemmory", "100mb");
     ARGUES(COMMAND_LINE "appendonly --port 7000'\nwrong number of arguments\n"
-                        "The argument behind --appendonly is its value: it has none\n",
+                        "--appendonly has no value, so the next option was read as its value\n",
            "--appendonly", "--port", "7000");
     ARGUES(COMMAND_LINE "save 60 1 --loglevel warning'\nInvalid save parameters\n"
-                        "One argument holds several options: give each its own\n",
+                        "One argument contains several options. Pass each as a separate argument\n",
            "--save", "60 1 --loglevel warning");
     ARGUES(COMMAND_LINE "appendonly no --save '\nwrong number of arguments\n"
-                        "One argument holds several options: give each its own\n",
+                        "One argument contains several options. Pass each as a separate argument\n",
            "--appendonly no --save \"\"");
     ARGUES(COMMAND_LINE "requirepass (hidden)'\nBad directive or wrong number of arguments\n"
-                        "Name and value stand with a space between them, without '=': "
+                        "Separate the name and the value with a space, not with '=': "
                         "--requirepass VALUE\n",
            "--requirepass=s3cr");
     ARGUES(COMMAND_LINE "port 7000 /etc/tarn/tarn.conf'\nwrong number of arguments\n"
-                        "The config file stands in front of all options\n",
+                        "The config file must come before all options\n",
            "--port", "7000", "/etc/tarn/tarn.conf");
     ARGUES("Can't read config file '/none.conf': No such file or directory\n"
            "Included by the command line\n",

@@ -226,7 +226,7 @@ static void print_and_load(const struct config *config, const struct buffer *val
         config_new(&options, server_command_families, server_command_families_count);
     config_print_file(config, &text);
     *buffer_reserve(&text, 1) = '\0';
-    bool has_secrets = strstr(text.bytes, "not shown") != NULL;
+    bool has_secrets = strstr(text.bytes, "set but hidden") != NULL;
     bool loads = config_load_text(next, "printed", buffer_span(&text), &notes, &error);
     ck_assert_int_eq(loads, !has_secrets);
     if (loads) {

@@ -217,7 +217,7 @@ END_TEST
 START_TEST(an_error_does_not_show_a_password) {
     refuses("requirepass secret word",
             "Reading the configuration file 'test.conf', at line 1\n>>> 'requirepass (hidden)'\n"
-            "wrong number of arguments\nA value with spaces stands in quotes\n");
+            "wrong number of arguments\nA value with spaces must be in quotes\n");
 }
 END_TEST
 
@@ -228,7 +228,7 @@ START_TEST(what_cannot_be_honoured_and_protects_the_server_is_refused) {
     for (size_t i = 0; i < UNIT_COUNT(lines); i++) {
         ck_assert_msg(!loads(lines[i]), "%s", lines[i]);
         ck_assert_ptr_nonnull(strstr(text(&error), lines[i]));
-        ck_assert_ptr_nonnull(strstr(text(&error), "this server"));
+        ck_assert_ptr_nonnull(strstr(text(&error), "cannot load modules"));
     }
     ck_assert(loads("replicaof no one\ncluster-enabled no\ntls-port 0\naclfile \"\"\n"));
 }
@@ -303,7 +303,7 @@ START_TEST(the_line_of_the_default_user_counts_instead_of_requirepass) {
     ck_assert_int_eq(STARTS("a.conf"), CONFIG_REQUEST_RUN);
     ck_assert(lets_in("secret"));
     ck_assert(!lets_in("other"));
-    ck_assert_ptr_nonnull(strstr(text(&notes), "names another password than requirepass"));
+    ck_assert_ptr_nonnull(strstr(text(&notes), "and requirepass set different passwords"));
 }
 END_TEST
 
@@ -335,10 +335,12 @@ END_TEST
 START_TEST(options_without_a_row_are_accepted) {
     ck_assert(
         loads("list-max-ziplist-entries 5\nlua-replicate-commands yes\nevents-per-io-thread 2\n"));
-    ck_assert_str_eq(text(&notes),
-                     "The option 'list-max-ziplist-entries' is accepted, without effect\n"
-                     "The option 'lua-replicate-commands' is accepted, without effect\n"
-                     "The option 'events-per-io-thread' is accepted, without effect\n");
+    ck_assert_str_eq(text(&notes), "The option 'list-max-ziplist-entries' is accepted for "
+                                   "compatibility, but has no effect in Tarn\n"
+                                   "The option 'lua-replicate-commands' is accepted for "
+                                   "compatibility, but has no effect in Tarn\n"
+                                   "The option 'events-per-io-thread' is accepted for "
+                                   "compatibility, but has no effect in Tarn\n");
 }
 END_TEST
 
@@ -370,8 +372,8 @@ START_TEST(a_command_is_called_by_the_name_that_the_file_gives_it) {
             "Target command name already exists\n");
     refuses("rename-command hget",
             "Reading the configuration file 'test.conf', at line 1\n>>> 'rename-command hget'\n"
-            "Bad directive or wrong number of arguments\nrename-command takes two names, the "
-            "command's and its new one, or \"\" to switch it off\n");
+            "Bad directive or wrong number of arguments\nrename-command takes two names: the "
+            "command and its new name, or \"\" to disable the command\n");
 }
 END_TEST
 
@@ -380,9 +382,9 @@ START_TEST(an_option_without_meaning_is_noted_once_and_kept_as_it_was_set) {
         loads("rdb-del-sync-files no\nrdb-del-sync-files no\nactive-defrag-ignore-bytes 5mb\n"));
     ck_assert_str_eq(
         text(&notes),
-        "The option 'rdb-del-sync-files' has no meaning here: it is accepted, without effect\n"
-        "The option 'active-defrag-ignore-bytes' has no meaning here: it is accepted, without "
-        "effect\n");
+        "The option 'rdb-del-sync-files' is accepted for compatibility, but has no effect in Tarn\n"
+        "The option 'active-defrag-ignore-bytes' is accepted for compatibility, but has no "
+        "effect in Tarn\n");
     GETS("active-defrag-ignore-bytes=5242880;rdb-del-sync-files=no;", "rdb-del-sync-files",
          "active-defrag-ignore-bytes");
     refuses("repl-timeout 0", "Reading the configuration file 'test.conf', at line 1\n"
@@ -490,7 +492,7 @@ START_TEST(files_include_each_other_up_to_the_limit) {
     ck_assert_int_eq(options.server.port, 7);
     file_write(last, "include none-*.conf\n");
     ck_assert(!loads("include 1.conf\n"));
-    ck_assert_ptr_nonnull(strstr(text(&error), "files include each other more than"));
+    ck_assert_ptr_nonnull(strstr(text(&error), "include directives are nested more than"));
 }
 END_TEST
 
@@ -558,7 +560,8 @@ END_TEST
 START_TEST(a_log_file_is_looked_at_when_all_options_are_known) {
     ck_assert_int_eq(STARTS("--logfile", "x.snapshot", "--dbfilename", "x"), CONFIG_REQUEST_FAIL);
     ck_assert_ptr_nonnull(strstr(
-        text(&error), ">>> 'logfile x.snapshot'\nx.snapshot in dir is for the server's data"));
+        text(&error),
+        ">>> 'logfile x.snapshot'\nthe name x.snapshot in dir is reserved for the server's data"));
 }
 END_TEST
 
@@ -1146,7 +1149,7 @@ START_TEST(reloading_tells_that_renames_need_a_restart) {
     file_write("a.conf", "rename-command GET PULL\nrename-command FLUSHALL \"\"\n");
     for (int i = 0; i < 2; i++) {
         ck_assert(config_reload(config, &notes, &error));
-        ck_assert_str_eq(text(&notes), "What rename-command says anew needs a restart\n");
+        ck_assert_str_eq(text(&notes), "Changes to rename-command need a restart\n");
     }
 }
 END_TEST
@@ -1157,8 +1160,8 @@ START_TEST(reloading_notes_an_option_without_meaning_once) {
     buffer_clear(&notes);
     file_write("a.conf", "always-show-logo no\ndynamic-hz no\n");
     ck_assert(config_reload(config, &notes, &error));
-    ck_assert_str_eq(text(&notes), "The option 'dynamic-hz' has no meaning here: it is accepted, "
-                                   "without effect\n");
+    ck_assert_str_eq(text(&notes), "The option 'dynamic-hz' is accepted for compatibility, "
+                                   "but has no effect in Tarn\n");
     buffer_clear(&notes);
     ck_assert(config_reload(config, &notes, &error));
     ck_assert_str_eq(text(&notes), "");

@@ -137,7 +137,7 @@ START_TEST(each_change_is_one_event_and_a_move_adds_up) {
         "Failover in shard A: 10.0.0.3:6379 took over from 10.0.0.1:6379",
         "10.0.0.1:6379 went down",
         "10.0.0.4:6379 became a replica in shard B",
-        "moved from shard A to shard D",
+        "migrated from shard A to shard D",
         "10.0.0.5:6379 joined the cluster",
         "10.0.0.4:6379 joined the cluster",
     };

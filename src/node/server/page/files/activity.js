@@ -23,7 +23,7 @@ const details = (words) => element("span.quiet.under", {}, words.filter(Boolean)
 export function hotKeysSection(members) {
     const rows = members.flatMap((member) => (member.report?.hot_keys ?? []).map((key) => ({ member, key })))
         .sort((one, other) => other.key.per_second - one.key.per_second).slice(0, ROWS_MAX);
-    return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No key stands out.") : table(
+    return section("hot-keys", "Hot keys", "last 16 seconds", rows.length === 0 ? remark("No hot keys detected.") : table(
         [["Key", ""], ["Commands/s", ".number"], ["Share of the node's commands", ".number.wrapped"]],
         rows.map(({ member, key }) => [[
             [
@@ -47,7 +47,7 @@ export function slowSection(model, members) {
     ))).sort((one, other) => other.slow.time_s - one.slow.time_s).slice(0, ROWS_MAX);
     const empty = model.self.report?.slow ? remark("The slow log is empty.") : forbidden("SLOWLOG GET");
     return section("slow", "Slow commands", "newest first", rows.length === 0 ? empty : table(
-        [["Command", ""], ["Took", ".number"], ["When", ".number"]],
+        [["Command", ""], ["Duration", ".number"], ["When", ".number"]],
         rows.map(({ member, slow, age_s }) => [[
             [
                 code(slow.arguments.map(format.readable).join(" "), slow.is_cut),
@@ -99,7 +99,7 @@ function moveRow(model, move) {
  * @param {Model} model
  * @param {Move[]} moves
  */
-const movesTable = (model, moves) => table([["From and to", ""], ["Slots", ".number"]], moves.map((move) => [moveRow(model, move)]));
+const movesTable = (model, moves) => table([["Source and target", ""], ["Slots", ".number"]], moves.map((move) => [moveRow(model, move)]));
 
 /**
  * Running moves are in sight, and finished moves are folded.
@@ -109,17 +109,17 @@ const movesTable = (model, moves) => table([["From and to", ""], ["Slots", ".num
  */
 export function movesSection(model, view, cluster) {
     if (cluster.moves === undefined) {
-        return section("moves", "Moves", undefined, forbidden("CLUSTER GETSLOTMIGRATIONS"));
+        return section("moves", "Slot migrations", undefined, forbidden("CLUSTER GETSLOTMIGRATIONS"));
     }
     const ids = view.member?.shard?.members.map((member) => member.id);
     const moves = cluster.moves.filter((move) => !ids || ids.includes(move.source) || ids.includes(move.target));
     const running = moves.filter((move) => move.state === "running");
     const ended = moves.filter((move) => move.state !== "running");
     const failures = ended.filter((move) => move.state === "failed").length;
-    const title = format.several(ended.length, "finished move") + (failures > 0 ? `, ${failures} failed` : "");
+    const title = format.several(ended.length, "finished migration") + (failures > 0 ? `, ${failures} failed` : "");
     const marked = slotCount(cluster.marked ?? []);
-    return section("moves", "Moves", running.length > 0 ? `${running.length} running` : marked === 0 && "no slot is moving",
+    return section("moves", "Slot migrations", running.length > 0 ? `${running.length} running` : marked === 0 && "none in progress",
         element("div", {}, running.length > 0 && movesTable(model, running),
-            marked > 0 && remark(`A tool moves ${format.several(marked, "slot")} key by key.`)),
+            marked > 0 && remark(`An external tool is migrating ${format.several(marked, "slot")} key by key.`)),
         ended.length > 0 && fold(view, "moves", title, movesTable(model, ended)));
 }

@@ -12,17 +12,17 @@ const WORST = ["p50_us", "p99_us", "lag_ms"];
 
 /** @type {Record<string, string>} */
 const CAUSES = {
-    log: "the log",
+    log: "the WAL",
     quorum: "a quorum",
-    move: "a move",
+    move: "a slot migration",
     memory: "memory",
     snapshot: "a snapshot",
     pause: "a pause",
-    store: "a busy store",
+    store: "another worker",
     loading: "loading",
     cluster: "the cluster",
     transaction: "a transaction",
-    cold: "values on disk",
+    cold: "tiered storage",
 };
 
 /** @param {Sample} sample */
@@ -31,7 +31,7 @@ const waitedUs = (sample) => sum(Object.keys(CAUSES).map((cause) => sample[`wait
 /** @param {Sample} sample */
 function describeWaits(sample) {
     if (waitedUs(sample) === 0) {
-        return "nothing waited";
+        return "no waits";
     }
     const [cause] = Object.keys(CAUSES).sort((one, other) => (sample[`wait_${other}_us`] ?? 0) - (sample[`wait_${one}_us`] ?? 0));
     return `${format.count(Math.ceil(sample.waits_per_minute / 60))}/s, mostly for ${CAUSES[cause]}`;
@@ -66,7 +66,7 @@ const CHARTS = [{
     least: 100,
     value: (sample) => sample.p99_us,
     write: shortTime,
-    describe: (sample) => `median ${shortTime(sample.p50_us)}, without waits`,
+    describe: (sample) => `median ${shortTime(sample.p50_us)}, excluding waits`,
 }, {
     id: "waiting",
     title: "Command wait time",
@@ -92,7 +92,7 @@ const CHARTS = [{
     describe: (sample) => `${format.count(sample.blocked)} blocked`,
 }, {
     id: "lag",
-    title: "Lag of replicas",
+    title: "Replication lag",
     least: 100,
     value: (sample) => sample.lag_ms,
     write: format.lag,
@@ -164,7 +164,7 @@ function chartCard(chart, samples, { at, time }) {
     return element("section.card.chart", { id: chart.id },
         element("h2", {}, chart.title),
         element("p.figure", {}, element("b", {}, value), sample && chart.unit && element("span.quiet", {}, chart.unit)),
-        element("p.quiet", {}, sample ? chart.describe(sample) : "no figures"),
+        element("p.quiet", {}, sample ? chart.describe(sample) : "no data"),
         element("div.plot", {
             "data-cursor": "time",
             tabindex: 0,

@@ -37,7 +37,7 @@ export function eventsSection(model, view) {
     const earlier = list.slice(UNFOLDED_MAX);
     return section("events", "Recent events", "newest first",
         list.length === 0
-            ? remark(`No failover, move or join in the last ${format.age((nowMs - since_ms) / 1000)}.`)
+            ? remark(`No failovers, slot migrations or new nodes in the last ${format.age((nowMs - since_ms) / 1000)}.`)
             : eventList(list.slice(0, UNFOLDED_MAX), nowMs),
         earlier.length > 0 && fold(view, "events", format.several(earlier.length, "earlier event"), eventList(earlier, nowMs)));
 }

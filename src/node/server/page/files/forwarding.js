@@ -45,7 +45,7 @@ export function forwardingSection(model, members) {
     const rate = sum(members.map((member) => (member.report?.info && sampleAt(member, model.period)?.forwarded) ?? 0));
     return rows.length > 0 && section("forwarding", "Forwarding", `${format.count(rate)} requests/s now`,
         table([
-            ["From and to", ""], ["Link", ""], ["Requests so far", ".number.wide"], ["Traffic", ".number.wide"],
+            ["Source and target", ""], ["Link", ""], ["Total requests", ".number.wide"], ["Traffic", ".number.wide"],
             ["Mean round trip", ".number"],
         ], [rows.slice(0, ROWS_MAX).map(({ front, peer }) => peerRow(model, front, peer))]),
         rows.length > ROWS_MAX && remark(`${format.several(rows.length - ROWS_MAX, "more link")}: choose a node.`));

@@ -56,33 +56,33 @@ export const isDiskLow = (disk) => disk.free_bytes < DISK_FREE_SHARE * disk.size
 const CHECKS = [{
     applies: (_, report) => report.stuck_ms,
     level: "danger",
-    title: "A worker does not answer",
-    text: "A long command or script holds it, and its clients wait.",
+    title: "A worker is not responding",
+    text: "A long-running command or script is blocking its clients.",
 }, {
     applies: (info) => info.tarn_log_is_at_max === "1",
     level: "danger",
     title: "Writes are refused",
-    text: "Make room on the disk, or raise log-size-max.",
+    text: "Free some disk space, or raise log-size-max.",
 }, {
     applies: (info) => info.aof_last_write_status === "err",
     level: "danger",
-    title: "The log cannot be written",
-    text: "The server's log file has the error.",
+    title: "The append-only log cannot be written",
+    text: "See the server log for the error.",
 }, {
     applies: (info) => info.rdb_last_bgsave_status === "err",
     level: "danger",
     title: "The last snapshot failed",
-    text: "The server's log file has the error.",
+    text: "See the server log for the error.",
 }, {
     applies: (info) => info.tarn_cold_status === "write_error",
     level: "danger",
-    title: "Values cannot be written to disk",
-    text: "maxmemory-policy applies meanwhile. The server's log file has the error.",
+    title: "Writes to tiered storage are failing",
+    text: "maxmemory-policy applies meanwhile. See the server log for the error.",
 }, {
     applies: (_, report) => report.forwarding?.some((peer) => peer.state === "refused"),
     level: "danger",
     title: "Requests cannot be forwarded",
-    text: "Another node refuses the link. The section Forwarding has the reason.",
+    text: "Another node refuses the connection. See the Forwarding section for the reason.",
 }, {
     applies: isNearContainerLimit,
     level: "danger",
@@ -97,12 +97,12 @@ const CHECKS = [{
     applies: (info, { disk }) => info.aof_enabled === "1" && disk && isDiskLow(disk),
     level: "warning",
     title: "The disk is nearly full",
-    text: "Writes are refused once the log has no room.",
+    text: "Writes will be rejected when the append-only log runs out of disk space.",
 }, {
     applies: isNearColdLimit,
     level: "warning",
-    title: "The room for values on disk is nearly used up",
-    text: "Writes are refused at the limit. Raise cold-size-max, or make room on the disk.",
+    title: "Tiered storage is nearly full",
+    text: "Writes are refused at the limit. Raise cold-size-max, or free some disk space.",
 }, {
     applies: isNearMaxmemory,
     level: "warning",
@@ -111,28 +111,28 @@ const CHECKS = [{
 }, {
     applies: (info) => info.master_link_status === "down",
     level: "warning",
-    title: "A replica does not follow its primary",
-    text: "It connects, or copies the data.",
+    title: "A replica's link to its primary is down",
+    text: "The replica is reconnecting or performing a full sync.",
 }, {
     applies: (_, report) => report.replicas?.some((replica) => replica.follows && replica.lag_ms >= LAG_WARNING_MS),
     level: "warning",
-    title: "A replica of this primary lags",
+    title: "A replica of this primary is lagging",
     text: "A failover could lose the writes that the replica lacks.",
 }, {
     applies: (info) => info.loading === "1",
     level: "note",
     title: "The data is being loaded",
-    text: "Clients get LOADING meanwhile.",
+    text: "Clients receive LOADING errors until loading is complete.",
 }, {
     applies: (info, report) => report.id === "" && info.role === "master" && report.replicas?.length === 0,
     level: "note",
     title: "The data has a single copy",
-    text: "No replica is connected, so the data is lost with this machine.",
+    text: "No replica is connected, so losing this machine would lose the data.",
 }, {
     applies: (info, report) => report.id === "" && info.aof_enabled === "0",
     level: "note",
-    title: "The log is off",
-    text: "A crash loses the writes since the last snapshot. With appendonly yes it does not.",
+    title: "The append-only log is disabled",
+    text: "A crash loses the writes since the last snapshot. Set appendonly yes to persist every write.",
 }];
 
 /**
@@ -173,18 +173,18 @@ function clusterFindings(model, cluster) {
     const findings = [
         ...about({ level: "warning", title: "A node has failed", text: "Start it again, or remove it with tarn-cluster." },
             others.filter(({ facts }) => facts?.has_failed)),
-        ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed so far." },
+        ...about({ level: "warning", title: "A node cannot be reached", text: "The cluster has not marked it as failed yet." },
             others.filter(({ facts }) => !facts?.has_failed && !facts?.is_reached)),
         ...weaknesses(cluster),
         ...about({
             level: "note",
-            title: "A node sends no figures",
-            text: "It has no metrics-port, or runs an earlier version. The sums on this page leave it out.",
+            title: "A node reports no metrics",
+            text: "It has no metrics-port, or runs an earlier version. It is excluded from the totals.",
         }, others.filter(({ facts, report }) => facts?.is_reached && !facts.has_failed && !report)),
         ...about({
             level: "note",
             title: "A node does not accept your login",
-            text: "Your user needs the same password there, and the right to run INFO. The sums leave it out.",
+            text: "Your user needs the same password there, and permission to run INFO. The node is excluded from the totals.",
         }, others.filter(({ report }) => report && !report.info)),
     ];
     const unowned = SLOTS - sum(model.shards.map((shard) => slotCount(shard.ranges)));
@@ -212,10 +212,10 @@ export function judge(model) {
         return { level: "danger", title: "The cluster is down", findings };
     }
     if (findings[0]?.level === "danger") {
-        return { level: "danger", title: `${subject} needs help now`, findings };
+        return { level: "danger", title: `${subject} needs immediate attention`, findings };
     }
     if (findings[0]?.level === "warning") {
-        return { level: "warning", title: `${subject} serves, but is at risk`, findings };
+        return { level: "warning", title: `${subject} is available, but at risk`, findings };
     }
     return { level: "good", title: `${subject} is healthy`, findings };
 }

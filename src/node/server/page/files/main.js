@@ -79,12 +79,12 @@ function draw() {
 
 /** @param {string} trouble Empty: the server has answered. */
 function showTrouble(trouble) {
-    const since = model ? ` The page shows the state of ${format.clock(memory.answeredMs)}.` : "";
+    const since = model ? ` Showing data from ${format.clock(memory.answeredMs)}.` : "";
     update(byId("trouble"), [new Text(trouble && trouble + since)]);
     byId("trouble").hidden = trouble === "";
     content.classList.toggle("stale", trouble !== "");
     if (trouble !== "") {
-        document.title = "No answer · Tarn";
+        document.title = "No response · Tarn";
     }
 }
 
@@ -101,12 +101,12 @@ async function fetchModel() {
         const body = await response.text();
         if (!response.ok) {
             isPaused ||= response.status === 401; // Each new try would ask for the password again.
-            return `The server answers ${response.status}: ${body.trim()}`;
+            return `The server returned HTTP ${response.status}: ${body.trim()}`;
         }
         model = memory.take(body, samples);
         return "";
     } catch {
-        return `${location.host} does not answer.${model?.cluster ? " Each other node has this page, too." : ""}`;
+        return `${location.host} is not responding.${model?.cluster ? " Try the web UI of another node." : ""}`;
     } finally {
         clearTimeout(limit);
     }

@@ -20,7 +20,7 @@ function stateOf(model, member) {
         return ["danger", "failed"];
     }
     if (member !== model.self && !facts?.is_reached) {
-        return ["danger", "not reached"];
+        return ["danger", "unreachable"];
     }
     if (report?.stuck_ms) {
         return ["danger", `stuck for ${format.lag(report.stuck_ms)}`];
@@ -39,7 +39,7 @@ function lagCell(replica) {
     if (replica === undefined) {
         return format.UNKNOWN;
     }
-    const text = replica.follows ? format.lag(replica.lag_ms) : "copying";
+    const text = replica.follows ? format.lag(replica.lag_ms) : "syncing";
     return replica.lag_ms >= LAG_WARNING_MS || !replica.follows ? stateCell(["warning", text]) : text;
 }
 
@@ -55,7 +55,7 @@ function nodeRow(model, shard, member) {
         facts?.is_primary ? `primary of ${format.several(slotCount(shard.ranges), "slot")}` : "replica",
         format.readable(facts?.name ?? ""),
         format.readable(facts?.zone ?? ""),
-        member.id === model.cluster?.leader && "leads the voters",
+        member.id === model.cluster?.leader && "cluster leader",
     ];
     const busy = sample ? sample.busy_us / 1e6 / sample.workers : 0;
     return [
@@ -103,7 +103,7 @@ function describeNode(info) {
         "Role": info.role === "master" ? "primary" : `replica of ${primary}, link ${info.master_link_status}`,
         "Version": format.readable(info.tarn_version ?? ""),
         "Commit": format.readable(info.tarn_commit ?? "unknown"),
-        "Running for": format.age(Number(info.uptime_in_seconds)),
+        "Uptime": format.age(Number(info.uptime_in_seconds)),
         "maxmemory": limit > 0 ? format.bytes(limit) + part : "not set",
     };
 }
@@ -116,8 +116,8 @@ export function detailsSection(model, member) {
     const info = member.report?.info;
     const back = model.members.length > 1 && element("a", { href: "#" }, "Show the whole cluster");
     return section("details", `Node ${member.address}`, back,
-        info === undefined ? remark("This node sends no figures.") : element("dl", {},
+        info === undefined ? remark("This node reports no metrics.") : element("dl", {},
             Object.entries(describeNode(info)).map(([name, value]) =>
                 element("div", {}, element("dt.quiet", {}, name), element("dd", {}, value)))),
-        member.id !== "" && element("p.quiet", {}, "Id ", element("code", {}, member.id)));
+        member.id !== "" && element("p.quiet", {}, "ID ", element("code", {}, member.id)));
 }

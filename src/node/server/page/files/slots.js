@@ -15,7 +15,7 @@ const LETTER_SHARE_MIN = 1 / 28;
 /** @type {Record<string, {title: string, write: (value: number) => string}>} */
 const MEASURES = {
     commands: { title: "Commands", write: (value) => `${format.count(value)} commands/s` },
-    time: { title: "CPU time", write: (value) => `${format.duration(value)} of work per second` },
+    time: { title: "CPU time", write: (value) => `${format.duration(value)} of CPU time per second` },
     memory: { title: "Memory", write: format.bytes },
     keys: { title: "Keys", write: format.keys },
 };
@@ -125,8 +125,8 @@ export function slotsSection(model, view, cluster) {
     }
     const moving = [...(cluster.marked ?? []), ...(cluster.moves ?? []).flatMap((move) => move.left ?? [])];
     const axis = element("p.axis", {}, element("span", {}, "0"),
-        element("span", {}, moving.length > 0 && "dotted slots are moving"),
-        element("span", {}, `${SLOTS - 1}${cluster.is_anchored ? `, with the databases from ${cluster.spread_databases} on` : ""}`));
+        element("span", {}, moving.length > 0 && "dotted slots are migrating"),
+        element("span", {}, `${SLOTS - 1}${cluster.is_anchored ? `, with unsharded databases ${cluster.spread_databases} and up` : ""}`));
     if (model.self.report?.slots === undefined) {
         return section("slots", "Slots", undefined, drawBand(model, moving), axis, forbidden("CLUSTER SLOT-STATS"));
     }
@@ -141,7 +141,7 @@ export function slotsSection(model, view, cluster) {
             "data-cursor": "slots",
             tabindex: 0,
             role: "slider",
-            "aria-label": "Load of the slots",
+            "aria-label": "Load by slot",
             "aria-valuemax": bars.length - 1,
             "aria-valuenow": at,
             "aria-valuetext": `${place}: ${load}`,
@@ -154,6 +154,6 @@ export function slotsSection(model, view, cluster) {
         drawBand(model, moving),
         axis,
         element("p.reading", {},
-            element("strong", {}, isRead ? `${view.bar === undefined ? "Highest: " : ""}${place}` : "Nothing to show by this measure."),
+            element("strong", {}, isRead ? `${view.bar === undefined ? "Highest: " : ""}${place}` : "No data for this metric."),
             " ", element("span.quiet", {}, isRead && load)));
 }

@@ -53,7 +53,7 @@ function diskCell({ report: { disk } }) {
 
 /** @param {Figures} figures */
 function snapshotCell({ info, report: { snapshot_ms, now_ms } }) {
-    const log = info.aof_enabled === "1" ? `log of ${format.bytes(Number(info.tarn_disk_log_bytes ?? 0))}` : "the log is off";
+    const log = info.aof_enabled === "1" ? `WAL: ${format.bytes(Number(info.tarn_disk_log_bytes ?? 0))}` : "WAL disabled";
     return snapshot_ms !== undefined && cell(snapshot_ms === 0 ? "none" : `${format.age((now_ms - snapshot_ms) / 1000)} ago`, log);
 }
 
@@ -62,8 +62,8 @@ function undoCell({ info }) {
     if (info.tarn_undo_earliest_ms === undefined) {
         return undefined;
     }
-    const reach = info.tarn_undo_earliest_ms === "-1" ? "no undo" : format.age(Number(info.tarn_undo_reach_seconds));
-    return cell(reach, info.aof_enabled === "1" ? `window: ${format.age(Number(info.tarn_undo_window_seconds))}` : "needs the log");
+    const reach = info.tarn_undo_earliest_ms === "-1" ? "unavailable" : format.age(Number(info.tarn_undo_reach_seconds));
+    return cell(reach, info.aof_enabled === "1" ? `window: ${format.age(Number(info.tarn_undo_window_seconds))}` : "needs appendonly");
 }
 
 /**
@@ -76,15 +76,15 @@ const CELLS = {
     "Evicted keys": evictionsCell,
     "Disk": diskCell,
     "Last snapshot": snapshotCell,
-    "Undo goes back": undoCell,
+    "Undo retention": undoCell,
 };
 
 /** @type {Record<string, string>} */
 const COLD_STATUSES = {
-    draining: "they return to memory",
+    draining: "loading back into memory",
     share_full: "cold-size-max is reached",
-    disk_full: "the disk has no room",
-    memory_full: "the others fill the memory",
+    disk_full: "the disk is full",
+    memory_full: "remaining data fills memory",
     write_error: "writes fail",
 };
 
@@ -94,12 +94,12 @@ const COLD_CELLS = {
         COLD_STATUSES[info.tarn_cold_status ?? ""] ?? (sample ? `of ${format.count(sample.keys)}` : "")),
     "Values": ({ info }) => (info.tarn_cold_share_bytes === "0" ? format.bytes(Number(info.tarn_cold_bytes)) :
         shareCell(Number(info.tarn_cold_bytes), Number(info.tarn_cold_share_bytes), isNearColdLimit(info))),
-    "Files": ({ info }) => cell(format.bytes(Number(info.tarn_cold_file_bytes)), `${format.bytes(Number(info.tarn_cold_dead_bytes))} dead`),
+    "Files": ({ info }) => cell(format.bytes(Number(info.tarn_cold_file_bytes)), `${format.bytes(Number(info.tarn_cold_dead_bytes))} obsolete`),
     "Hits": ({ sample }) => sample && cell(`${format.count(sample.cold_hits)}/s`, `${format.count(sample.commands)} commands/s`),
     "Reads": ({ sample }) => sample && cell(`${format.count(sample.cold_reads)}/s`,
         sample.cold_timed_reads > 0 ? `${format.duration(sample.cold_read_us / sample.cold_timed_reads)} each` : ""),
-    "Commands wait": ({ sample }) => sample && cell(`${format.duration(sample.wait_cold_us)}/s for reads`,
-        `${format.duration(sample.wait_memory_us)}/s for room`),
+    "Wait time": ({ sample }) => sample && cell(`${format.duration(sample.wait_cold_us)}/s for reads`,
+        `${format.duration(sample.wait_memory_us)}/s for memory`),
 };
 
 /**
@@ -135,4 +135,4 @@ export const storageSection = (model, members) =>
  * @param {Member[]} members
  */
 export const coldSection = (model, members) => figuresSection(model, members,
-    { id: "cold", title: "Values on disk", cells: COLD_CELLS, shows: (info) => (info.tarn_cold_status ?? "off") !== "off" });
+    { id: "cold", title: "Tiered storage", cells: COLD_CELLS, shows: (info) => (info.tarn_cold_status ?? "off") !== "off" });
