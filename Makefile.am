@@ -201,7 +201,7 @@ uninstall-hook:
 
 monitoringdir = $(pkgdatadir)/monitoring
 dist_monitoring_DATA = utils/monitoring/alerts.yml utils/monitoring/dashboard.json
-EXTRA_DIST += utils/monitoring/generate
+EXTRA_DIST += utils/monitoring/generate utils/generate-reference
 
 dist_doc_DATA = README.md NEWS COPYING
 # At the paths by which these pages name each other.
@@ -211,14 +211,14 @@ nobase_dist_doc_DATA = \
 	docs/health.md docs/hot-keys.md docs/json-and-bloom.md docs/metrics.md \
 	docs/access.md docs/cold.md docs/containers.md docs/notifications.md docs/tracking.md \
 	docs/one-server.md docs/sentinel.md docs/databases.md docs/differences.md \
-	docs/info.md docs/undo-command.md \
+	docs/commands.md docs/options.md docs/info.md docs/undo-command.md \
 	docs/operations.md docs/page.md docs/production.md \
 	docs/install.md docs/monitoring.md docs/performance.md docs/persistence.md docs/quorums.md \
 	docs/moves.md docs/redis.md docs/replication.md docs/tls.md docs/transactions.md docs/undo.md \
 	docs/architecture.md docs/guarantees.md \
 	docs/images/cluster.svg docs/images/failover.svg docs/images/slot-migration.svg \
 	docs/images/performance-cpu.svg docs/images/performance-memory.svg docs/images/performance-throughput.svg \
-	redis-compat/README.md redis-compat/commands.md tests/benchmark/README.md tests/simulation/README.md \
+	redis-compat/README.md tests/benchmark/README.md tests/simulation/README.md \
 	tests/integration/README.md tests/README.md docs/compatibility.md \
 	src/ARCHITECTURE.md src/base/README.md src/base/interpreter/README.md \
 	src/base/io/README.md src/base/io/tls/README.md src/base/protocol/README.md \

@@ -1,163 +1,122 @@
-"""The table of Redis 7.2's commands with Tarn's status: commands.md.
+"""Generates docs/commands.md from a running Tarn's COMMAND DOCS and the notes in command-notes.txt."""
 
-The names come from the real redis-server (7.0) and the few that 7.2 added; the status comes from the
-COMMAND output of a running Tarn and from commands-partly.txt.
-"""
-
-import os
+import fnmatch
+import pathlib
+import re
+import textwrap
+from typing import Any, Dict, List, Tuple
 
 from .resp import Connection
-from .server import REDIS_SERVER, Server
+from .server import Server, port_pick
 
-TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-TABLE_PATH = os.path.join(TOP, "commands.md")
-PARTLY_PATH = os.path.join(TOP, "commands-partly.txt")
+NOTES_PATH = pathlib.Path(__file__).resolve().parent.parent / "command-notes.txt"
+SYNTAX_COLUMNS = 88
+# The groups of COMMAND DOCS, in the order of the page.
+GROUP_TITLES = {"string": "String", "bitmap": "Bitmap", "hash": "Hash", "generic": "Key", "list": "List",
+                "set": "Set", "sorted-set": "Sorted set", "stream": "Stream", "geo": "Geospatial",
+                "hyperloglog": "HyperLogLog", "json": "JSON", "bf": "Bloom filter", "transactions": "Transaction",
+                "pubsub": "Publish and subscribe", "connection": "Connection", "server": "Server",
+                "scripting": "Script and function", "cluster": "Cluster", "sentinel": "Sentinel"}
 
-# Name -> group of what Redis 7.2 has and 7.0 has not.
-ADDED_IN_7_2 = {
-    "client|no-touch": "connection",
-    "client|setinfo": "connection",
-    "cluster|myshardid": "cluster",
-    "waitaof": "generic",
-}
-GROUP_TITLES = {"string": "strings", "bitmap": "bitmaps", "hash": "hashes", "generic": "keys",
-                "list": "lists", "set": "sets", "sorted-set": "sorted sets", "stream": "streams",
-                "geo": "geo", "hyperloglog": "HyperLogLog", "json": "JSON", "bf": "Bloom filters",
-                "transactions": "transactions",
-                "pubsub": "pub/sub", "connection": "connection", "server": "server",
-                "scripting": "scripts and functions", "cluster": "cluster", "sentinel": "sentinel"}
-GROUP_ORDER = list(GROUP_TITLES)
+Fields = Dict[str, Any]
 
 
 class TableError(Exception):
-    """The list of partly done commands names something that is not so."""
+    """The notes or the group titles do not match the server's commands."""
 
 
-def names_of(port):
-    """All command and subcommand names that COMMAND reports, subcommands as a|b."""
+def decoded(reply: Any) -> Any:
+    """Converts a RESP3 reply to dictionaries, lists and strings."""
+    if reply.raw[:1] not in b"%*~":
+        return reply.payload.decode()
+    items = [decoded(child) for child in reply.children]
+    return dict(zip(items[::2], items[1::2])) if reply.raw.startswith(b"%") else items
+
+
+def docs_at(port: int) -> Dict[str, Fields]:
+    """Returns the documentation of each command and subcommand on a port, by names such as CLIENT LIST."""
     connection = Connection(port)
-    names = set()
-    for row in connection.command("COMMAND").children:
-        names.add(row.children[0].payload.decode().lower())
-        if len(row.children) > 9:
-            names.update(sub.children[0].payload.decode().lower() for sub in row.children[9].children)
+    connection.command("HELLO", "3")
+    docs = decoded(connection.command("COMMAND", "DOCS"))
     connection.close()
-    return names
+    for fields in list(docs.values()):
+        docs.update(fields.get("subcommands", {}))
+    return {name.upper().replace("|", " "): fields for name, fields in docs.items()}
 
 
-def groups_of(port):
-    """Command name -> group, from COMMAND DOCS."""
-    connection = Connection(port)
-    reply = connection.command("COMMAND", "DOCS").children
-    connection.close()
-    groups = {}
-    for name, fields in zip(reply[::2], reply[1::2]):
-        items = [f.payload for f in fields.children]
-        groups[name.payload.decode().lower()] = items[items.index(b"group") + 1].decode()
-    return groups
-
-
-def since_of(port):
-    """Command name, subcommands as a|b -> version of Redis or Valkey that brought it, from COMMAND DOCS."""
-    since = {}
-
-    def read(docs):
-        for name, fields in zip(docs[::2], docs[1::2]):
-            items = dict(zip((f.payload for f in fields.children[::2]), fields.children[1::2]))
-            since[name.payload.decode().lower()] = items[b"since"].payload.decode()
-            if b"subcommands" in items:
-                read(items[b"subcommands"].children)
-
-    connection = Connection(port)
-    read(connection.command("COMMAND", "DOCS").children)
-    connection.close()
-    return since
-
-
-def is_newer(version):
-    """Whether a version came after the Redis that the table is about."""
-    return tuple(int(part) for part in version.split(".")[:2]) > (7, 2)
-
-
-def partly_read():
-    """Command name -> reason."""
-    reasons = {}
-    with open(PARTLY_PATH, encoding="utf-8") as lines:
-        for line in lines:
-            if line.strip() and not line.startswith("#"):
-                name, reason = line.split(":", 1)
-                reasons[name.strip()] = reason.strip()
-    return reasons
-
-
-def table_make(subject_port):
-    """The text of commands.md for the server on that port."""
-    reference = Server(REDIS_SERVER)
+def commands_of(program: str) -> Dict[str, Fields]:
+    """Starts a cluster node and returns all its commands. Only the Sentinel port lists SENTINEL."""
+    sentinel_port = port_pick()
+    server = Server(program, ("--bind", "127.0.0.1", "--cluster-enabled", "yes", "--sentinel-port", str(sentinel_port),
+                              "--cluster-standalone-port", str(port_pick())), "tarn-server")
     try:
-        groups = groups_of(reference.port)
-        wanted = names_of(reference.port)
+        return {**docs_at(sentinel_port), **docs_at(server.port)}
     finally:
-        reference.kill()
-    wanted.update(ADDED_IN_7_2)
-    have = names_of(subject_port)
-    partly = partly_read()
-    for name in partly:
-        if name not in wanted:
-            raise TableError("commands-partly.txt: Redis has no command %s" % name)
-        if name not in have:
-            raise TableError("commands-partly.txt: Tarn has no command %s" % name)
-    by_group = {}
-    for name in wanted:
-        group = groups.get(name.split("|")[0]) or ADDED_IN_7_2[name]
-        by_group.setdefault(group, []).append(name)
-    since = since_of(subject_port)
-    return table_text(by_group, have, partly, [(name, since[name]) for name in sorted(have - wanted)])
+        server.kill()
 
 
-def status_of(name, have, partly):
-    if name not in have:
-        return "not yet"
-    return "partly: " + partly[name] if name in partly else "yes"
+def argument_syntax(argument: Fields) -> str:
+    """Formats one argument of COMMAND DOCS, including its nested arguments."""
+    flags, token = argument.get("flags", ()), argument.get("token", "")
+    parts = [argument_syntax(part) for part in argument.get("arguments", ())]
+    if argument["type"] == "oneof":
+        value = " | ".join(parts)
+        if token or "optional" not in flags or "multiple" in flags:
+            value = f"<{value}>"
+    else:
+        value = "" if argument["type"] == "pure-token" else " ".join(parts) or argument["name"]
+    text = f"{token} {value}".strip()
+    if "multiple" in flags:
+        text += f" [{text if 'multiple_token' in flags else value} ...]"
+    return f"[{text}]" if "optional" in flags else text
 
 
-def table_text(by_group, have, partly, others):
-    total = sum(len(names) for names in by_group.values())
-    missing = sum(name not in have for names in by_group.values() for name in names)
-    lines = ["# The commands of Redis 7.2, and Tarn's status", "",
-             "Written by `redis-compat/commands` from the COMMAND output of both servers; the reasons come "
-             "from", "commands-partly.txt.", "",
-             "Of %d commands and subcommands, %d are there, %d of these partly." % (
-                 total, total - missing, len(partly))]
-    for group in sorted(by_group, key=lambda g: (GROUP_ORDER.index(g) if g in GROUP_ORDER else 99, g)):
-        lines += ["", "## " + GROUP_TITLES.get(group, group), "", "| command | status |", "| --- | --- |"]
-        for name in sorted(by_group[group]):
-            lines.append("| %s | %s |" % (name.upper().replace("|", " "),
-                                          status_of(name, have, partly)))
-    newer = [(name, version) for name, version in others if is_newer(version)]
-    own = [name for name, version in others if not is_newer(version)]
-    if newer:
-        lines += ["", "## From later versions of Redis, and from Valkey", "", "| command | since |",
-                  "| --- | --- |"]
-        lines += ["| %s | %s |" % (name.upper().replace("|", " "), version) for name, version in newer]
-    if own:
-        lines += ["", "## Tarn's own", "", "| command |", "| --- |"]
-        lines += ["| %s |" % name.upper().replace("|", " ") for name in own]
-    return "\n".join(lines) + "\n"
+def notes_read(names: List[str]) -> Tuple[str, Dict[str, List[str]]]:
+    """Returns the introduction of the page and the notes for each command. Every pattern must match a command."""
+    _, introduction, *entries = NOTES_PATH.read_text(encoding="utf-8").split("\n@ ")
+    notes: Dict[str, List[str]] = {name: [] for name in names}
+    for entry in entries:
+        patterns, _, text = entry.partition("\n")
+        for pattern in patterns.split(", "):
+            matches = fnmatch.filter(names, pattern)
+            if not matches:
+                raise TableError(f"{NOTES_PATH.name}: no command matches {pattern}")
+            for name in matches:
+                notes[name].append(text.strip())
+    return introduction.partition("\n")[2].strip(), notes
 
 
-def table_check(port):
-    """None, or the text that says how the committed table is out of date."""
-    try:
-        text = table_make(port)
-    except TableError as error:
-        return "  %s" % error
-    committed = ""
-    if os.path.exists(TABLE_PATH):
-        with open(TABLE_PATH, encoding="utf-8") as table:
-            committed = table.read()
-    if text == committed:
-        return None
-    old, new = committed.splitlines(), text.splitlines()
-    changed = ["-" + l for l in old if l not in new] + ["+" + l for l in new if l not in old]
-    return "  commands.md is not current; redis-compat/commands writes it anew:\n    " + "\n    ".join(
-        changed[:12])
+def command_blocks(name: str, fields: Fields) -> List[str]:
+    """Returns the heading, summary and syntax of one command as Markdown blocks."""
+    blocks = [f"### {name}", fields["summary"]]
+    if "deprecated_since" in fields:
+        blocks[1] += f" Deprecated since Redis {fields['deprecated_since']}, but supported."
+    if "arguments" in fields:
+        syntax = textwrap.fill(" ".join([name, *map(argument_syntax, fields["arguments"])]), SYNTAX_COLUMNS,
+                               subsequent_indent="    ", break_on_hyphens=False)
+        blocks.append(f"```text\n{syntax}\n```")
+    return blocks
+
+
+def heading_link(heading: str) -> str:
+    """Returns a Markdown link to a heading on the same page."""
+    anchor = re.sub(r"[^\w-]", "", heading.lower().replace(" ", "-"))
+    return f"[{heading}](#{anchor})"
+
+
+def page_text(commands: Dict[str, Fields]) -> str:
+    """Returns the whole page. Subcommands are listed in the group of their parent command."""
+    introduction, notes = notes_read(list(commands))
+    groups: Dict[str, List[str]] = {group: [] for group in GROUP_TITLES}
+    for name in sorted(commands):
+        group = commands[name.split()[0]]["group"]
+        if group not in groups:
+            raise TableError(f"add the group {group} of {name} to GROUP_TITLES")
+        groups[group].append(name)
+    sections = {f"{GROUP_TITLES[group]} commands": names for group, names in groups.items() if names}
+    blocks = [introduction, "\n".join(f"- {heading_link(title)}" for title in sections)]
+    for title, names in sections.items():
+        blocks += [f"## {title}", ", ".join(heading_link(name) for name in names if " " not in name)]
+        for name in names:
+            blocks += command_blocks(name, commands[name]) + notes[name]
+    return "\n\n".join(blocks)

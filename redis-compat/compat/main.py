@@ -12,7 +12,7 @@ import traceback
 import zlib
 
 from . import (acl_table, caches, cluster, cluster_down, cluster_scripts, cluster_transactions,
-               commands_table, config_check, maintenance, moves, random_run, script, self_check, smoke,
+               config_check, maintenance, moves, random_run, script, self_check, smoke,
                smoke_tls, tracking_random)
 from .arrangements import ALONE, ARRANGEMENTS, REPLICA, SPREAD, WHOLE
 from .differences import Differences
@@ -330,9 +330,6 @@ def tables_part(options, differences, tally):
               None if options.self_test else config_check.config_check(connections, differences))
     tally.add("tables", "each form of rule allows what it allows in Redis",
               acl_table.acl_table_check(connections, differences))
-    if not options.self_test:
-        if reference_version() < (7, 3):   # The table is about the commands of Redis 7.2.
-            tally.add("tables", "commands.md is current", commands_table.table_check(pair.subject.port))
     for server in pair.sides:
         server.kill()
 
