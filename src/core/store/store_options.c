@@ -95,8 +95,9 @@ static const struct option rows[] = {
         .default_text = "0",
         .help = "Maximum disk space for tiered storage, which moves idle values to cold-dir when "
                 "they do not fit in maxmemory. Keys always stay in memory. Once values fill two "
-                "thirds of this size, maxmemory-policy applies. 0 disables tiered storage. "
-                "Requires appendonly yes.",
+                "thirds of this size, maxmemory-policy applies. 0 disables tiered storage. Other "
+                "values must be at least 1mb per worker. Requires appendonly yes, and has no "
+                "effect without maxmemory.",
     },
     {
         .name = "cold-spills-all",
@@ -299,7 +300,8 @@ static const struct option rows[] = {
         .custom = &rate_option,
         .offset = offsetof(struct store_options, bloom_error),
         .default_text = "0.01",
-        .help = "Default false positive rate of new Bloom filters.",
+        .help = "Default false positive rate of new Bloom filters. Values above 0.25 are treated "
+                "as 0.25, as in Redis.",
     },
     {
         .name = "bf-initial-size",

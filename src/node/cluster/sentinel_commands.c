@@ -215,34 +215,39 @@ static void refused_command(struct session *session) {
     { ROW(name, arity, syntax, since, summary), .flags = ANSWER_FLAGS, .session = question_command }
 #define REFUSED(name, since)                                                                       \
     {                                                                                              \
-        ROW(name, -2, "", since, "Is refused: the cluster needs no set-up of its Sentinels."),     \
+        ROW(name, -2, "", since,                                                                   \
+            "Returns an error, because Sentinel emulation needs no configuration."),               \
             .flags = ANSWER_FLAGS, .session = refused_command                                      \
     }
 
 static const struct command sentinel_subcommands[] = {
-    QUESTION("ckquorum", 3, "master-name", "2.8.4", "Checks that a failover could be decided."),
+    QUESTION("ckquorum", 3, "master-name", "2.8.4",
+             "Checks that enough voters are reachable for a failover."),
     REFUSED("config", "6.2.0"),
     REFUSED("debug", "7.0.0"),
-    {ROW("failover", 3, "master-name", "2.8.4", "Makes the primary hand over to a replica."),
+    {ROW("failover", 3, "master-name", "2.8.4",
+         "Starts a planned failover from the primary to a replica."),
      .flags = ANSWER_FLAGS | COMMAND_WAITS, .session = failover_command},
-    {ROW("flushconfig", 2, "", "2.8.4", "Answers OK: the map is always on disk."),
+    {ROW("flushconfig", 2, "", "2.8.4",
+         "Returns OK. The cluster topology is always saved automatically."),
      .flags = ANSWER_FLAGS, .session = flushconfig_command},
     QUESTION("get-master-addr-by-name", 3, "master-name", "2.8.4",
-             "Answers the host and the standalone port of the primary."),
+             "Returns the host and the standalone port of the primary."),
     {COMMAND_HELP, .session = session_help, .group = "sentinel", .since = "6.2.0"},
     REFUSED("info-cache", "3.2.0"),
     QUESTION("is-master-down-by-addr", 6, "ip port current-epoch runid", "2.8.4",
-             "Answers whether the primary at that address is down."),
-    QUESTION("master", 3, "master-name", "2.8.4", "Tells the state of the primary."),
+             "Returns whether the primary at that address is down."),
+    QUESTION("master", 3, "master-name", "2.8.4", "Returns the state of the primary."),
     QUESTION("masters", 2, "", "2.8.4", "Lists the one primary with its state."),
     REFUSED("monitor", "2.8.4"),
-    QUESTION("myid", 2, "", "6.2.0", "Answers the id of this node."),
-    {ROW("pending-scripts", 2, "", "2.8.4", "Answers an empty list: no scripts are run."),
+    QUESTION("myid", 2, "", "6.2.0", "Returns the ID of this node."),
+    {ROW("pending-scripts", 2, "", "2.8.4", "Returns an empty list: no scripts are run."),
      .flags = ANSWER_FLAGS, .session = pending_scripts_command},
     REFUSED("remove", "2.8.4"),
     QUESTION("replicas", 3, "master-name", "5.0.0",
              "Lists the replicas that have a sentinel-replica-port."),
-    QUESTION("reset", 3, "pattern", "2.8.4", "Counts the names that match, and changes nothing."),
+    QUESTION("reset", 3, "pattern", "2.8.4",
+             "Returns the number of matching master names, without resetting anything."),
     QUESTION("sentinels", 3, "master-name", "2.8.4",
              "Lists the other nodes that have a Sentinel port."),
     REFUSED("set", "2.8.4"),
@@ -263,7 +268,7 @@ const struct command sentinel_commands[] = {
         .group = "sentinel",
         .since = "2.8.4",
         .complexity = "Depends on the subcommand.",
-        .summary = "Tells of the cluster as a Sentinel does. Only at the Sentinel port.",
+        .summary = "Emulates Redis Sentinel. Available only on the Sentinel port.",
         .syntax = "",
     },
     {0},

@@ -147,7 +147,7 @@ const struct command failover_commands[] = {
         .group = "server",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Hands the role of the primary over to one of its replicas.",
+        .summary = "Starts a planned failover from this primary to one of its replicas.",
         .syntax = "[TO <target=host port [FORCE]>] [ABORT] [TIMEOUT milliseconds]",
     },
     {0},

@@ -174,7 +174,7 @@ const struct command eval_commands[] = {
         .find_flags = eval_flags,
         .session = eval_command,
         .since = "2.6.0",
-        .summary = "Runs a script in Lua.",
+        .summary = "Runs a Lua script.",
         .syntax = "script numkeys(integer) [key [key ...]] [arg [arg ...]]",
     },
     {
@@ -186,7 +186,7 @@ const struct command eval_commands[] = {
         .find_flags = evalsha_flags,
         .session = evalsha_command,
         .since = "2.6.0",
-        .summary = "Runs a script that the server knows, by its SHA-1.",
+        .summary = "Runs a cached Lua script by its SHA-1 digest.",
         .syntax = "sha1 numkeys(integer) [key [key ...]] [arg [arg ...]]",
     },
     {
@@ -200,7 +200,7 @@ const struct command eval_commands[] = {
         .find_flags = eval_flags,
         .session = eval_ro_command,
         .since = "7.0.0",
-        .summary = "Runs a script in Lua that writes nothing.",
+        .summary = "Runs a read-only Lua script.",
         .syntax = "script numkeys(integer) [key [key ...]] [arg [arg ...]]",
     },
     {
@@ -211,7 +211,7 @@ const struct command eval_commands[] = {
         .find_flags = evalsha_flags,
         .session = evalsha_ro_command,
         .since = "7.0.0",
-        .summary = "Runs a script that the server knows and that writes nothing.",
+        .summary = "Runs a cached read-only Lua script by its SHA-1 digest.",
         .syntax = "sha1 numkeys(integer) [key [key ...]] [arg [arg ...]]",
     },
     {0},

@@ -73,7 +73,7 @@ const struct command fcall_commands[] = {
                             "We cannot tell how the keys will be used so we assume the worst, RO "
                             "and ACCESS"),
         .session = fcall_ro_command,
-        .summary = "Calls a function that writes nothing.",
+        .summary = "Calls a read-only function.",
     },
     {0},
 };

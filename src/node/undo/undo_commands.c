@@ -186,7 +186,7 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS | COMMAND_WRITE,
         .session = apply_command,
         .complexity = REBUILDING,
-        .summary = "Begins a job that gives keys the values that they had at a moment.",
+        .summary = "Starts a job that restores keys to their values at a point in time.",
         .syntax = COMPARISON_SYNTAX,
     },
     {
@@ -194,7 +194,7 @@ static const struct command subcommands[] = {
         .name = "cancel",
         .arity = 3,
         .session = cancel_command,
-        .summary = "Ends a job. What it has written stays.",
+        .summary = "Cancels a recovery job. Changes that it already made are kept.",
         .syntax = "id",
     },
     {
@@ -204,7 +204,7 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS,
         .session = diff_command,
         .complexity = REBUILDING,
-        .summary = "Begins a job that counts the keys that differ from a moment.",
+        .summary = "Starts a job that counts the keys whose values differ from a point in time.",
         .syntax = COMPARISON_SYNTAX,
     },
     {
@@ -214,7 +214,8 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS,
         .session = export_command,
         .complexity = REBUILDING,
-        .summary = "Begins a job that makes a snapshot or an RDB file of a moment, for UNDO READ.",
+        .summary =
+            "Starts a job that exports a point in time as a snapshot or RDB file, for UNDO READ.",
         .syntax = MOMENT_SYNTAX " [SLOTS ranges] [RDB] [FORMER id]",
     },
     {
@@ -222,7 +223,8 @@ static const struct command subcommands[] = {
         .name = "find",
         .arity = -4,
         .session = find_command,
-        .summary = "Begins a job that finds a moment, and the slots that the shard had then.",
+        .summary =
+            "Starts a job that locates a point in time and the slots that the shard owned then.",
         .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
@@ -233,7 +235,7 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS | COMMAND_STALE,
         .session = history_command,
         .complexity = "O(1). The background job is O(N) where N is the number of log records read.",
-        .summary = "Begins a job that lists large changes, sums per minute, and changes of keys.",
+        .summary = "Starts a job that lists large changes, per-minute totals and changes to keys.",
         .syntax =
             "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
             "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id]",
@@ -246,7 +248,7 @@ static const struct command subcommands[] = {
         .session = marks_command,
         .complexity = "O(1). The background job is O(N) where N is the number of log records since "
                       "the requested point in time.",
-        .summary = "Begins a job that lists the keys written since a moment, for UNDO READ.",
+        .summary = "Starts a job that lists the keys written since a point in time, for UNDO READ.",
         .syntax = CHOICE_SYNTAX " [FORMER id]",
     },
     {
@@ -254,7 +256,8 @@ static const struct command subcommands[] = {
         .name = "read",
         .arity = 3,
         .session = read_command,
-        .summary = "Answers the next piece of an export: null if none is ready, empty at the end.",
+        .summary = "Returns the next chunk of an export: null if none is ready, or an empty string "
+                   "at the end.",
         .syntax = "id",
     },
     {
@@ -262,7 +265,7 @@ static const struct command subcommands[] = {
         .name = "status",
         .arity = 3,
         .session = status_command,
-        .summary = "Answers the state of a job, and what it has found.",
+        .summary = "Returns the state and results of a recovery job.",
         .syntax = "id",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },
@@ -271,7 +274,7 @@ static const struct command subcommands[] = {
         .name = "write",
         .arity = 4,
         .session = write_command,
-        .summary = "Gives a SUPPLIED job the next piece of its snapshot. Answers 0 if it must be "
+        .summary = "Uploads the next snapshot chunk to a SUPPLIED job. Returns 0 if it must be "
                    "sent again.",
         .syntax = "id piece",
     },
@@ -285,7 +288,7 @@ const struct command undo_commands[] = {
         .arity = -2,
         .subcommands = subcommands,
         .complexity = "Depends on the subcommand.",
-        .summary = "Goes back to an earlier moment. tarn-cluster uses it.",
+        .summary = "Performs point-in-time recovery. Used by tarn-cluster undo.",
         .syntax = "",
     },
     {0},

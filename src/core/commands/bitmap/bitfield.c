@@ -341,7 +341,7 @@ const struct command bitfield_commands[] = {
         .group = "bitmap",
         .since = "3.2.0",
         .complexity = "O(1) for each operation",
-        .summary = "Reads, sets and increases integers of any width inside a string.",
+        .summary = "Reads, sets and increments integers of any width inside a string.",
         .syntax = "key [operation=<get-block=GET encoding offset>|<write=[OVERFLOW "
                   "<overflow-block=WRAP|SAT|FAIL>] <write-operation=<set-block=SET encoding "
                   "offset value(integer)>|<incrby-block=INCRBY encoding offset increment>>> "

@@ -401,7 +401,7 @@ const struct command bitmap_commands[] = {
         .group = "bitmap",
         .since = "2.6.0",
         .complexity = "O(N) where N is the number of bytes in the range",
-        .summary = "Counts the ones among a string's bits.",
+        .summary = "Counts the bits that are set to 1 in a string.",
         .syntax = "key [range=start end [unit=BYTE|BIT]@7.0.0]",
     },
     {
@@ -415,7 +415,7 @@ const struct command bitmap_commands[] = {
         .group = "bitmap",
         .since = "2.6.0",
         .complexity = "O(N) where N is the number of bytes in all strings",
-        .summary = "Combines strings bit by bit and keeps the result at a key.",
+        .summary = "Combines strings with a bitwise operation and stores the result in a key.",
         .syntax = "<operation=AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE> destkey key [key ...]",
     },
     {
@@ -427,7 +427,7 @@ const struct command bitmap_commands[] = {
         .group = "bitmap",
         .since = "2.8.7",
         .complexity = "O(N) where N is the number of bytes in the range",
-        .summary = "Finds the first one or the first zero among a string's bits.",
+        .summary = "Returns the position of the first 1 bit or 0 bit in a string.",
         .syntax = "key bit [range=start [end-unit-block=end [unit=BYTE|BIT]@7.0.0]]",
     },
     {
@@ -439,7 +439,7 @@ const struct command bitmap_commands[] = {
         .group = "bitmap",
         .since = "2.2.0",
         .complexity = "O(1)",
-        .summary = "Answers one bit of a string; behind the end, all are 0.",
+        .summary = "Returns one bit of a string. Bits beyond the end are 0.",
         .syntax = "key offset",
     },
     {
@@ -452,7 +452,7 @@ const struct command bitmap_commands[] = {
         .since = "2.2.0",
         .complexity = "O(1)",
         .summary =
-            "Sets or clears one bit of a string, which grows as needed; answers the old one.",
+            "Sets or clears one bit of a string, extending it if needed, and returns the old bit.",
         .syntax = "key offset value(integer)",
     },
     {.name = NULL},

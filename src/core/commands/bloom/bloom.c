@@ -207,7 +207,7 @@ const struct command bloom_commands[] = {
         .run = bf_exists,
         .since = "8.0.0",
         .complexity = "O(K) where K is the number of hashes in all sub-filters.",
-        .summary = "Tells whether an item may have been added to a Bloom filter.",
+        .summary = "Checks whether an item may have been added to a Bloom filter.",
         .syntax = "key item",
     },
     {
@@ -242,7 +242,7 @@ const struct command bloom_commands[] = {
         .run = bf_mexists,
         .since = "8.0.0",
         .complexity = "O(N*K) for N items where K is the number of hashes in all sub-filters.",
-        .summary = "Tells for each item whether it may have been added to a Bloom filter.",
+        .summary = "Checks for each item whether it may have been added to a Bloom filter.",
         .syntax = "key item [item ...]",
     },
     {

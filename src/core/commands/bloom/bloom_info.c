@@ -148,7 +148,7 @@ const struct command bloom_info_commands[] = {
         .run = bf_card,
         .since = "8.0.0",
         .complexity = "O(S) where S is the number of sub-filters.",
-        .summary = "Returns the number of items that a Bloom filter has taken as new.",
+        .summary = "Returns the number of distinct items added to a Bloom filter.",
         .syntax = "key",
     },
     {
@@ -170,7 +170,7 @@ const struct command bloom_info_commands[] = {
         .run = bf_info,
         .since = "8.0.0",
         .complexity = "O(S) where S is the number of sub-filters.",
-        .summary = "Returns the capacity, size and other figures of a Bloom filter.",
+        .summary = "Returns the capacity, size and other properties of a Bloom filter.",
         .syntax = "key [CAPACITY|SIZE|FILTERS|ITEMS|EXPANSION|ERROR|TIGHTENING|MAXSCALEDCAPACITY]",
     },
     {.name = NULL},

@@ -166,7 +166,7 @@ const struct command bloom_transfer_commands[] = {
         .run = bf_load,
         .since = "8.0.0",
         .complexity = "O(N) where N is the size of the filter.",
-        .summary = "Creates a Bloom filter from its form in Valkey's append only files.",
+        .summary = "Creates a Bloom filter from the serialized form used in Valkey's AOF.",
         .syntax = "key data",
     },
     {

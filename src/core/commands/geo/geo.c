@@ -170,7 +170,7 @@ const struct command geo_commands[] = {
         .group = "geo",
         .since = "3.2.0",
         .complexity = "O(log(N)) per member where N is the size of the sorted set.",
-        .summary = "Adds places to a sorted set, or moves them.",
+        .summary = "Adds or updates locations in a geospatial index.",
         .syntax = "key [condition=NX|XX]@6.2.0 [change=CH]@6.2.0 longitude(double) "
                   "latitude(double) member [longitude(double) latitude(double) member ...]",
     },
@@ -183,7 +183,7 @@ const struct command geo_commands[] = {
         .group = "geo",
         .since = "3.2.0",
         .complexity = "O(1)",
-        .summary = "Answers how far two places are from each other.",
+        .summary = "Returns the distance between two locations.",
         .syntax = "key member1 member2 [unit=M|KM|FT|MI]",
     },
     {
@@ -195,7 +195,7 @@ const struct command geo_commands[] = {
         .group = "geo",
         .since = "3.2.0",
         .complexity = "O(N) where N is the number of members requested.",
-        .summary = "Answers the geohashes of places, as other programs write them.",
+        .summary = "Returns the standard geohash strings of locations.",
         .syntax = "key [member ...]",
     },
     {
@@ -207,7 +207,7 @@ const struct command geo_commands[] = {
         .group = "geo",
         .since = "3.2.0",
         .complexity = "O(N) where N is the number of members requested.",
-        .summary = "Answers longitude and latitude of places.",
+        .summary = "Returns the longitude and latitude of locations.",
         .syntax = "key [member ...]",
     },
     {.name = NULL},

@@ -281,7 +281,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Deletes fields of a hash, and the hash with its last one.",
+        .summary = "Deletes fields from a hash. An empty hash is deleted.",
         .syntax = "key field [field ...]",
     },
     {
@@ -294,7 +294,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(1)",
-        .summary = "Tells whether a hash has a field.",
+        .summary = "Checks whether a hash has a field.",
         .syntax = "key field",
     },
     {
@@ -307,7 +307,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the value of a field of a hash.",
+        .summary = "Returns the value of a field of a hash.",
         .syntax = "key field",
     },
     {
@@ -320,7 +320,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(1)",
-        .summary = "Adds an integer to the value of a field, which is 0 if it was not there.",
+        .summary = "Adds an integer to a hash field. A missing field counts as 0.",
         .syntax = "key field increment",
     },
     {
@@ -333,7 +333,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Adds a decimal number to the value of a field, which is 0 if it was not there.",
+        .summary = "Adds a floating-point number to a hash field. A missing field counts as 0.",
         .syntax = "key field increment(double)",
     },
     {
@@ -345,7 +345,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(1)",
-        .summary = "Answers how many fields a hash has.",
+        .summary = "Returns the number of fields in a hash.",
         .syntax = "key",
     },
     {
@@ -358,7 +358,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of fields requested.",
-        .summary = "Answers the values of some fields of a hash.",
+        .summary = "Returns the values of the given fields of a hash.",
         .syntax = "key field [field ...]",
     },
     {
@@ -371,7 +371,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Sets some fields of a hash to values.",
+        .summary = "Sets several fields of a hash.",
         .syntax = "key field value [field value ...]",
         .deprecated_since = "4.0.0",
         .replaced_by = "`HSET` with multiple field-value pairs",
@@ -386,7 +386,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Sets fields of a hash to values; the hash is made if it was not there.",
+        .summary = "Sets fields of a hash, creating the hash if needed.",
         .syntax = "key field value [field value ...]",
     },
     {
@@ -412,7 +412,7 @@ const struct command hash_commands[] = {
         .group = "hash",
         .since = "3.2.0",
         .complexity = "O(1)",
-        .summary = "Answers how many bytes the value of a field has.",
+        .summary = "Returns the length of a hash field's value in bytes.",
         .syntax = "key field",
     },
     {.name = NULL},

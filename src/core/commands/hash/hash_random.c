@@ -17,7 +17,7 @@ const struct command hash_random_commands[] = {
         .group = "hash",
         .since = "6.2.0",
         .complexity = "O(N) where N is the number of fields returned.",
-        .summary = "Answers one field of a hash by chance, or several.",
+        .summary = "Returns randomly chosen fields of a hash.",
         .syntax = "key [options=count [WITHVALUES]]",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },

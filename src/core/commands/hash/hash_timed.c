@@ -170,7 +170,7 @@ const struct command hash_timed_commands[] = {
         .group = "hash",
         .since = "8.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Answers the values of fields of a hash, and deletes these.",
+        .summary = "Deletes hash fields and returns their values.",
         .syntax = "key FIELDS numfields field [field ...]",
     },
     {
@@ -183,7 +183,7 @@ const struct command hash_timed_commands[] = {
         .group = "hash",
         .since = "8.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Answers the values of fields of a hash, and sets or removes their expiries.",
+        .summary = "Returns the values of fields of a hash, and sets or removes their TTLs.",
         .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | "
                   "PXAT unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
     },
@@ -197,7 +197,7 @@ const struct command hash_timed_commands[] = {
         .group = "hash",
         .since = "8.0.0",
         .complexity = "O(N) where N is the number of fields given.",
-        .summary = "Sets fields of a hash together with their expiries.",
+        .summary = "Sets fields of a hash together with their TTLs.",
         .syntax = "key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | "
                   "EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] "
                   "FIELDS numfields field value [field value ...]",

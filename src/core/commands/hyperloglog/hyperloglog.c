@@ -371,7 +371,7 @@ const struct command hyperloglog_commands[] = {
         .group = "hyperloglog",
         .since = "2.8.9",
         .complexity = "O(1) per element.",
-        .summary = "Adds elements to a HyperLogLog, which is made if it was not there.",
+        .summary = "Adds elements to a HyperLogLog, creating it if needed.",
         .syntax = "key [element ...]",
     },
     {
@@ -389,7 +389,7 @@ const struct command hyperloglog_commands[] = {
         .since = "2.8.9",
         .complexity = "O(1) for a key that has not changed since it was last counted, else O(N) "
                       "where N is the number of keys.",
-        .summary = "Estimates how many different elements were added to the HyperLogLogs.",
+        .summary = "Estimates how many distinct elements were added to the HyperLogLogs.",
         .syntax = "key [key ...]",
     },
     {
@@ -403,7 +403,7 @@ const struct command hyperloglog_commands[] = {
         .group = "hyperloglog",
         .since = "2.8.9",
         .complexity = "O(N) where N is the number of keys.",
-        .summary = "Adds to a HyperLogLog what was added to others.",
+        .summary = "Merges HyperLogLogs into a destination key.",
         .syntax = "destkey [sourcekey(key) ...]",
     },
     {.name = NULL},

@@ -150,7 +150,7 @@ const struct command hyperloglog_debug_commands[] = {
         .group = "hyperloglog",
         .since = "2.8.9",
         .complexity = "N/A",
-        .summary = "Checks that HyperLogLogs estimate well.",
+        .summary = "Runs a self-test of HyperLogLog accuracy.",
         .syntax = "",
     },
     {.name = NULL},

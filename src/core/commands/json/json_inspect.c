@@ -282,7 +282,7 @@ static const struct command debug_commands[] = {
         DEBUG_ROW,
         .run = debug_memory,
         .complexity = JSON_BY_PATH,
-        .summary = "Returns the bytes of memory that JSON values take.",
+        .summary = "Returns the memory usage of JSON values in bytes.",
     },
     {
         .name = "fields",
@@ -296,7 +296,7 @@ static const struct command debug_commands[] = {
         DEBUG_ROW,
         .run = debug_depth,
         .complexity = JSON_BY_SIZE,
-        .summary = "Returns the number of steps in the longest path into JSON values.",
+        .summary = "Returns the maximum nesting depth of JSON values.",
     },
     {COMMAND_HELP, .run = debug_help, .group = "json", .since = "8.0.0"},
     {.name = NULL},
@@ -354,7 +354,7 @@ const struct command json_inspect_commands[] = {
         .run = objkeys,
         .since = "8.0.0",
         .complexity = JSON_BY_SIZE,
-        .summary = "Returns the names in JSON objects.",
+        .summary = "Returns the member names of JSON objects.",
         .syntax = "key [path]",
     },
     {
@@ -364,7 +364,7 @@ const struct command json_inspect_commands[] = {
         .run = resp,
         .since = "8.0.0",
         .complexity = JSON_BY_SIZE,
-        .summary = "Returns JSON values as nested arrays of RESP.",
+        .summary = "Returns JSON values as nested RESP arrays.",
         .syntax = "key [path]",
     },
     {
@@ -384,7 +384,7 @@ const struct command json_inspect_commands[] = {
         .group = "json",
         .since = "8.0.0",
         .complexity = "Depends on subcommand.",
-        .summary = "Measures JSON values.",
+        .summary = "Inspects the size and structure of JSON values.",
     },
     {.name = NULL},
 };

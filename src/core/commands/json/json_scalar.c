@@ -217,7 +217,7 @@ const struct command json_scalar_commands[] = {
         .run = numincrby,
         .since = "8.0.0",
         .complexity = JSON_BY_PATH,
-        .summary = "Adds to JSON numbers.",
+        .summary = "Increments JSON numbers.",
         .syntax = "key path value(double)",
     },
     {

@@ -393,7 +393,7 @@ const struct command json_set_commands[] = {
         .run = mset,
         .since = "8.0.0",
         .complexity = JSON_BY_SIZE,
-        .summary = "Sets values in several JSON documents, all at once.",
+        .summary = "Sets values in several JSON documents atomically.",
         .syntax = "key path value [key path value ...]",
     },
     {

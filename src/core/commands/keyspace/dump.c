@@ -288,7 +288,7 @@ const struct command dump_commands[] = {
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(N) where N is the number of bytes in the value",
-        .summary = "Answers the value of a key as bytes for RESTORE.",
+        .summary = "Serializes the value of a key for RESTORE.",
         .syntax = "key",
         .tips = tips_of_dump,
     },
@@ -298,7 +298,7 @@ const struct command dump_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM,
         .group = "generic",
         .since = "2.6.0",
-        .summary = "Makes a key of the bytes that DUMP answered.",
+        .summary = "Creates a key from a value serialized by DUMP.",
     },
     {
         .name = "restore-asking",
@@ -306,7 +306,7 @@ const struct command dump_commands[] = {
         .flags = COMMAND_WRITE | COMMAND_DENY_OOM | COMMAND_ASKING | COMMAND_SYSTEM,
         .group = "server",
         .since = "3.0.0",
-        .summary = "RESTORE for a slot on its way to this node.",
+        .summary = "Runs RESTORE in a slot that this node is importing. Used by MIGRATE.",
     },
     {.name = NULL},
 };

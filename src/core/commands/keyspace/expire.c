@@ -189,7 +189,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Lets a key expire after so many seconds.",
+        .summary = "Sets the TTL of a key in seconds.",
         .syntax = "key seconds [condition=NX|XX|GT|LT]@7.0.0",
     },
     {
@@ -203,7 +203,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "1.2.0",
         .complexity = "O(1)",
-        .summary = "Lets a key expire at a moment, in seconds since 1970.",
+        .summary = "Sets a key to expire at a Unix time in seconds.",
         .syntax = "key unix-time-seconds [condition=NX|XX|GT|LT]@7.0.0",
     },
     {
@@ -217,7 +217,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "7.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the moment at which a key expires, in seconds since 1970.",
+        .summary = "Returns the Unix time at which a key expires, in seconds.",
         .syntax = "key",
     },
     {
@@ -231,7 +231,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "2.2.0",
         .complexity = "O(1)",
-        .summary = "Takes the expiry away from a key.",
+        .summary = "Removes the TTL from a key.",
         .syntax = "key",
     },
     {
@@ -245,7 +245,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Lets a key expire after so many milliseconds.",
+        .summary = "Sets the TTL of a key in milliseconds.",
         .syntax = "key milliseconds [condition=NX|XX|GT|LT]@7.0.0",
     },
     {
@@ -259,7 +259,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Lets a key expire at a moment, in milliseconds since 1970.",
+        .summary = "Sets a key to expire at a Unix time in milliseconds.",
         .syntax = "key unix-time-milliseconds [condition=NX|XX|GT|LT]@7.0.0",
     },
     {
@@ -273,7 +273,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "7.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the moment at which a key expires, in milliseconds since 1970.",
+        .summary = "Returns the Unix time at which a key expires, in milliseconds.",
         .syntax = "key",
     },
     {
@@ -287,7 +287,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Answers how long a key has until it expires, in milliseconds.",
+        .summary = "Returns the remaining TTL of a key in milliseconds.",
         .syntax = "key",
         .tips = tips_of_ttl,
     },
@@ -302,7 +302,7 @@ const struct command expire_commands[] = {
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Answers how long a key has until it expires, in seconds.",
+        .summary = "Returns the remaining TTL of a key in seconds.",
         .syntax = "key",
         .tips = tips_of_ttl,
     },

@@ -398,7 +398,7 @@ const struct command generic_commands[] = {
         .group = "generic",
         .since = "6.2.0",
         .complexity = "O(N) where N is the number of elements in a collection; O(1) for strings",
-        .summary = "Gives another key the value and expiry of a key.",
+        .summary = "Copies the value and TTL of a key to another key.",
         .syntax = "source destination [DB destination-db] [REPLACE]",
     },
     {
@@ -429,7 +429,7 @@ const struct command generic_commands[] = {
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of keys",
-        .summary = "Answers how many of the keys exist.",
+        .summary = "Returns how many of the keys exist.",
         .syntax = "key [key ...]",
         .tips = tips_of_sums,
     },
@@ -461,7 +461,7 @@ const struct command generic_commands[] = {
         .since = "1.0.0",
         .complexity =
             "O(1); O(N) where N is the number of elements in a collection that changes its slot",
-        .summary = "Gives a key another name, in place of the key that has it.",
+        .summary = "Renames a key, replacing any key that has the new name.",
         .syntax = "key newkey",
     },
     {
@@ -477,7 +477,7 @@ const struct command generic_commands[] = {
         .since = "1.0.0",
         .complexity =
             "O(1); O(N) where N is the number of elements in a collection that changes its slot",
-        .summary = "Gives a key another name if no key has it yet.",
+        .summary = "Renames a key unless the new name is already in use.",
         .syntax = "key newkey",
     },
     {
@@ -491,7 +491,7 @@ const struct command generic_commands[] = {
         .group = "generic",
         .since = "3.2.1",
         .complexity = "O(N) where N is the number of keys",
-        .summary = "Counts as an access to the keys; answers how many of them exist.",
+        .summary = "Marks keys as accessed and returns how many of them exist.",
         .syntax = "key [key ...]",
         .tips = tips_of_sums,
     },
@@ -506,7 +506,7 @@ const struct command generic_commands[] = {
         .group = "generic",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the type of the value at a key.",
+        .summary = "Returns the type of the value at a key.",
         .syntax = "key",
     },
     {
@@ -521,7 +521,7 @@ const struct command generic_commands[] = {
         .group = "generic",
         .since = "4.0.0",
         .complexity = "O(N) where N is the number of keys; large values are freed incrementally",
-        .summary = "Deletes keys and frees large values by and by, as DEL does here.",
+        .summary = "Deletes keys. Like DEL in Tarn, it frees large values incrementally.",
         .syntax = "key [key ...]",
         .tips = tips_of_sums,
     },

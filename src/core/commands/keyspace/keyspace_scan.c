@@ -523,8 +523,7 @@ const struct command keyspace_scan_commands[] = {
         .group = "cluster",
         .since = "9.1.0",
         .complexity = "O(N) where N is the number of elements returned",
-        .summary = "Walks over the keys of a whole cluster, some per call, as Valkey's command "
-                   "does.",
+        .summary = "Iterates over the keys of the entire cluster with a cursor.",
         .syntax = "cursor(string) [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]",
         .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:special",
                              "response_policy:special"),
@@ -539,7 +538,7 @@ const struct command keyspace_scan_commands[] = {
         .since = "2.8.0",
         .complexity = "O(1) per call. O(N) for all calls until the cursor is 0 again where N is "
                       "the number of keys in the database.",
-        .summary = "Walks over the keys of the database, some per call.",
+        .summary = "Iterates over the keys of the database with a cursor.",
         .syntax = "cursor [MATCH pattern] [COUNT count] [TYPE type]@6.0.0",
         .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:special",
                              "response_policy:special"),

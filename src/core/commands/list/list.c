@@ -257,7 +257,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(log(N)) where N is the length of the list.",
-        .summary = "Answers the element at a place of a list.",
+        .summary = "Returns the list element at an index.",
         .syntax = "key index",
     },
     {
@@ -269,7 +269,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Answers how many elements a list has.",
+        .summary = "Returns the number of elements in a list.",
         .syntax = "key",
     },
     {
@@ -282,7 +282,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of elements given.",
-        .summary = "Adds elements at the left of a list; it is made if it was not there.",
+        .summary = "Adds elements to the head of a list, creating the list if needed.",
         .syntax = "key element [element ...]",
     },
     {
@@ -295,7 +295,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "2.2.0",
         .complexity = "O(N) where N is the number of elements given.",
-        .summary = "Adds elements at the left of a list that exists.",
+        .summary = "Adds elements to the head of an existing list.",
         .syntax = "key element [element ...]",
     },
     {
@@ -308,7 +308,7 @@ const struct command list_commands[] = {
         .since = "1.0.0",
         .complexity = "O(log(N)+M) where N is the length of the list and M is the number of "
                       "elements returned.",
-        .summary = "Answers the elements between two places of a list, both inside.",
+        .summary = "Returns the list elements in an inclusive index range.",
         .syntax = "key start stop(integer)",
     },
     {
@@ -321,7 +321,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(log(N)) where N is the length of the list.",
-        .summary = "Puts an element in the place of another one.",
+        .summary = "Replaces the list element at an index.",
         .syntax = "key index element",
     },
     {
@@ -335,7 +335,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(log(N)) where N is the length of the list.",
-        .summary = "Removes all elements but those between two places, both inside.",
+        .summary = "Trims a list to an inclusive index range.",
         .syntax = "key start stop(integer)",
     },
     {
@@ -348,7 +348,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of elements given.",
-        .summary = "Adds elements at the right of a list; it is made if it was not there.",
+        .summary = "Adds elements to the tail of a list, creating the list if needed.",
         .syntax = "key element [element ...]",
     },
     {
@@ -361,7 +361,7 @@ const struct command list_commands[] = {
         .group = "list",
         .since = "2.2.0",
         .complexity = "O(N) where N is the number of elements given.",
-        .summary = "Adds elements at the right of a list that exists.",
+        .summary = "Adds elements to the tail of an existing list.",
         .syntax = "key element [element ...]",
     },
     {.name = NULL},

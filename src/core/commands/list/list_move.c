@@ -247,8 +247,7 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Moves an element from an end of a list to an end of another one, or waits for "
-                   "it.",
+        .summary = "Moves an element from one list to another, blocking until one is available.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT> "
                   "timeout(double)",
     },
@@ -262,7 +261,8 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "8.10.0",
         .complexity = "O(N) where N is the number of elements moved.",
-        .summary = "Moves several elements from one list to another one, or waits for them.",
+        .summary =
+            "Moves several elements from one list to another, blocking until they are available.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT> "
                   "timeout(double) " BATCH_SYNTAX,
     },
@@ -276,7 +276,8 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "2.2.0",
         .complexity = "O(1)",
-        .summary = "Moves the right element of a list to the left of another one, or waits for it.",
+        .summary = "Moves the last element of a list to the head of another, blocking until one is "
+                   "available.",
         .syntax = "source destination timeout(double)",
         .deprecated_since = "6.2.0",
         .replaced_by = "`BLMOVE` with the `RIGHT` and `LEFT` arguments",
@@ -291,7 +292,7 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Moves an element from an end of a list to an end of another one.",
+        .summary = "Moves an element from either end of a list to either end of another.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT>",
     },
     {
@@ -304,7 +305,7 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "8.10.0",
         .complexity = "O(N) where N is the number of elements moved.",
-        .summary = "Moves several elements from an end of a list to an end of another one.",
+        .summary = "Moves several elements from either end of a list to either end of another.",
         .syntax = "source destination <wherefrom=LEFT|RIGHT> <whereto=LEFT|RIGHT> " BATCH_SYNTAX,
     },
     {
@@ -317,7 +318,7 @@ const struct command list_move_commands[] = {
         .group = "list",
         .since = "1.2.0",
         .complexity = "O(1)",
-        .summary = "Moves the right element of a list to the left of another one.",
+        .summary = "Moves the last element of a list to the head of another.",
         .syntax = "source destination",
         .deprecated_since = "6.2.0",
         .replaced_by = "`LMOVE` with the `RIGHT` and `LEFT` arguments",

@@ -202,8 +202,7 @@ const struct command list_pop_commands[] = {
         .since = "7.0.0",
         .complexity =
             "O(N+M) where N is the number of keys and M is the number of elements returned.",
-        .summary = "Takes elements from the first of several lists that has some, or waits for "
-                   "them.",
+        .summary = "Pops elements from the first non-empty list, blocking if all are empty.",
         .syntax = "timeout(double) numkeys(integer) key [key ...] <where=LEFT|RIGHT> "
                   "[COUNT count]",
     },
@@ -218,7 +217,7 @@ const struct command list_pop_commands[] = {
         .group = "list",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of keys.",
-        .summary = "Takes the left element of the first list that has one, or waits for it.",
+        .summary = "Pops the head of the first non-empty list, blocking if all are empty.",
         .syntax = "key [key ...] timeout(double)",
     },
     {
@@ -232,7 +231,7 @@ const struct command list_pop_commands[] = {
         .group = "list",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of keys.",
-        .summary = "Takes the right element of the first list that has one, or waits for it.",
+        .summary = "Pops the tail of the first non-empty list, blocking if all are empty.",
         .syntax = "key [key ...] timeout(double)",
     },
     {
@@ -247,7 +246,7 @@ const struct command list_pop_commands[] = {
         .since = "7.0.0",
         .complexity =
             "O(N+M) where N is the number of keys and M is the number of elements returned.",
-        .summary = "Takes elements from the first of several lists that has some.",
+        .summary = "Pops elements from the first non-empty list.",
         .syntax = "numkeys(integer) key [key ...] <where=LEFT|RIGHT> [COUNT count]",
     },
     {
@@ -261,7 +260,7 @@ const struct command list_pop_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of elements returned.",
-        .summary = "Takes the left element of a list, or several.",
+        .summary = "Removes and returns elements from the head of a list.",
         .syntax = "key [count]@6.2.0",
     },
     {
@@ -275,7 +274,7 @@ const struct command list_pop_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of elements returned.",
-        .summary = "Takes the right element of a list, or several.",
+        .summary = "Removes and returns elements from the tail of a list.",
         .syntax = "key [count]@6.2.0",
     },
     {.name = NULL},

@@ -211,7 +211,7 @@ const struct command list_search_commands[] = {
         .group = "list",
         .since = "2.2.0",
         .complexity = "O(N) where N is the number of elements before the pivot.",
-        .summary = "Adds an element beside the first one that has a value.",
+        .summary = "Inserts a list element before or after the first occurrence of a value.",
         .syntax = "key <where=BEFORE|AFTER> pivot element",
     },
     {
@@ -223,7 +223,7 @@ const struct command list_search_commands[] = {
         .group = "list",
         .since = "6.0.6",
         .complexity = "O(N) where N is the number of elements examined.",
-        .summary = "Answers the places of elements that have a value.",
+        .summary = "Returns the indexes of list elements that equal a value.",
         .syntax = "key element [RANK rank(integer)] [COUNT num-matches(integer)] "
                   "[MAXLEN len(integer)]",
     },
@@ -238,7 +238,7 @@ const struct command list_search_commands[] = {
         .group = "list",
         .since = "1.0.0",
         .complexity = "O(N) where N is the length of the list.",
-        .summary = "Removes elements that have a value: some from either end, or all.",
+        .summary = "Removes some or all occurrences of a value from a list.",
         .syntax = "key count element",
     },
     {.name = NULL},

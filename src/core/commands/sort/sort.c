@@ -430,7 +430,7 @@ const struct command sort_commands[] = {
         .group = "generic",
         .since = "1.0.0",
         .complexity = SORT_COMPLEXITY,
-        .summary = "Answers or stores the elements of a list, set or sorted set in an order.",
+        .summary = "Returns or stores the elements of a list, set or sorted set in sorted order.",
         .syntax = SORT_SYNTAX " [STORE destination]",
     },
     {
@@ -445,7 +445,7 @@ const struct command sort_commands[] = {
         .group = "generic",
         .since = "7.0.0",
         .complexity = SORT_COMPLEXITY,
-        .summary = "Answers the elements of a list, set or sorted set in an order.",
+        .summary = "Returns the elements of a list, set or sorted set in sorted order.",
         .syntax = SORT_SYNTAX,
     },
     {.name = NULL},

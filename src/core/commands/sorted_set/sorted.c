@@ -362,7 +362,8 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "1.2.0",
         .complexity = "O(log(N)) per member where N is the size of the sorted set.",
-        .summary = "Gives members scores; the sorted set is made if it was not there.",
+        .summary =
+            "Adds members to a sorted set or updates their scores, creating the key if needed.",
         .syntax = "key [condition=NX|XX]@3.0.2 [comparison=GT|LT]@6.2.0 [change=CH]@3.0.2 "
                   "[increment=INCR]@3.0.2 score(double) member [score(double) member ...]",
     },
@@ -375,7 +376,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "1.2.0",
         .complexity = "O(1)",
-        .summary = "Answers how many members a sorted set has.",
+        .summary = "Returns the number of members in a sorted set.",
         .syntax = "key",
     },
     {
@@ -389,7 +390,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "1.2.0",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Adds a number to the score of a member, which is 0 if it was not there.",
+        .summary = "Adds a number to the score of a member. A missing member counts as 0.",
         .syntax = "key increment member",
     },
     {
@@ -402,7 +403,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = "O(N) where N is the number of members requested.",
-        .summary = "Answers the scores of some members.",
+        .summary = "Returns the scores of the given members.",
         .syntax = "key member [member ...]",
     },
     {
@@ -414,7 +415,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = "O(N) where N is the number of members returned.",
-        .summary = "Answers one member of a sorted set by chance, or several.",
+        .summary = "Returns randomly chosen members of a sorted set.",
         .syntax = "key [options=count [WITHSCORES]]",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },
@@ -428,7 +429,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "2.0.0",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Answers the place of a member in the order of scores, from 0 on.",
+        .summary = "Returns the zero-based rank of a member, lowest score first.",
         .syntax = "key member [WITHSCORE]@7.2.0",
     },
     {
@@ -444,7 +445,7 @@ const struct command sorted_commands[] = {
         .since = "1.2.0",
         .complexity = "O(M*log(N)) where N is the size of the sorted set and M is the number of "
                       "members given.",
-        .summary = "Removes members, and the sorted set with its last one.",
+        .summary = "Removes members from a sorted set. An empty sorted set is deleted.",
         .syntax = "key member [member ...]",
     },
     {
@@ -457,7 +458,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "2.0.0",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Answers the place of a member from the highest score on.",
+        .summary = "Returns the zero-based rank of a member, highest score first.",
         .syntax = "key member [WITHSCORE]@7.2.0",
     },
     {
@@ -470,7 +471,7 @@ const struct command sorted_commands[] = {
         .since = "2.8.0",
         .complexity =
             "O(1) per call, O(N) for a complete iteration where N is the number of members.",
-        .summary = "Walks over the members of a sorted set, some of them with every call.",
+        .summary = "Iterates over the members of a sorted set with a cursor.",
         .syntax = "key cursor [MATCH pattern] [COUNT count]",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },
@@ -484,7 +485,7 @@ const struct command sorted_commands[] = {
         .group = "sorted-set",
         .since = "1.2.0",
         .complexity = "O(1)",
-        .summary = "Answers the score of a member.",
+        .summary = "Returns the score of a member.",
         .syntax = "key member",
     },
     {.name = NULL},

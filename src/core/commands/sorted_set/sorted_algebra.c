@@ -238,7 +238,7 @@ const struct command sorted_algebra_commands[] = {
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = COMPLEXITY_OF_DIFFERENCE,
-        .summary = "Answers the members of the first sorted set that are in no other.",
+        .summary = "Returns the members of the first sorted set that are in no other.",
         .syntax = "numkeys key [key ...] [WITHSCORES]",
     },
     {
@@ -264,7 +264,7 @@ const struct command sorted_algebra_commands[] = {
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = COMPLEXITY_OF_INTERSECTION,
-        .summary = "Answers the members that several sorted sets have in common.",
+        .summary = "Returns the members that several sorted sets have in common.",
         .syntax = "numkeys key [key ...] " WEIGHTS " [WITHSCORES]",
     },
     {
@@ -302,7 +302,7 @@ const struct command sorted_algebra_commands[] = {
         .group = "sorted-set",
         .since = "6.2.0",
         .complexity = COMPLEXITY_OF_UNION,
-        .summary = "Answers the members of several sorted sets.",
+        .summary = "Returns the union of several sorted sets.",
         .syntax = "numkeys key [key ...] " WEIGHTS " [WITHSCORES]",
     },
     {
@@ -316,7 +316,7 @@ const struct command sorted_algebra_commands[] = {
         .group = "sorted-set",
         .since = "2.0.0",
         .complexity = COMPLEXITY_OF_UNION,
-        .summary = "Stores the members of several sorted sets.",
+        .summary = "Stores the union of several sorted sets.",
         .syntax = "destination(key) numkeys key [key ...] " WEIGHTS,
     },
     {.name = NULL},

@@ -215,7 +215,7 @@ const struct command sorted_pop_commands[] = {
         .since = "7.0.0",
         .complexity = "O(K)+O(M*log(N)) where K is the number of keys, N is the size of the sorted "
                       "set and M is the number of members removed.",
-        .summary = "Removes members from the first sorted set that has any, or waits for one.",
+        .summary = "Pops members from the first non-empty sorted set, blocking if all are empty.",
         .syntax = "timeout(double) numkeys key [key ...] <where=MIN|MAX> [COUNT count]",
     },
     {
@@ -229,7 +229,7 @@ const struct command sorted_pop_commands[] = {
         .group = "sorted-set",
         .since = "5.0.0",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Removes the member with the highest score, or waits for one.",
+        .summary = "Pops the member with the highest score, blocking until one is available.",
         .syntax = "key [key ...] timeout(double)",
     },
     {
@@ -243,7 +243,7 @@ const struct command sorted_pop_commands[] = {
         .group = "sorted-set",
         .since = "5.0.0",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Removes the member with the lowest score, or waits for one.",
+        .summary = "Pops the member with the lowest score, blocking until one is available.",
         .syntax = "key [key ...] timeout(double)",
     },
     {
@@ -258,7 +258,7 @@ const struct command sorted_pop_commands[] = {
         .since = "7.0.0",
         .complexity = "O(K)+O(M*log(N)) where K is the number of keys, N is the size of the sorted "
                       "set and M is the number of members removed.",
-        .summary = "Removes members from the first sorted set that has any.",
+        .summary = "Pops members from the first non-empty sorted set.",
         .syntax = "numkeys key [key ...] <where=MIN|MAX> [COUNT count]",
     },
     {
@@ -273,7 +273,7 @@ const struct command sorted_pop_commands[] = {
         .since = "5.0.0",
         .complexity = "O(log(N)*M) where N is the size of the sorted set and M is the number of "
                       "members removed.",
-        .summary = "Removes the members with the highest scores, and answers them.",
+        .summary = "Removes the members with the highest scores, and returns them.",
         .syntax = "key [count]",
     },
     {
@@ -288,7 +288,7 @@ const struct command sorted_pop_commands[] = {
         .since = "5.0.0",
         .complexity = "O(log(N)*M) where N is the size of the sorted set and M is the number of "
                       "members removed.",
-        .summary = "Removes the members with the lowest scores, and answers them.",
+        .summary = "Removes the members with the lowest scores, and returns them.",
         .syntax = "key [count]",
     },
     {.name = NULL},

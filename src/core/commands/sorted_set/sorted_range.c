@@ -194,7 +194,7 @@ const struct command sorted_range_commands[] = {
         .group = "sorted-set",
         .since = "2.8.9",
         .complexity = "O(log(N)) where N is the size of the sorted set.",
-        .summary = "Counts the members between two names, where all have one score.",
+        .summary = "Counts the members in a lexicographic range. All scores must be equal.",
         .syntax = "key min max",
     },
     {
@@ -209,7 +209,7 @@ const struct command sorted_range_commands[] = {
         .since = "2.8.9",
         .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
                       "members removed.",
-        .summary = "Removes the members between two names, where all have one score.",
+        .summary = "Removes the members in a lexicographic range. All scores must be equal.",
         .syntax = "key min max",
     },
     {
@@ -224,7 +224,7 @@ const struct command sorted_range_commands[] = {
         .since = "2.0.0",
         .complexity = "O(log(N)+M) where N is the size of the sorted set and M is the number of "
                       "members removed.",
-        .summary = "Removes the members between two places in the order.",
+        .summary = "Removes the members in a range of ranks.",
         .syntax = "key start(integer) stop(integer)",
     },
     {

@@ -376,7 +376,7 @@ const struct command stream_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1) to add, O(N) to trim where N is the number of entries removed.",
-        .summary = "Adds an entry to a stream, and can trim the stream.",
+        .summary = "Adds an entry to a stream and optionally trims the stream.",
         .syntax = "key [NOMKSTREAM]@6.2.0 " REFERENCES_SYNTAX
                   " [idmp=IDMPAUTO pid|<idmp=IDMP pid iid>]@8.6.0 [" TRIM_SYNTAX
                   "] <id-selector=*|id> field value [field value ...]",
@@ -391,7 +391,7 @@ const struct command stream_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1)",
-        .summary = "Answers how many entries a stream has.",
+        .summary = "Returns the number of entries in a stream.",
         .syntax = "key",
     },
     {
@@ -404,7 +404,7 @@ const struct command stream_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1)",
-        .summary = "Sets the last id of a stream, and what the stream counts.",
+        .summary = "Sets the last ID and the entry counters of a stream.",
         .syntax = "key last-id [ENTRIESADDED entries-added(integer)]@7.0.0 "
                   "[MAXDELETEDID max-deleted-id]@7.0.0",
     },

@@ -411,7 +411,7 @@ const struct command stream_claim_commands[] = {
         .group = "stream",
         .since = "6.2.0",
         .complexity = "O(1) if COUNT is small.",
-        .summary = "Gives a consumer the entries that have been pending for long.",
+        .summary = "Transfers pending entries that exceed an idle time to a consumer.",
         .syntax = "key group consumer min-idle-time start(string) [COUNT count(integer)] [JUSTID]",
         .tips = COMMAND_TIPS("nondeterministic_output"),
     },
@@ -425,7 +425,7 @@ const struct command stream_claim_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(log N) for each id where N is the number of pending entries.",
-        .summary = "Gives a consumer pending entries of others.",
+        .summary = "Transfers the given pending entries to a consumer.",
         .syntax = "key group consumer min-idle-time id [id ...] [IDLE ms(integer)] "
                   "[TIME unix-time-milliseconds(unix-time)] [RETRYCOUNT count(integer)] [FORCE] "
                   "[JUSTID] [LASTID lastid]",
@@ -441,7 +441,7 @@ const struct command stream_claim_commands[] = {
         .since = "5.0.0",
         .complexity = "O(N) where N is the number of entries examined, or the number of consumers "
                       "for the summary form.",
-        .summary = "Answers what a group has delivered and nobody has acknowledged.",
+        .summary = "Returns the entries delivered to a consumer group but not yet acknowledged.",
         .syntax =
             "key group [filters=[IDLE min-idle-time(integer)]@6.2.0 start(string) end(string) "
             "count [consumer]]",

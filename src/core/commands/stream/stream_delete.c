@@ -232,7 +232,7 @@ const struct command stream_delete_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1) for each id, however long the stream is.",
-        .summary = "Deletes entries of a stream, and answers how many there were.",
+        .summary = "Deletes stream entries and returns how many were deleted.",
         .syntax = "key id [id ...]",
     },
     {
@@ -246,8 +246,8 @@ const struct command stream_delete_commands[] = {
         .group = "stream",
         .since = "8.2.0",
         .complexity = "O(1) for each id, however long the stream is.",
-        .summary = "Deletes entries of a stream, and says what becomes of their places in pending "
-                   "lists.",
+        .summary =
+            "Deletes stream entries, with control over their references in pending entry lists.",
         .syntax = "key [condition=KEEPREF|DELREF|ACKED] <ids=IDS numids(integer) id [id ...]>",
     },
     {.name = NULL},

@@ -229,7 +229,7 @@ static const struct command xgroup_subcommands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1)",
-        .summary = "Makes a consumer group.",
+        .summary = "Creates a consumer group.",
         .syntax = "key group <id-selector=id|$> [MKSTREAM] "
                   "[ENTRIESREAD entries-read(integer)]@7.0.0",
     },
@@ -243,7 +243,7 @@ static const struct command xgroup_subcommands[] = {
         .group = "stream",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Makes a consumer in a group.",
+        .summary = "Creates a consumer in a group.",
         .syntax = "key group consumer",
     },
     {
@@ -257,7 +257,7 @@ static const struct command xgroup_subcommands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(N) where N is the number of entries that the consumer has pending.",
-        .summary = "Deletes a consumer, with what it has pending.",
+        .summary = "Deletes a consumer and its list of pending entries.",
         .syntax = "key group consumer",
     },
     {
@@ -286,7 +286,7 @@ static const struct command xgroup_subcommands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1)",
-        .summary = "Sets the id behind which a consumer group reads on.",
+        .summary = "Sets the ID after which a consumer group continues reading.",
         .syntax = "key group <id-selector=id|$> [ENTRIESREAD entriesread(integer)]@7.0.0",
     },
     {.name = NULL},
@@ -308,8 +308,7 @@ const struct command stream_group_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(1) for each id.",
-        .summary = "Takes entries off a group's list of pending ones, and answers how many there "
-                   "were.",
+        .summary = "Acknowledges pending entries of a consumer group and returns their number.",
         .syntax = "key group id [id ...]",
     },
     {

@@ -292,7 +292,7 @@ const struct command stream_idempotence_commands[] = {
         .group = "stream",
         .since = "8.6.0",
         .complexity = "O(1)",
-        .summary = "Sets for how long a stream recognises messages of XADD IDMP, and how many.",
+        .summary = "Sets how many XADD IDMP message IDs a stream remembers, and for how long.",
         .syntax = "key [IDMP-DURATION idmp-duration(integer)] [IDMP-MAXSIZE idmp-maxsize(integer)]",
     },
     {
@@ -305,7 +305,7 @@ const struct command stream_idempotence_commands[] = {
         .group = "stream",
         .since = "8.6.2",
         .complexity = "O(1)",
-        .summary = "Notes which message of XADD IDMP an entry was. For replication.",
+        .summary = "Associates an XADD IDMP message ID with an entry. Used by replication.",
         .syntax = "key pid iid stream-id",
     },
     {.name = NULL},

@@ -52,7 +52,7 @@ const struct command stream_range_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(N) where N is the number of entries returned.",
-        .summary = "Answers the entries of a stream between two ids.",
+        .summary = "Returns the entries of a stream between two IDs.",
         .syntax = "key start(string) end(string) [COUNT count]",
     },
     {
@@ -64,7 +64,7 @@ const struct command stream_range_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(N) where N is the number of entries returned.",
-        .summary = "Answers the entries of a stream between two ids, the newest first.",
+        .summary = "Returns the entries of a stream between two IDs, the newest first.",
         .syntax = "key end(string) start(string) [COUNT count]",
     },
     {.name = NULL},

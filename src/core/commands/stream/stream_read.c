@@ -701,7 +701,7 @@ const struct command stream_read_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(N) where N is the number of entries returned.",
-        .summary = "Answers the entries of several streams behind given ids, or waits for some.",
+        .summary = "Reads the entries after the given IDs from streams, optionally blocking.",
         .syntax = COUNTS_SYNTAX "[BLOCK milliseconds(integer)] "
                                 "<streams=STREAMS key [key ...] id [id ...]>",
     },
@@ -721,8 +721,7 @@ const struct command stream_read_commands[] = {
         .group = "stream",
         .since = "5.0.0",
         .complexity = "O(M) per stream where M is the number of entries returned.",
-        .summary = "Answers entries that nobody else of the consumer group got, or those that this "
-                   "consumer has not acknowledged.",
+        .summary = "Reads new entries for a consumer group, or this consumer's pending entries.",
         .syntax = "<group-block=GROUP group consumer> " COUNTS_SYNTAX
                   "[BLOCK milliseconds(integer)] [CLAIM min-idle-time(integer)]@8.4.0 [NOACK] "
                   "<streams=STREAMS key [key ...] id [id ...]>",

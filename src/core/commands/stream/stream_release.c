@@ -135,7 +135,7 @@ const struct command stream_release_commands[] = {
         .group = "stream",
         .since = "8.8.0",
         .complexity = "O(log N) for each id where N is the number of pending entries.",
-        .summary = "Gives pending entries back to the group, so that they can be claimed at once.",
+        .summary = "Releases pending entries so that other consumers can claim them immediately.",
         .syntax = "key group <mode=SILENT|FAIL|FATAL> <ids=IDS numids(integer) id [id ...]> "
                   "[RETRYCOUNT count(integer)] [FORCE]",
     },

@@ -327,8 +327,7 @@ const struct command string_bounds_commands[] = {
         .group = "string",
         .since = "8.8.0",
         .complexity = "O(1)",
-        .summary = "Adds to the number at a key, within bounds, and sets the key's expiry. A key "
-                   "that is not there counts as 0.",
+        .summary = "Increments a number within bounds and sets its TTL. A missing key counts as 0.",
         .syntax =
             "key [increment=BYFLOAT float(double)|BYINT integer(integer)] [LBOUND lowerbound] "
             "[UBOUND upperbound] [SATURATE] [expiration=EX seconds|PX milliseconds|EXAT "

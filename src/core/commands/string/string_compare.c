@@ -93,8 +93,7 @@ const struct command string_compare_commands[] = {
         .group = "string",
         .since = "8.4.0",
         .complexity = "O(1); O(N) for IFDEQ and IFDNE where N is the length of the string",
-        .summary = "Deletes a key if its string, or the digest of it, is equal or not equal to "
-                   "the given one.",
+        .summary = "Deletes a key, optionally depending on a comparison of its value or digest.",
         .syntax = "key [condition=IFEQ ifeq-value|IFNE ifne-value|IFDEQ ifdeq-digest|IFDNE "
                   "ifdne-digest]",
     },
@@ -108,7 +107,7 @@ const struct command string_compare_commands[] = {
         .group = "string",
         .since = "9.0.0",
         .complexity = "O(1)",
-        .summary = "Deletes a key if it holds the given string, as Valkey's command does.",
+        .summary = "Deletes a key if its value equals the given string.",
         .syntax = "key value",
     },
     {
@@ -120,7 +119,7 @@ const struct command string_compare_commands[] = {
         .group = "string",
         .since = "8.4.0",
         .complexity = "O(N) where N is the length of the string",
-        .summary = "Answers the XXH3 digest of the string at a key, in hexadecimal digits.",
+        .summary = "Returns the XXH3 digest of the string at a key, in hexadecimal digits.",
         .syntax = "key",
     },
     {.name = NULL},

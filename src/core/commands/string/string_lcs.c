@@ -136,7 +136,7 @@ const struct command string_lcs_commands[] = {
         .group = "string",
         .since = "7.0.0",
         .complexity = "O(N*M) where N and M are the lengths of the strings",
-        .summary = "Answers the longest sequence of bytes that two strings have in common.",
+        .summary = "Returns the longest common subsequence of two strings.",
         .syntax = "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]",
     },
     {.name = NULL},

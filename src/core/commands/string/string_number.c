@@ -106,7 +106,7 @@ const struct command string_number_commands[] = {
         .group = "string",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Takes one from the number at a key. A key that is not there counts as 0.",
+        .summary = "Subtracts 1 from an integer. A missing key counts as 0.",
         .syntax = "key",
     },
     {
@@ -118,7 +118,7 @@ const struct command string_number_commands[] = {
         .group = "string",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Takes so much from the number at a key. A key that is not there counts as 0.",
+        .summary = "Subtracts the given amount from an integer. A missing key counts as 0.",
         .syntax = "key decrement",
     },
     {
@@ -130,7 +130,7 @@ const struct command string_number_commands[] = {
         .group = "string",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Adds one to the number at a key. A key that is not there counts as 0.",
+        .summary = "Adds 1 to an integer. A missing key counts as 0.",
         .syntax = "key",
     },
     {
@@ -142,7 +142,7 @@ const struct command string_number_commands[] = {
         .group = "string",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Adds so much to the number at a key. A key that is not there counts as 0.",
+        .summary = "Adds the given amount to an integer. A missing key counts as 0.",
         .syntax = "key increment",
     },
     {
@@ -154,8 +154,7 @@ const struct command string_number_commands[] = {
         .group = "string",
         .since = "2.6.0",
         .complexity = "O(1)",
-        .summary = "Adds a decimal fraction to the number at a key. A key that is not there counts "
-                   "as 0.",
+        .summary = "Adds a floating-point amount to a number. A missing key counts as 0.",
         .syntax = "key increment(double)",
     },
     {.name = NULL},

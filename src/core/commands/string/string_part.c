@@ -137,7 +137,7 @@ const struct command string_part_commands[] = {
         .group = "string",
         .since = "2.0.0",
         .complexity = "Amortized O(N) where N is the length of the appended value.",
-        .summary = "Adds bytes at the end of a string. A key that is not there is created.",
+        .summary = "Appends bytes to a string, creating the key if needed.",
         .syntax = "key value",
     },
     {
@@ -150,7 +150,7 @@ const struct command string_part_commands[] = {
         .since = "2.4.0",
         .complexity = "O(N) where N is the length of the substring; O(1) for a large substring of "
                       "a large string.",
-        .summary = "Answers the part of a string between two places, both inside.",
+        .summary = "Returns the part of a string in an inclusive byte range.",
         .syntax = "key start end",
     },
     {
@@ -162,7 +162,7 @@ const struct command string_part_commands[] = {
         .group = "string",
         .since = "2.2.0",
         .complexity = "O(N) where N is the length of the value plus any zero padding.",
-        .summary = "Writes over the bytes of a string from an offset on; it grows as needed.",
+        .summary = "Overwrites a string starting at an offset, extending it if needed.",
         .syntax = "key offset value",
     },
     {
@@ -175,7 +175,7 @@ const struct command string_part_commands[] = {
         .group = "string",
         .since = "2.2.0",
         .complexity = "O(1)",
-        .summary = "Answers how many bytes the string at a key has.",
+        .summary = "Returns the length of a string in bytes.",
         .syntax = "key",
     },
     {
@@ -188,7 +188,7 @@ const struct command string_part_commands[] = {
         .since = "1.0.0",
         .complexity = "O(N) where N is the length of the substring; O(1) for a large substring of "
                       "a large string.",
-        .summary = "Answers the part of a string between two places, both inside.",
+        .summary = "Returns the part of a string in an inclusive byte range.",
         .syntax = "key start end",
         .deprecated_since = "2.0.0",
         .replaced_by = "`GETRANGE`",

@@ -225,7 +225,7 @@ const struct command migrate_commands[] = {
         .group = "generic",
         .since = "2.6.0",
         .complexity = "O(N) where N is the number of bytes in the values",
-        .summary = "Moves keys to another server, at once for those who look.",
+        .summary = "Moves keys to another server atomically.",
         .syntax = "host port <key-selector=key|\"\"> destination-db timeout [COPY] [REPLACE] "
                   "[authentication=AUTH password|AUTH2 username password] [KEYS key [key ...]]",
         .tips = COMMAND_TIPS("nondeterministic_output"),

@@ -81,7 +81,7 @@ const struct command psync_commands[] = {
         .session = psync_command,
         .group = "server",
         .since = "2.8.0",
-        .summary = "Makes the connection a replica's link, which goes on where it was.",
+        .summary = "Starts replication on this connection, with a partial sync if possible.",
         .syntax = "replicationid offset",
     },
     {
@@ -91,7 +91,7 @@ const struct command psync_commands[] = {
         .session = sync_command,
         .group = "server",
         .since = "1.0.0",
-        .summary = "Makes the connection a replica's link.",
+        .summary = "Starts replication on this connection with a full sync.",
         .syntax = "",
     },
     {0},

@@ -367,7 +367,7 @@ const struct command replconf_commands[] = {
         .group = "server",
         .since = "3.0.0",
         .complexity = "O(1)",
-        .summary = "What a replica tells its primary of itself and of the link.",
+        .summary = "Sends a replica's settings and acknowledgments to its primary.",
         .syntax = "",
     },
     {0},

@@ -175,7 +175,7 @@ const struct command replica_commands[] = {
         .group = "server",
         .since = "2.8.12",
         .complexity = "O(1)",
-        .summary = "Answers what the server is in replication.",
+        .summary = "Returns the server's replication role and state.",
         .syntax = "",
     },
     {

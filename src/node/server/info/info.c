@@ -173,7 +173,7 @@ const struct command info_commands[] = {
         .group = "server",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Tells the server's state and counters.",
+        .summary = "Returns the server's state and counters.",
         .syntax = "[section ...]",
         .tips = COMMAND_TIPS("nondeterministic_output", "request_policy:all_shards",
                              "response_policy:special"),

@@ -153,7 +153,7 @@ const struct command monitor_commands[] = {
         .group = "server",
         .since = "1.0.0",
         .complexity = "O(1); every command costs O(number of monitors) more",
-        .summary = "Tells this connection of every command that the server runs.",
+        .summary = "Streams every command that the server runs to this connection.",
         .syntax = "",
     },
     {0},

@@ -225,7 +225,7 @@ static const struct command pubsub_subcommands[] = {
         .group = "pubsub",
         .since = "2.8.0",
         .complexity = "O(N) where N is the number of active channels",
-        .summary = "Lists the channels that somebody listens to.",
+        .summary = "Lists the channels that have subscribers.",
         .syntax = "[pattern]",
     },
     {
@@ -242,7 +242,7 @@ static const struct command pubsub_subcommands[] = {
         .group = "pubsub",
         .since = "2.8.0",
         .complexity = "O(1)",
-        .summary = "Counts the patterns that somebody listens to.",
+        .summary = "Counts the patterns that have subscribers.",
         .syntax = "",
     },
     {
@@ -264,7 +264,7 @@ static const struct command pubsub_subcommands[] = {
         .group = "pubsub",
         .since = "7.0.0",
         .complexity = "O(N) where N is the number of active shard channels",
-        .summary = "Lists the shard channels that somebody listens to.",
+        .summary = "Lists the shard channels that have subscribers.",
         .syntax = "[pattern]",
     },
     {
@@ -292,7 +292,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of patterns to subscribe to",
-        .summary = "Listens to all channels whose names match patterns.",
+        .summary = "Subscribes to all channels whose names match patterns.",
         .syntax = "pattern [pattern ...]",
     },
     {
@@ -305,7 +305,7 @@ const struct command pubsub_commands[] = {
         .since = "2.0.0",
         .complexity = "O(N+M) where N is the number of subscribers of the channel and M is the "
                       "number of patterns",
-        .summary = "Sends a message to those who listen to a channel.",
+        .summary = "Sends a message to the subscribers of a channel.",
         .syntax = "channel message",
     },
     {
@@ -315,7 +315,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.8.0",
         .complexity = "Depends on subcommand.",
-        .summary = "A container for Pub/Sub commands.",
+        .summary = "Inspects Pub/Sub channels and subscriptions.",
         .syntax = "",
     },
     {
@@ -327,7 +327,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of patterns to unsubscribe from",
-        .summary = "Stops to listen to patterns.",
+        .summary = "Unsubscribes from patterns.",
         .syntax = "[pattern [pattern ...]]",
     },
     {
@@ -340,7 +340,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "7.0.0",
         .complexity = "O(N) where N is the number of subscribers of the shard channel",
-        .summary = "Sends a message to those who listen to a shard channel.",
+        .summary = "Sends a message to the subscribers of a shard channel.",
         .syntax = "shardchannel message",
     },
     {
@@ -354,7 +354,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "7.0.0",
         .complexity = "O(N) where N is the number of shard channels to subscribe to",
-        .summary = "Listens to shard channels.",
+        .summary = "Subscribes to shard channels.",
         .syntax = "shardchannel [shardchannel ...]",
     },
     {
@@ -367,7 +367,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of channels to subscribe to",
-        .summary = "Listens to channels.",
+        .summary = "Subscribes to channels.",
         .syntax = "channel [channel ...]",
     },
     {
@@ -380,7 +380,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "7.0.0",
         .complexity = "O(N) where N is the number of shard channels to unsubscribe from",
-        .summary = "Stops to listen to shard channels.",
+        .summary = "Unsubscribes from shard channels.",
         .syntax = "[shardchannel [shardchannel ...]]",
     },
     {
@@ -392,7 +392,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.0.0",
         .complexity = "O(N) where N is the number of channels to unsubscribe from",
-        .summary = "Stops to listen to channels.",
+        .summary = "Unsubscribes from channels.",
         .syntax = "[channel [channel ...]]",
     },
     {0},

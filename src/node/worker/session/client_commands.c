@@ -207,7 +207,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "6.0.0",
         .complexity = "O(1)",
-        .summary = "Says whether the keys of the next command are tracked.",
+        .summary = "Sets whether the keys of the next command are tracked.",
         .syntax = "<mode=YES|NO>",
     },
     {
@@ -219,8 +219,8 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "8.0.0",
         .complexity = "O(1)",
-        .summary = "Says what the client understands. With redirect, a replica sends it to the "
-                   "primary.",
+        .summary = "Declares client capabilities. With redirect, a replica redirects the client to "
+                   "its primary.",
         .syntax = "capability [capability ...]",
     },
     {
@@ -232,7 +232,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "2.6.9",
         .complexity = "O(1)",
-        .summary = "Answers the connection's name.",
+        .summary = "Returns the connection's name.",
         .syntax = "",
     },
     {
@@ -244,7 +244,8 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "6.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the id of the connection that gets this one's invalidations.",
+        .summary =
+            "Returns the ID of the connection that receives this connection's invalidations.",
         .syntax = "",
     },
     {
@@ -263,7 +264,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "5.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the connection's id.",
+        .summary = "Returns the connection's ID.",
         .syntax = "",
     },
     {
@@ -275,7 +276,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Answers what CLIENT LIST tells of this connection.",
+        .summary = "Returns the CLIENT LIST entry of this connection.",
         .syntax = "",
         .tips = varies_tips,
     },
@@ -288,7 +289,8 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "2.4.0",
         .complexity = "O(N) where N is the number of client connections",
-        .summary = "Closes connections. NOT- before a filter turns it round, but for the times.",
+        .summary = "Closes matching connections. The prefix NOT- negates any filter except MAXAGE "
+                   "and IDLE.",
         .syntax = "<filter=ip:port~2.8.12|<new-format=[ID client-id]@2.8.12|[TYPE "
                   "<client-type=NORMAL|MASTER@3.2.0|SLAVE|REPLICA@5.0.0|PUBSUB>]@2.8.12|"
                   "[USER username]|[ADDR ip:port]|[LADDR ip:port]@6.2.0|[SKIPME <skipme=YES|"
@@ -306,7 +308,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "2.4.0",
         .complexity = "O(N) where N is the number of client connections",
-        .summary = "Lists the connections. Takes the filters of CLIENT KILL, too.",
+        .summary = "Lists connections. Also accepts the filters of CLIENT KILL.",
         .syntax = "[TYPE <client-type=NORMAL|MASTER|REPLICA|PUBSUB>]@5.0.0 [ID client-id "
                   "[client-id ...]]@6.2.0",
         .tips = varies_tips,
@@ -320,7 +322,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "8.0.0",
         .complexity = "O(1)",
-        .summary = "Asks for pushes that tell of moving slots and of planned failovers.",
+        .summary = "Enables push notifications about slot migrations and planned failovers.",
         .syntax = "<status=ON|OFF> [MOVING-ENDPOINT-TYPE type]",
     },
     {
@@ -332,7 +334,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "7.0.0",
         .complexity = "O(1)",
-        .summary = "Keeps the connection when clients take too much memory.",
+        .summary = "Exempts the connection from eviction by maxmemory-clients.",
         .syntax = "<enabled=ON|OFF>",
     },
     {
@@ -356,7 +358,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "2.9.50",
         .complexity = "O(1)",
-        .summary = "Holds commands back for some time.",
+        .summary = "Suspends client commands for the given time.",
         .syntax = "timeout [mode=WRITE|ALL]@6.2.0",
     },
     {
@@ -368,8 +370,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "7.2.4",
         .complexity = "O(1)",
-        .summary = "Says how many servers must hold what the connection is answered, and how many "
-                   "must confirm what it reads.",
+        .summary = "Sets how many servers must acknowledge this connection's writes and reads.",
         .syntax = "<quorum=WRITE members|READ members|TIMEOUT milliseconds> ...",
     },
     {
@@ -381,8 +382,8 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "7.2.4",
         .complexity = "O(1)",
-        .summary = "Lets the connection's requests run on several shards at once. Only each key "
-                   "keeps its order.",
+        .summary = "Lets this connection's requests run on several shards in parallel, preserving "
+                   "order only per key.",
         .syntax = "<enabled=ON|OFF>",
     },
     {
@@ -394,7 +395,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "3.2.0",
         .complexity = "O(1)",
-        .summary = "Says whether the connection's commands are answered.",
+        .summary = "Turns replies on or off for this connection.",
         .syntax = "<action=ON|OFF|SKIP>",
     },
     {
@@ -406,7 +407,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "7.2.0",
         .complexity = "O(1)",
-        .summary = "Notes the client library's name or version.",
+        .summary = "Records the client library's name or version.",
         .syntax = "<attr=LIB-NAME libname|LIB-VER libver>",
         .tips = COMMAND_TIPS("request_policy:all_nodes", "response_policy:all_succeeded"),
     },
@@ -432,7 +433,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "6.0.0",
         .complexity = "O(1). Some options may introduce additional complexity.",
-        .summary = "Has the connection told which keys to drop from its cache.",
+        .summary = "Turns invalidation messages for client-side caching on or off.",
         .syntax = "<status=ON|OFF> [REDIRECT client-id] [PREFIX prefix [PREFIX prefix ...]] "
                   "[BCAST] [OPTIN] [OPTOUT] [NOLOOP]",
     },
@@ -445,7 +446,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Answers the connection's options of tracking.",
+        .summary = "Returns the connection's client-side caching settings.",
         .syntax = "",
     },
     {
@@ -457,7 +458,7 @@ static const struct command client_subcommands[] = {
         .group = "connection",
         .since = "5.0.0",
         .complexity = "O(log N) where N is the number of client connections",
-        .summary = "Ends the wait of a connection in a blocking command.",
+        .summary = "Unblocks a connection that is waiting in a blocking command.",
         .syntax = "client-id [unblock-type=TIMEOUT|ERROR]",
     },
     {
@@ -483,7 +484,7 @@ const struct command client_commands[] = {
         .group = "connection",
         .since = "2.4.0",
         .complexity = "Depends on subcommand.",
-        .summary = "A container for client connection commands.",
+        .summary = "Inspects and manages client connections.",
         .syntax = "",
     },
     {0},

@@ -271,7 +271,7 @@ const struct command connection_commands[] = {
         .group = "connection",
         .since = "1.0.0",
         .complexity = "O(N) where N is the number of passwords defined for the user",
-        .summary = "Logs the connection in.",
+        .summary = "Authenticates the connection as a user.",
         .syntax = "[username]@6.0.0 password",
     },
     {
@@ -283,7 +283,8 @@ const struct command connection_commands[] = {
         .group = "connection",
         .since = "6.0.0",
         .complexity = "O(1)",
-        .summary = "Agrees on the protocol, and may log in and name the connection.",
+        .summary =
+            "Selects the protocol version, and optionally authenticates and names the connection.",
         .syntax = "[arguments=protover [AUTH username password] [SETNAME clientname]]",
     },
     {
@@ -296,7 +297,7 @@ const struct command connection_commands[] = {
         .group = "connection",
         .since = "6.2.0",
         .complexity = "O(1)",
-        .summary = "Makes the connection as it was when it was new.",
+        .summary = "Resets the connection to its initial state.",
         .syntax = "",
     },
     {
@@ -309,7 +310,7 @@ const struct command connection_commands[] = {
         .group = "connection",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Answers PONG, or the message.",
+        .summary = "Returns PONG, or the message.",
         .syntax = "[message]",
         .tips = COMMAND_TIPS("request_policy:all_shards", "response_policy:all_succeeded"),
     },
@@ -322,7 +323,7 @@ const struct command connection_commands[] = {
         .group = "connection",
         .since = "1.0.0",
         .complexity = "O(1)",
-        .summary = "Answers the message.",
+        .summary = "Returns the message.",
         .syntax = "message",
     },
     {

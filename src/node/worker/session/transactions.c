@@ -314,7 +314,7 @@ const struct command transaction_commands[] = {
         .group = "transactions",
         .since = "1.2.0",
         .complexity = "O(1)",
-        .summary = "Starts a transaction: what follows is queued until EXEC.",
+        .summary = "Starts a transaction. Subsequent commands are queued until EXEC.",
         .syntax = "",
     },
     {
@@ -327,7 +327,7 @@ const struct command transaction_commands[] = {
         .group = "transactions",
         .since = "1.2.0",
         .complexity = "Depends on commands in the transaction",
-        .summary = "Runs the queued commands at once, unless a watched key has changed.",
+        .summary = "Runs the queued commands atomically, unless a watched key has changed.",
         .syntax = "",
     },
     {
@@ -341,7 +341,7 @@ const struct command transaction_commands[] = {
         .group = "transactions",
         .since = "2.0.0",
         .complexity = "O(N), when N is the number of queued commands",
-        .summary = "Forgets the queued commands and ends the transaction.",
+        .summary = "Discards the queued commands and ends the transaction.",
         .syntax = "",
     },
     {
@@ -356,7 +356,7 @@ const struct command transaction_commands[] = {
         .group = "transactions",
         .since = "2.2.0",
         .complexity = "O(1) for every key.",
-        .summary = "Lets the next EXEC run only if these keys do not change until then.",
+        .summary = "Makes the next EXEC fail if any of the given keys changes first.",
         .syntax = "key [key ...]",
     },
     {
@@ -369,7 +369,7 @@ const struct command transaction_commands[] = {
         .group = "transactions",
         .since = "2.2.0",
         .complexity = "O(1)",
-        .summary = "Forgets all watched keys.",
+        .summary = "Stops watching all keys.",
         .syntax = "",
     },
     {0},

@@ -190,7 +190,8 @@ const struct command wait_commands[] = {
         .group = "generic",
         .since = "3.0.0",
         .complexity = "O(1)",
-        .summary = "Waits until so many replicas hold all that the connection has changed.",
+        .summary =
+            "Waits until the given number of replicas have acknowledged this connection's writes.",
         .syntax = "numreplicas timeout",
         .tips = min_of_shards,
     },
@@ -203,8 +204,8 @@ const struct command wait_commands[] = {
         .group = "generic",
         .since = "7.2.0",
         .complexity = "O(1)",
-        .summary = "Waits until logs on this node and on replicas have synced all that the "
-                   "connection has changed.",
+        .summary = "Waits until this connection's writes are flushed to disk locally, on replicas, "
+                   "or both.",
         .syntax = "numlocal numreplicas timeout",
         .tips = min_of_shards,
     },
