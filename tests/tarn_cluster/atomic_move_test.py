@@ -141,7 +141,7 @@ class RealNodes(unittest.TestCase):
         self.assertEqual([(move["slots"], move["target"]) for move in moves], [("70-79,90", target.id)])
         running = self.begin(source, *reshard(source, target))
         assert running.stdout
-        self.assertIn("are moving some of these slots already", running.stdout.readline())
+        self.assertIn("slots are already being migrated", running.stdout.readline())
         target.signal(signal.SIGKILL)
         wait_until("the replica has taken over", lambda: "master" in source.nodes()[heir.id][0])
         pause(source, False)
@@ -224,9 +224,9 @@ class ScriptedNodes(unittest.TestCase):
     def test_older_nodes_and_marks_of_the_classic_way_rule_atomic_moves_out(self) -> None:
         nodes = cluster()
         nodes.nodes[A].dialect = nodes.nodes[B].dialect = IMPORT
-        self.assertEqual(why_not_atomic(nodes, []), "10.0.0.3:7002 does not offer atomic moves")
+        self.assertEqual(why_not_atomic(nodes, []), "10.0.0.3:7002 does not support atomic slot migration")
         nodes.nodes[C].problem = "does not answer"
-        self.assertIn("marks of an earlier move on 9000", why_not_atomic(nodes, [Move(A, B, (5,))]))
+        self.assertIn("marked as migrating or importing: 9000", why_not_atomic(nodes, [Move(A, B, (5,))]))
         self.assertEqual(why_not_atomic(nodes, [Move(A, B, (5, 9000))]), "")
         # The cluster knows the version of a node that is down.
         refusal = Refusal("Nodes of an older version cannot read what this command writes. Upgrade them first: x")

@@ -71,10 +71,10 @@ class Fetching(unittest.TestCase):
             self.assertEqual(result, (len(FILE), hashlib.sha256(FILE).hexdigest()))
 
     def test_a_file_that_breaks_off_or_is_none_is_an_error(self):
-        for answer, reason in ((b"$%d\r\n%s" % (len(FILE) + 1, FILE), "ended before"),
-                               (b"$EOF:%s\r\n%s%s" % (MARK, FILE, MARK[:39]), "ended before"),
-                               (b"$EOF:short\r\n", "not understood"), (b"$x\r\n", "invalid"),
-                               (b"$5\r\nredis", "no RDB file"), (b"$0\r\n", "no RDB file"),
+        for answer, reason in ((b"$%d\r\n%s" % (len(FILE) + 1, FILE), "closed before"),
+                               (b"$EOF:%s\r\n%s%s" % (MARK, FILE, MARK[:39]), "closed before"),
+                               (b"$EOF:short\r\n", "unexpected reply"), (b"$x\r\n", "invalid"),
+                               (b"$5\r\nredis", "not an RDB file"), (b"$0\r\n", "not an RDB file"),
                                (b"-NOMASTERLINK Can't SYNC\r\n", "NOMASTERLINK"), (b"\n", "ended")):
             with self.assertRaisesRegex(NodeError, "127.0.0.1:.*" + reason, msg=answer[:20]):
                 fetched(FakeNode(answer))
@@ -91,7 +91,7 @@ class Fetching(unittest.TestCase):
             nodes = cluster(WHOLE)
             del nodes.nodes[C]
             nodes.nodes[A].address, nodes.nodes[B].address = first.address, second.address
-            with self.assertRaisesRegex(NodeError, f"{second.address} .*ended before"):
+            with self.assertRaisesRegex(NodeError, f"{second.address} .*closed before"):
                 Backup(nodes, os.path.join(top, "new")).run()
             self.assertEqual(os.listdir(top), [])
 
@@ -103,7 +103,7 @@ class Fetching(unittest.TestCase):
             nodes = cluster(WHOLE)
             for node in nodes.nodes.values():
                 node.address = Address("127.0.0.1", 1)
-            with self.assertRaisesRegex(NodeError, "under way"):
+            with self.assertRaisesRegex(NodeError, "in progress"):
                 Backup(nodes, os.path.join(top, "new")).run()
             os.close(lock)
             self.assertEqual(os.listdir(top), ["new.partial"])
@@ -120,7 +120,7 @@ class Reading(unittest.TestCase):
             self.assertEqual([[node.id for node in source.nodes] for source in sources(nodes)], [[A], asked])
 
     def test_a_cluster_that_lacks_data_is_not_backed_up(self):
-        for text, reason in ((NODES, "moved in part: 5,9000"), (WHOLE.replace("0-8191", "1-8191"), "without an owner"),
+        for text, reason in ((NODES, "partially migrated: 5,9000"), (WHOLE.replace("0-8191", "1-8191"), "unassigned"),
                              (WHOLE.replace("master -", "master,fail -"), "has failed")):
             with self.assertRaisesRegex(NodeError, reason):
                 sources(cluster(text))
@@ -128,7 +128,7 @@ class Reading(unittest.TestCase):
     def test_only_a_whole_folder_is_a_backup(self):
         with tempfile.TemporaryDirectory() as folder:
             description = os.path.join(folder, "cluster.json")
-            with self.assertRaisesRegex(NodeError, "no whole backup"):
+            with self.assertRaisesRegex(NodeError, "not a complete backup"):
                 read_backup(folder)
             for text in ("", "[]", "{}", '{"format": 1}', '{"format": 1, "started": "", "shards": [5]}'):
                 with open(description, "w", encoding="utf-8") as file:

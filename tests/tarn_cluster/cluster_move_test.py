@@ -200,7 +200,8 @@ class OverAndBack(TwoClusters):
         writer = Writer(self.redis[0], self.tarn[0])
 
         output = self.tool()
-        for text in ("lack: app", "1 key of the new cluster will be DELETED", "Compared 30 keys: no difference"):
+        for text in ("missing on nodes of the new cluster: app",
+                     "1 key in the new cluster will be DELETED", "Compared 30 keys: no difference"):
             self.assertIn(text, output)
         writer.write_more()
         self.assertFalse(takes_writes(self.redis))
@@ -212,7 +213,7 @@ class OverAndBack(TwoClusters):
         self.assertFalse(takes_writes(self.tarn))
         for nodes in (self.redis, self.tarn):
             found = findings(read_settings(Side(address_of(nodes[0]), Access()).cluster))
-            self.assertEqual("move-from-redis has closed" in str(found), nodes is self.tarn)
+            self.assertEqual("move-from-redis has disabled writes" in str(found), nodes is self.tarn)
         self.assertEqual(ask(self.redis[1], "FCALL", "answer", 0), 42)
         self.assertEqual(ask(owner(self.redis, "text"), "PEXPIRETIME", "text"), FAR_MS)
         self.assertEqual(ask(owner(self.redis, "stream"), "XPENDING", "stream", "group")[0], 1)
@@ -235,10 +236,10 @@ class OverAndBack(TwoClusters):
         """Tarn has more shards than Redis, and a client of its standalone port."""
         self.redis = self.start(REDIS_SERVER, (0,))
         self.tarn = self.start(TARN_SERVER, (0, 8000), 0, "cluster-standalone-port {port}\n")
-        self.assertIn("Redis has 1 shard, and Tarn has 2", self.tool(status=69))
+        self.assertIn("Redis has 1 shard, but Tarn has 2", self.tool(status=69))
         front = Address("127.0.0.1", int(ask(self.tarn[0], "CONFIG", "GET", "cluster-standalone-port")[1]))
         DatabaseLink(front, Access(), 3).ask("SET", "a", 1)
-        with self.assertRaisesRegex(NodeError, "Database 3 has keys"):
+        with self.assertRaisesRegex(NodeError, "Database 3 contains keys"):
             self.new_move(True)
         link, written = Link(front, Access()), [0]
         link.ask("FLUSHALL")
@@ -284,7 +285,7 @@ class Faults(TwoClusters):
         writer = Writer(self.redis[0], self.tarn[0])
         faults: List[Any] = [("copy", lambda: self.fail_over(self.redis), "failover"),
                              ("copy", lambda: self.fail_over(self.tarn), "failover"),
-                             ("confirm", self.move_slot, "move of slots")]
+                             ("confirm", self.move_slot, "slot migration")]
         for step, fault, text in faults:
             with self.assertRaisesRegex(NodeError, text):
                 self.run_with(step, fault)
@@ -294,7 +295,7 @@ class Faults(TwoClusters):
         with self.assertRaises(KeyboardInterrupt):
             self.run_with("copy", lambda: signal.raise_signal(signal.SIGINT))
         self.assertFalse(any(b"tarn_follow" in ask(node, "INFO", "replication") for node in self.tarn))
-        with self.assertRaisesRegex(NodeError, "has not ended"):
+        with self.assertRaisesRegex(NodeError, "unfinished migration"):
             self.new_move(True)
         self.new_move().run()
         self.fail_over(self.tarn)
@@ -344,17 +345,17 @@ class Faults(TwoClusters):
         for words in VALUES:
             ask(tarn, *words)
         faults: List[Any] = [
-            (redis, ("HMSET", "hash", "a", 2), "'hash' has another content"),
-            (redis, ("HMSET", "large-hash", 1200, 0), "'large-hash' has another content"),
-            (redis, ("PEXPIREAT", "set", FAR_MS), "'set' has another expiry"),
+            (redis, ("HMSET", "hash", "a", 2), "'hash' has a different content"),
+            (redis, ("HMSET", "large-hash", 1200, 0), "'large-hash' has a different content"),
+            (redis, ("PEXPIREAT", "set", FAR_MS), "'set' has a different expiry"),
             (redis, ("UNLINK", "scores"), "'scores' is missing"), (redis, ("HMSET", "more", 1, 1), "10 keys .* not 9"),
-            (tarn, ("HEXPIRE", "hash", 999, "FIELDS", 1, "a"), "refuses the hash 'hash'")]
+            (tarn, ("HEXPIRE", "hash", 999, "FIELDS", 1, "a"), "rejected the hash 'hash'")]
         for node, words, text in faults:
             with self.assertRaisesRegex(NodeError, text):
                 self.run_with("copy", functools.partial(tamper if node is redis else ask, node, *words), True)
             self.assertEqual((takes_writes(self.redis), takes_writes(self.tarn)), (False, True))
         ask(tarn, "DEL", "hash")
-        with self.assertRaisesRegex(NodeError, "has run FLUSH"):
+        with self.assertRaisesRegex(NodeError, "executed FLUSH"):
             self.run_with("copy", lambda: ask(tarn, "FLUSHALL"), True)
 
     def test_a_write_between_the_pause_and_the_fence_arrives(self) -> None:
@@ -415,7 +416,7 @@ class Faults(TwoClusters):
         comparison.compare_serving(lambda: None)
         ask(self.tarn[0], "MSET", *pairs)
         comparison.compare_paused(0, lambda: None)
-        self.assertIn("Compared 10 keys: no difference. 15 more", comparison.result_text())
+        self.assertIn("Compared 10 keys: no differences. 15 more", comparison.result_text())
 
     def test_obstacles_are_named(self) -> None:
         """By CLUSTER FOLLOW, and by the tool."""
@@ -431,7 +432,7 @@ class Faults(TwoClusters):
         self.assertIn("READONLY", str(ask(tarn, "SET", "a", 1)))
         self.assertEqual(ask(tarn, "ROLE")[0], b"master")
         self.assertIn(b"master", ask(tarn, "HELLO"))
-        for option, bad, good, text in (("cluster-rebalance", "auto", "off", "balancer"),
+        for option, bad, good, text in (("cluster-rebalance", "auto", "off", "rebalancing"),
                                         ("hll-sparse-max-bytes", "9", "3000", "set hll-sparse-max-bytes 3000"),
                                         ("maxmemory", "1", "0", "fit")):
             ask(tarn, "CONFIG", "SET", option, bad)
@@ -519,7 +520,7 @@ class Secured(WithCertificates):
                  "--pause", PAUSE_MS, *self.tool_options]
         redis.ask("INCR", "count")
         with mock.patch.dict(os.environ, TARN_AUTH="owner-password"):
-            self.assertIn("cannot write a configuration file", self.run_tool("move-from-redis", *words))
+            self.assertIn("cannot rewrite their config files", self.run_tool("move-from-redis", *words))
             self.assertEqual(tarn.ask("INCR", "count"), 2)
             self.assertEqual(tarn.ask("CONFIG", "GET", "masterauth")[1], b"own")
             self.assertNotIn("admin-password", tarn.text("SLOWLOG", "GET", -1))

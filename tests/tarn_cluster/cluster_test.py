@@ -186,12 +186,12 @@ class Tool(unittest.TestCase):
         first.ask("CLUSTER", "MEET", "127.0.0.1", second.port)
         wait_until("two nodes have met", lambda: second.id in first.nodes() and first.id in second.nodes())
         second.ask("CLUSTER", "ADDSLOTSRANGE", SLOTS // 2, SLOTS - 1)
-        self.assertIn("another place", self.tool("create", *addresses, "--yes", status=69))
-        self.assertIn("in a cluster already", self.tool("create", *addresses[1:], "--yes", status=69))
+        self.assertIn("already has different slots", self.tool("create", *addresses, "--yes", status=69))
+        self.assertIn("already in a cluster", self.tool("create", *addresses[1:], "--yes", status=69))
         self.assertIn("interrupted", self.tool(*words))
         self.assertEqual(sorted(len(_slots(member)) for member in self.status().values()),
                          [0, 0, SLOTS // 2, SLOTS // 2])
-        self.assertIn("in a cluster already", self.tool(*words, status=69))
+        self.assertIn("already in a cluster", self.tool(*words, status=69))
 
     def test_heals_what_an_interrupted_run_left(self):
         addresses = self.start(3)
@@ -209,7 +209,7 @@ class Tool(unittest.TestCase):
             node.ask("CLUSTER", "DELSLOTS", free)
         self.assertIn("tarn-cluster heal", self.tool("check", status=1))
         # To take back the marks first would hide the key that has moved.
-        self.assertNotIn("forgets", self.tool("heal", "--yes"))
+        self.assertNotIn("clears the stale", self.tool("heal", "--yes"))
         self.assertEqual(target.ask("GET", "{78296}a"), b"1")
         self.assertEqual(target.ask("GET", "{78296}b"), b"2")
         wait_until("no slot is open", lambda: "slot" not in self.findings())
@@ -239,7 +239,7 @@ class Tool(unittest.TestCase):
         self.nodes.append(self.nodes.pop(2))
         lost = self.nodes.pop(0)
         lost.ask("CONFIG", "SET", "requirepass", "another")
-        self.assertIn("still has its data", self.tool("replace", lost.address, addresses[3], "--yes", status=69))
+        self.assertIn("can still reach it", self.tool("replace", lost.address, addresses[3], "--yes", status=69))
         lost.kill()
         wait_until("the others miss it", lambda: "slots down" in self.findings())
         self.tool("replace", lost.address, addresses[3], "--yes")
@@ -271,7 +271,7 @@ class Tool(unittest.TestCase):
             said = self.tool("backup", folder)
             for copy in self.nodes[2:]:
                 self.assertIn("8,192 slots from %s\n" % copy.address, said)
-            self.assertIn("exists already", self.tool("backup", folder, status=69))
+            self.assertIn("already exists", self.tool("backup", folder, status=69))
             self.assertEqual(sorted(os.listdir(folder)), ["cluster.json", "shard-1.rdb", "shard-2.rdb"])
 
             self.tool("create", *self.start(1), "--yes")
@@ -281,7 +281,7 @@ class Tool(unittest.TestCase):
             self.assertEqual(target.ask("DBSIZE"), 1)
             said = self.tool("restore", folder, "--yes")
             self.assertIn("500 keys restored", said)
-            self.assertIn("1 key in the cluster already, and kept:\n    key:7\n", said)
+            self.assertIn("Kept 1 key that already existed in the cluster:\n    key:7\n", said)
             self.assertEqual(target.ask("HSTRLEN", "{hash}", "field"), LARGE_BYTES)
             self.assertEqual(target.ask("DBSIZE"), KEYS + 1)
             for i in range(0, KEYS, 50):
@@ -317,13 +317,13 @@ class Tool(unittest.TestCase):
 
     def test_names_what_is_wrong(self):
         first, second = self.start(2)
-        self.assertIn("no address", self.tool("add", "nonsense", status=64))
+        self.assertIn("not a valid address", self.tool("add", "nonsense", status=64))
         self.tool("create", first, "--yes")
         self.nodes.insert(0, self.nodes.pop())
         self.nodes[0].ask("CLUSTER", "ADDSLOTS", 1)
         self.assertIn("has 1 slot already", self.tool("add", second, "--yes", status=69))
         self.assertIn("does not answer", self.tool("status", "--node", "127.0.0.1:1", status=69))
-        self.assertIn("is no node", self.tool("drain", "nobody", status=69))
+        self.assertIn("matches no node", self.tool("drain", "nobody", status=69))
         reader, writer = os.pipe()
         os.close(reader)
         piped = subprocess.run([os.path.join(TOP, "utils", "tarn-cluster"), "status", "--node", first],
@@ -331,7 +331,7 @@ class Tool(unittest.TestCase):
         os.close(writer)
         self.assertEqual(piped.returncode, 141)
         if self.program == REDIS_SERVER:
-            self.assertIn("load of slots is unknown", self.tool("rebalance", "--by", "operations", status=69))
+            self.assertIn("per-slot load is not available", self.tool("rebalance", "--by", "operations", status=69))
 
 
 class TarnTest(Tool):
@@ -350,7 +350,7 @@ class TarnTest(Tool):
                 self.assertEqual(node.ask("CLUSTER", "REPLICATE", primaries[member["zone"]].id), b"OK")
         wait_until("both zones are found", lambda: self.findings().count("would stop with zone") == 2)
         self.assertIn("tarn-cluster heal", self.tool("check", status=1))
-        self.assertIn("so that the copies stand apart", self.tool("heal", "--yes"))
+        self.assertIn("to spread the shards", self.tool("heal", "--yes"))
         # Of two zones, one always has most of the voters.
         wait_until("only the voters are left", lambda: re.fullmatch("2 of 3 voters are in zone .*", self.findings()))
 
@@ -421,7 +421,7 @@ class RedisTest(Tool):
         wait_until("it loads", lambda: "loading:1" in slow.text("INFO", "persistence").split())
         said = self.tool("check", status=1)
         self.assertIn("%s is loading its data" % addresses[0], said)
-        self.assertNotRegex(said, r"start \S+ again")
+        self.assertNotRegex(said, r"restart (the node|\S+:\d+)")
         self.assertIn("is loading", self.tool("replace", addresses[0], "127.0.0.1:1", "--yes", status=69))
         reloading.close()
         slow.close()

@@ -59,7 +59,7 @@ class Databases(undo_test.Tools):
         self.assertEqual(json.loads(self.tool("status", "--json"))["databases"], [
             {"db": 0, "keys": 40, "whole_at": None}, {"db": 1, "keys": 40, "whole_at": None},
             {"db": WHOLE, "keys": 40, "whole_at": str(holder)}])
-        self.assertIn(f"Database {WHOLE}: 40 keys, whole at {holder}", self.tool("status"))
+        self.assertIn(f"Database {WHOLE}: 40 keys, unsharded, on {holder}", self.tool("status"))
         now, then = os.path.join(self.folder, "now"), os.path.join(self.folder, "then")
         self.tool("backup", now)
         moment = self.moment()
@@ -78,8 +78,8 @@ class Databases(undo_test.Tools):
         slots = [slot_of(name) for name in NAMES if slot_of(name) in own_row(holder).slots][:3]
         self.tool("reshard", "--from", holder, "--to", other, "--slot", ",".join(map(str, slots)), "--key-by-key", "--yes")
         self.assertEqual(self.all_data(), DATA)
-        self.assertIn("only an atomic move", self.tool("drain", holder, "--key-by-key", "--yes", status=REFUSED))
-        self.assertIn("go with slot 16383: 40 keys", self.tool("drain", holder, "--yes"))
+        self.assertIn("require atomic slot migration", self.tool("drain", holder, "--key-by-key", "--yes", status=REFUSED))
+        self.assertIn("move with slot 16383: 40 keys", self.tool("drain", holder, "--yes"))
         self.settle()
         self.assertEqual(own_row(holder).slots, ())
         self.assertEqual(self.link(other, WHOLE).ask("DBSIZE"), 40)

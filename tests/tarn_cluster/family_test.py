@@ -49,7 +49,7 @@ class Family(undo_test.Tools):
             parse_time(text).resolve(int(time.time() * 1000))
             self.assertNotEqual(run(f"{BUILT}/tarn-log", "history", self.folder, "--since", text).returncode, 64, text)
         for text in ("nowhere", "10m", "24:00", "10:42 CET", "2020-02-30 10:00", "2020-01-31", "17"):
-            self.assertRaisesRegex(ValueError, "is no time", parse_time, text)
+            self.assertRaisesRegex(ValueError, "is not a valid time", parse_time, text)
             self.assertIn("not a valid time", run(f"{BUILT}/tarn-log", "history", self.folder, "--since", text).stdout)
 
     def test_each_tool_reads_its_own_password_variable_and_then_the_others(self) -> None:
@@ -78,15 +78,15 @@ class Family(undo_test.Tools):
     def test_status_and_check_work_without_a_cluster(self) -> None:
         primary = self.start()
         primary.ask("MSET", "a", 1, "b", 2)
-        self.assertIn("A server with 0 replicas, 2 keys", self.tool("status"))
+        self.assertIn("Standalone server with 0 replicas, 2 keys", self.tool("status"))
         self.assertEqual(self.tool("check"), "All is well.\n")
         replica = self.start("--replicaof", "localhost", str(primary.address.port), "--appendfsync", "no")
         wait_until("the replica follows", lambda: replica.info("master_link_status") == "up")
         for node in self.nodes:
             members = json.loads(self.tool("status", "--json", "--node", node))["members"]
             self.assertEqual([(member["role"], member["keys"]) for member in members], [("primary", 2), ("replica", 2)])
-        self.assertRegex(self.tool("check", status=1), f"option appendfsync is different.*: {replica} against the rest "
-                                                       r"\(no against everysec\)\n.* config set appendfsync VALUE ")
+        self.assertRegex(self.tool("check", status=1), f"option appendfsync is different.*: {replica} "
+                                                       r"\(no instead of everysec\)\n.* config set appendfsync VALUE ")
         primary.server.kill()
         self.assertIn(f"{primary.address.port} does not answer", self.tool("check", "--node", replica, status=1))
 

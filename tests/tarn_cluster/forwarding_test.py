@@ -39,20 +39,20 @@ class Forwarding(undo_test.Tools):
         for verb in ("status", "history"):
             for number, kind in ((port, "standalone"), (sentinel_port, "Sentinel")):
                 self.assertRegex(self.tool(verb, "--node", f"127.0.0.1:{number}", status=69),
-                                 f"{kind} port.*: give the node's `port`")
+                                 f"{kind} port.*: use the `port`")
 
     def test_status_shows_the_traffic_and_check_what_differs(self) -> None:
         ports = {self.start(*undo_test.IN_CLUSTER, "--cluster-standalone-port", str(port)): port
                  for port in (port_pick(), port_pick())}
         created = self.tool("create", *ports, "--replicas", 0, "--yes")
-        self.assertIn("Clients for one server: " + ", ".join(
+        self.assertIn("Addresses for standalone clients: " + ", ".join(
             f"127.0.0.1:{ports[node]}" for node in sorted(ports, key=lambda node: node.address)), created)
         self.assertNotIn(NO_PORTS, created)
         self.settle()
         front, owner = sorted(ports, key=lambda node: ANCHOR in own_row(node).slots)
         self.front(ports[front]).ask_in_turn([("INCR", "a")] * 7)
         self.assertRegex(self.tool("status"), f"Forwarded so far: 7 requests.*\n  {front} to {owner}: 7 requests, "
-                                              r".* ms a round trip\n")
+                                              r".* ms round trip\n")
         self.assertEqual([(row["front"], row["to"], row["state"], row["requests"])
                           for row in json.loads(self.tool("status", "--json"))["forwarding"]],
                          [(str(front), str(owner), "up", 7)])
@@ -72,9 +72,9 @@ class Forwarding(undo_test.Tools):
         late = self.start(*undo_test.IN_CLUSTER)
         self.tool("add", late, "--as-replica-of", owner, "--yes")
         found = "\n".join(row["text"] for row in json.loads(self.tool("status", "--json"))["findings"])
-        self.assertIn(f"other nodes have a cluster-standalone-port, but not {late}\n", found)
+        self.assertIn(f"other nodes have a cluster-standalone-port, but it is not set on {late}\n", found)
         self.assertIn("the user shop is different", found)
-        self.assertRegex(found, f"the option maxmemory-policy is different.*: {owner} against")
+        self.assertRegex(found, f"the option maxmemory-policy is different.*: {owner} [(]")
         self.assertNotIn("the user default", found)
 
     def test_check_names_a_link_that_is_refused(self) -> None:

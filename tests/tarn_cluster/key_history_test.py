@@ -55,7 +55,7 @@ class Accidents(Tools):
         self.assertEqual(len(self.rows("--key", "cart", "--key", "other")), 5)
         self.tool("undo", "--to", rows[-1]["before"], "--match", "cart", "--yes")
         self.assertEqual(node.ask("HGETALL", "cart"), [b"b", b"2"])
-        self.assertIn("No such change", self.tool("history", "--key", "c*"))
+        self.assertIn("No matching changes", self.tool("history", "--key", "c*"))
         self.assertIn("keyspace event", self.tool("history", "--event", "delete", status=69))
 
         node.ask_in_turn([("SET", "{n}old", 1), ("RENAME", "{n}old", "{n}new"), ("SET", "{n}new", bytes(100000)),
@@ -80,7 +80,7 @@ class Accidents(Tools):
                    f"{self.folder}/server.crt", "--tls-key-file", f"{self.folder}/server.key").ask("SET", "a", 1)
         tls = ("--node", port, "--cacert", f"{self.folder}/ca.crt", "--cert", f"{self.folder}/client.crt",
                "--key", f"{self.folder}/client.key")
-        self.assertIn("no large change", self.tool("history", *tls))
+        self.assertIn("no bulk changes", self.tool("history", *tls))
         for options in (("--key", "a", *tls), (*tls, "--key", "a")):
             self.assertEqual(self.changes(*options), [("set", "SET a 1")])
 
@@ -131,7 +131,7 @@ class Accidents(Tools):
         self.assertEqual(sources(node), new)
 
         node.ask("CONFIG", "SET", "maxmemory", 1)
-        self.assertIn("Functions not undone", self.tool("undo", "--to", good, "--only-functions", "--yes", status=1))
+        self.assertIn("Functions not restored", self.tool("undo", "--to", good, "--only-functions", "--yes", status=1))
         self.assertEqual(sources(node), new)
         node.ask("CONFIG", "SET", "maxmemory", 0)
 

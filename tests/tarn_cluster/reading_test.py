@@ -93,7 +93,7 @@ class Reading(unittest.TestCase):
             text = console.file.getvalue()
             self.assertIn("10.0.0.1:7000", text)
             self.assertNotIn("…", text)
-            picture = text.split("each sign is 64 slots\n")[1].split("\n\n")[0]
+            picture = text.split("each character represents 64 slots\n")[1].split("\n\n")[0]
             self.assertLessEqual(max(map(len, picture.splitlines())), width)
 
     def test_addresses_are_checked(self):
@@ -153,7 +153,7 @@ class Reading(unittest.TestCase):
             for node in nodes.nodes.values():
                 node.info = {"tarn_cluster_voters": "3", "tarn_cluster_is_voter": "1"}
             return [finding.text for finding in findings(nodes) if "voters" in finding.text]
-        self.assertEqual(found("xyx"), ["2 of 3 voters are in zone x: after its loss no primary is replaced"])
+        self.assertEqual(found("xyx"), ["2 of 3 voters are in zone x: losing them would prevent automatic failover"])
         self.assertEqual(found("xyz") + found("xxx"), [])
 
     def test_a_node_that_loads_is_not_to_be_started_again(self):
@@ -162,7 +162,7 @@ class Reading(unittest.TestCase):
             nodes.nodes[A].info = {"loading": "1", "loading_loaded_perc": "42.50"}
             nodes.nodes[A].problem = "10.0.0.1:7000 is loading its data"
             self.assertIn("10.0.0.1:7000 is loading its data: 42 % so far", str(findings(nodes)))
-            self.assertNotRegex(str(findings(nodes)), r"start \S+ again")
+            self.assertNotRegex(str(findings(nodes)), r"restart (the node|\S+:\d+)")
 
 
 class Effort(unittest.TestCase):
@@ -201,7 +201,7 @@ class Effort(unittest.TestCase):
         first.clock_ahead_seconds, second.clock_ahead_seconds = (-0.01, 0), (-2, 0.01)
         self.assertNotIn("clock", str(findings(both)))
         second.clock_ahead_seconds = (-3, -1.01)
-        self.assertIn(f"the clock of {first.address} is 1.0 s ahead of that of {second.address}", str(findings(both)))
+        self.assertIn(f"the clock of {first.address} is 1.0 s ahead of the clock of {second.address}", str(findings(both)))
 
     def test_an_unknown_load_is_shown_as_such(self):
         lines = [line.plain for line in slots_picture(cluster(), [None] * 8192 + [0] * 8191 + [1], True)]
@@ -213,14 +213,14 @@ class Effort(unittest.TestCase):
         total = Amount(10, 1000, 1 << 20)
         half = Amount(5, 500, 1 << 19)
         self.assertEqual(progress_text(total, half, 4),
-                         "5 of 10 slots, 500 keys, 125 a second, 512 KiB, 128 KiB a second, 4 s left")
+                         "5 of 10 slots, 500 keys, 125 keys/s, 512 KiB, 128 KiB/s, 4 s left")
         self.assertNotIn("left", progress_text(total, Amount(), 4) + progress_text(total, total, 4))
 
     def test_a_plan_tells_bytes_and_time(self):
         total = amount_of([Move(A, B, (1, 3)), Move(B, A, (2,))], [5, 1, 2, 3], [9, 100, 200, 724])
         self.assertEqual(total, Amount(3, 6, 1024))
         self.assertEqual(plan_text(total, 0), "3 slots, 6 keys, about 1.0 KiB")
-        self.assertIn("takes about 3 min (an estimate)", plan_text(total, 180 / total.echoes))
+        self.assertIn("estimated time: 3 min", plan_text(total, 180 / total.echoes))
 
 
 class Layout(unittest.TestCase):

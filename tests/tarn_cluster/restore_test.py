@@ -75,18 +75,18 @@ class Restoring(Tools):
 
         again = rdb_file({**MANY, b"key:1": b"other", b"new": b"1"})
         self.assertRegex(self.restore(again),
-                         r"\n1 key restored.*\n6,001 keys in the cluster already.*\n(    .*\n){20}    and 5,981 more")
+                         r"\n1 key restored.*\nKept 6,001 keys that already existed.*\n(    .*\n){20}    and 5,981 more")
         self.assertEqual(node.ask("GET", "key:1"), b"1")
         self.assertEqual(self.restore(rdb_file(DATA), "--list-kept").count("\n    key:"), len(DATA))
 
         self.assertNotIn("Warning", said)
         node.ask("CONFIG", "SET", "maxmemory", int(node.info("used_memory")) + 4_000_000, "maxmemory-policy", "allkeys-lru")
-        self.assertIn("has evicted", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)})))
+        self.assertIn(" evicted ", self.restore(rdb_file({b"large:%d" % i: os.urandom(4000) for i in range(3000)})))
         node.ask("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "noeviction")
         with mock.patch("tarn_cluster.restore_by_batches.PATIENCE_SECONDS", 0):
-            self.assertIn("does not take 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
+            self.assertIn("did not accept 1 key: OOM", self.restore(rdb_file({b"full": b"1"}), status=REFUSED))
         node.ask("ACL", "SETUSER", "default", "resetkeys", "~key:*")
-        self.assertIn("refuses the key secret: NOPERM", self.restore(rdb_file({b"secret": b"1"}), status=REFUSED))
+        self.assertIn("rejected the key secret: NOPERM", self.restore(rdb_file({b"secret": b"1"}), status=REFUSED))
 
     def test_strings_of_one_slot_share_commands_and_a_key_written_meanwhile_stays(self) -> None:
         self.create(1)
@@ -97,7 +97,7 @@ class Restoring(Tools):
                             for key in (b"{a}x", b"{a}y"))
         node.ask("FLUSHALL")
         with before_the_first_batch(lambda: node.ask("MSET", "{a}299", "new", "{a}x", "new")):
-            self.assertRegex(self.restore(rdb_file(tagged, expiring)), r"\n300 keys restored.*\n2 keys in the cluster")
+            self.assertRegex(self.restore(rdb_file(tagged, expiring)), r"\n300 keys restored.*\nKept 2 keys")
         self.assertEqual(self.data(), {**tagged, b"{a}299": b"new", b"{a}x": b"new", b"{a}y": b"old"})
         self.assertEqual(node.ask("PEXPIRETIME", "{a}y"), expiry_ms)
         # Three runs of up to 128 keys, and then each of the last run's 44 keys.

@@ -124,7 +124,7 @@ class SentinelMoveTest(unittest.TestCase):
         self.wait_until(lambda: counter.acknowledged > 0)
         output, code = self.move(self.sentinel.address.port, "--sentinel", NAME)
         self.assertEqual(code, 0, output)
-        self.assertIn(f"The Sentinels send clients to 127.0.0.1:{self.tarn.port} now", output)
+        self.assertIn(f"The Sentinels now direct clients to 127.0.0.1:{self.tarn.port}.", output)
         self.wait_until(lambda: counter.port == self.tarn.port)
         counter.is_ending = True
         counter.join()
@@ -156,8 +156,8 @@ class SentinelMoveTest(unittest.TestCase):
         port = self.sentinel.address.port
         for asked, words, reason in ((port, (), "is a Sentinel: add --sentinel NAME"),
                                      (self.primary.port, (), "with --sentinel NAME"),
-                                     (port, ("--sentinel", "other"), f"It watches: {NAME}"),
-                                     (port, ("--sentinel", NAME), "raise replica-priority")):
+                                     (port, ("--sentinel", "other"), f"It monitors: {NAME}"),
+                                     (port, ("--sentinel", NAME), "raise that replica's replica-priority")):
             output, code = self.move(asked, *words)
             self.assertNotEqual(code, 0, output)
             self.assertIn(reason, output)
@@ -169,6 +169,6 @@ class SentinelMoveTest(unittest.TestCase):
         self.sentinel.ask("ACL", "SETUSER", "default", "-sentinel|failover")
         output, code = self.move(self.sentinel.address.port, "--sentinel", NAME)
         self.assertNotEqual(code, 0, output)
-        self.assertIn("nothing has changed", output)
+        self.assertIn("the switchover was canceled", output)
         self.assertEqual(link_to(self.primary.port).ask("SET", "key", "value"), b"OK")
         self.assertEqual(link_to(self.tarn.port).ask("CONFIG", "GET", "replica-priority")[1], b"0")

@@ -75,7 +75,7 @@ class SavedCopyTest(unittest.TestCase):
                          (True, 5))
 
     def test_a_copy_that_cannot_be_saved_changes_no_roles(self):
-        with self.assertRaisesRegex(NodeError, "cannot save its copy"):
+        with self.assertRaisesRegex(NodeError, "cannot save the copied data"):
             self.copy(("1", "ok"), ("0", "err"), ("0", "ok"), ("0", "ok"))
 
 
@@ -148,7 +148,7 @@ class ServerMoveTest(unittest.TestCase):
                 server_move.LINK_SECONDS_MAX = 0
         work = server_move.ServerMove(source, server_move.Server(self.tarn, self.tarn.access), False, hear)
         with mock.patch.multiple(server_move, TELL_SECONDS=0, LINK_SECONDS_MAX=60), self.assertRaisesRegex(
-                NodeError, "cannot copy .*NOPERM"):
+                NodeError, "cannot replicate from .*NOPERM"):
             work.run()
         self.assertEqual(self.tarn.ask("GET", "old"), b"x")
         for link in (self.redis, self.tarn):
@@ -162,7 +162,7 @@ class ServerMoveTest(unittest.TestCase):
         self.redis.ask("CLIENT", "SETNAME", "sentinel-0123-cmd")
         output, code = self.move("--yes")
         self.assertEqual(code, 69)
-        self.assertIn("Sentinel watches", output)
+        self.assertIn("Sentinel monitors", output)
 
     def test_exchanged_addresses_are_refused(self):
         for link in (self.redis, self.tarn):
@@ -188,7 +188,7 @@ class ServerMoveTest(unittest.TestCase):
             output, code = self.move("--yes")
             self.assertEqual(code, 0, output)
             self.assertIn("must use %s now" % str(self.tarn.address), output)
-            self.assertEqual("does not follow" in output, password != "", output)
+            self.assertEqual("is not replicating" in output, password != "", output)
             self.assertNotIn("'t'", output)
 
     def test_a_program_that_is_ended_during_the_copy_leaves_two_primaries(self):

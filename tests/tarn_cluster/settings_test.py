@@ -93,7 +93,7 @@ class Settings(undo_test.Tools):
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
             self.assertIn(b"\ntarn_cluster_config_differs 1\n", metrics.read())
         checked = self.say("check", status=1)
-        self.assertRegex(checked, f"user shop is different.*: {new} against")
+        self.assertRegex(checked, f"user shop is different.*: {new}\n")
         self.assertNotRegex(checked, "timeout|Some nodes")
         self.mend(checked)
         self.mend(self.say("config", status=1))
@@ -164,7 +164,7 @@ class Settings(undo_test.Tools):
             self.assertNotIn("NOQUORUM", self.say(*adding))
         self.assertEqual((len(own_row(primary).slots), replica.option("write-quorum")), (8192, "2"))
         self.write(undo_test.DATA)
-        self.assertIn("has its share already", self.say(*adding))
+        self.assertIn("already has its share", self.say(*adding))
 
         lone = self.node(IN_CLUSTER + "write-quorum 2\ncluster-rebalance-period 100\n")
         first.ask("CLUSTER", "MEET", *lone.address, own_row(lone).bus_port)

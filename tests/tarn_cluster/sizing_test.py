@@ -148,18 +148,18 @@ class Sizing(unittest.TestCase):
 
     def test_bad_input_is_refused_with_its_cause(self) -> None:
         """One line, and the exit code of a wrong command line."""
-        for words, part in (("--keys 1M", "--value"), ("--keys many --value 1", "'many' is no such number"),
+        for words, part in (("--keys 1M", "--value"), ("--keys many --value 1", "'many' is not a valid number"),
                             ("--keys 0,000 --value 1", "not between 1 and"),
-                            ("--keys 1.5 --value 1", "no whole number"),
-                            ("--keys 1,5M --value 1", "no such number"), ("--keys nan --value 1", "no such number"),
+                            ("--keys 1.5 --value 1", "not an integer"),
+                            ("--keys 1,5M --value 1", "not a valid number"), ("--keys nan --value 1", "not a valid number"),
                             ("--keys 1M --value 1G", "not between 0 and 536,870,912"),
                             ("--keys 1M --value 1 --type hash", "needs --elements"),
                             ("--keys 1M --value 1 --elements 5", "needs a --type"),
                             ("--keys 1M --value 1 --field 5", "needs --type hash"),
                             ("--keys 1M --value 1 --error-rate 0.1", "needs --type bloom"),
-                            ("--keys 1M --type bloom --elements 5 --error-rate 1", "no rate between"),
+                            ("--keys 1M --type bloom --elements 5 --error-rate 1", "not a rate between"),
                             ("--keys 1M --value 1 --shards 600 --replicas 1", "1024 nodes"),
-                            ("--keys 1M --value 63 --warm 10", "stay in memory"),
+                            ("--keys 1M --value 63 --warm 10", "--warm does not apply"),
                             ("--keys 1M --value 1M --writes 1K", "--disk-speed")):
             code, text = plan(*words.split())
             self.assertEqual((code, text.count("\n")), (64, 1), text)

@@ -57,10 +57,10 @@ class Input(unittest.TestCase):
         for text, local in TIMES.items():
             self.assertEqual(moment_text(parse_time(text).resolve(NOW_MS)), f"2026-12-{local}+01:00")
         for text in ("", "10", "25:00", "10m", "2026-02-30 10:00", "2026-12-26", "@1798281725250", "0001-01-01 00:00"):
-            with self.assertRaisesRegex(ValueError, "is no time", msg=text):
+            with self.assertRaisesRegex(ValueError, "is not a valid time", msg=text):
                 parse_time(text)
         for text, reason in (("2026-10-25 02:30", "occurs twice"), ("2026-03-29 02:30", "does not exist")):
-            with self.assertRaisesRegex(ValueError, reason + ".*add the offset"):
+            with self.assertRaisesRegex(ValueError, reason + ".*add the UTC offset"):
                 parse_time(text)
         with self.assertRaisesRegex(ValueError, "occurs twice"):
             parse_time("02:30").resolve(int(datetime(2026, 10, 25, 4).timestamp() * 1000))
@@ -79,7 +79,7 @@ class Input(unittest.TestCase):
         for content in files:
             self.assertEqual(parse_keys(content), keys, content)
         for content, reason in ((b"", "no key"), (b"\xef\xbb\xbf\r\n \n", "no key"), (b'a\n"b', "line 2 .*quote"),
-                                (b'"a" "b"', "not one key"), (b"a \n", 'white space.*"a "'), (b"abc\0def", "zero byte"),
+                                (b'"a" "b"', "not a single"), (b"a \n", 'whitespace.*"a "'), (b"abc\0def", "NUL byte"),
                                 (b"\xff\xfea", "UTF-16.*damaged")):
             with self.assertRaisesRegex(ValueError, reason, msg=content):
                 parse_keys(content)
@@ -108,8 +108,8 @@ class Input(unittest.TestCase):
         goal = self.before("FLUSHALL", logs)
         self.assertEqual([goal.moment_at(node(port)).note for port in logs], [logs[1][0], logs[2][0], None])
         self.assertEqual(goal.moment_at(node(3)).words, ("AT", NOW_MS - long_ms - 21))
-        self.assertRegex("\n".join(goal.remarks), "passed over.\n.*changed 9 keys already")
-        with self.assertRaisesRegex(NodeError, "no note of SWAPDB, only of DEL, FLUSHALL"):
+        self.assertRegex("\n".join(goal.remarks), "that changed no keys.\n.*changed 9 keys shortly before")
+        with self.assertRaisesRegex(NodeError, "no record of SWAPDB, only of DEL, FLUSHALL"):
             self.before("SWAPDB", logs)
 
     def test_flushes_by_hand_are_one_change_unless_an_undo_came_between(self) -> None:
@@ -122,7 +122,7 @@ class Input(unittest.TestCase):
         logs = {1: [note(300, 5, "FLUSHDB"), note(100, 6, "FLUSHDB")._replace(arguments="async (db 1)")]}
         self.assertEqual([self.before("FLUSHDB", logs, database).moment_at(node(1)).note for database in (0, 1, None)],
                          [logs[1][0], logs[1][1], logs[1][1]])
-        with self.assertRaisesRegex(NodeError, "no note of FLUSHDB in database 2. "):
+        with self.assertRaisesRegex(NodeError, "no record of FLUSHDB in database 2. "):
             self.before("FLUSHDB", logs, 2)
 
     def test_an_undo_that_took_minutes_is_one_change(self) -> None:
@@ -137,7 +137,7 @@ class Input(unittest.TestCase):
             return " ".join(clock_warnings([Clock(Address("h", i + 1), 0, lead - trip_ms, lead + trip_ms)
                                             for i, lead in enumerate(leads_ms)]))
         self.assertEqual(warnings(0, 50) + warnings(0, 3000, trip_ms=2500), "")
-        self.assertIn("h:2 is 0.5 s ahead of that of h:1", warnings(0, 500))
+        self.assertIn("h:2 is 0.5 s ahead of the clock on h:1", warnings(0, 500))
         self.assertIn("60.0 s behind this machine's", warnings(-MINUTE_MS, -MINUTE_MS))
 
     def test_a_terminal_gets_the_latest_and_the_largest_of_a_long_history(self) -> None:

@@ -60,10 +60,10 @@ class KeepNewer(Operations):
                           ("SADD", "set", "old"), ("FLUSHALL",), ("FLUSHALL",), ("RPUSH", "queue", "new"),
                           ("MSET", "renewed", 2, "ended", 2, "same", 1, "fresh", 2, "{renamed}", 2), ("DEL", "ended"),
                           ("RENAME", "{renamed}", "renamed"), ("SELECT", 1), ("SET", "back", 2), ("SELECT", 0)])
-        self.assertIn("--keep-newer keeps them", self.tool("undo", "--before", "FLUSHALL", "--dry-run"))
+        self.assertIn("--keep-newer to keep them", self.tool("undo", "--before", "FLUSHALL", "--dry-run"))
         found = json.loads(self.tool("diff", *KEEPING, "--json"))
         self.assertEqual([found[kind] for kind in ("missing", "changed", "added", "kept", "lost")], [2, 0, 0, 2, 4])
-        self.assertIn("4 kept keys stays lost:\n    ended\n    queue\n    renamed\n    renewed\n",
+        self.assertIn("4 kept keys is not restored:\n    ended\n    queue\n    renamed\n    renewed\n",
                       self.tool("undo", *KEEPING, "--dry-run"))
         said = self.tool("undo", *KEEPING, typed=b"y\n")
         self.assertEqual(node.ask("MGET", "back", "renewed", "ended", "renamed", "fresh"), [b"1", b"2", None, b"2", b"2"])
@@ -92,9 +92,9 @@ class KeepNewer(Operations):
         node.ask_in_turn([("CONFIG", "SET", "maxmemory", 0), ("SET", "spared", 3), ("SELECT", 1), ("FLUSHDB",), ("SELECT", 0)])
         for words, status, reason in (((then, "--keep-newer"), 64, "needs --until"),
                                       ((then, "--until", until), 64, "needs --keep-newer"),
-                                      ((until, "--until", then, "--keep-newer"), 69, "is before the moment")):
+                                      ((until, "--until", then, "--keep-newer"), 69, "is before the recovery point")):
             self.assertIn(reason, self.tool("undo", "--yes", "--to", *words, status=status))
-        self.assertNotIn("lost", self.tool("undo", "--to", then, "--until", until, "--keep-newer", "--yes"))
+        self.assertNotRegex(self.tool("undo", "--to", then, "--until", until, "--keep-newer", "--yes"), "lost|not restored")
         self.assertEqual(node.ask("MGET", "expired", "evicted", "spared", "junk"), [b"1", b"1", b"3", None])
         self.assertEqual((node.ask("HLEN", "hash"), node.info("db1")), (3, ""))
 
@@ -134,7 +134,7 @@ class KeepNewer(Operations):
         old.ask("FAILOVER")
         self.await_copy(old)
         new.ask("SET", "c", 3)
-        self.assertRegex(self.tool("history"), rf"(?s){new} reaches back .* with the log of {old}.* FLUSHALL")
+        self.assertRegex(self.tool("history"), rf"(?s){new} retains history .* using the WAL of {old}.* FLUSHALL")
         self.tool("undo", *KEEPING, "--yes")
         self.assertEqual(new.data(), {b"a": b"1", b"b": b"2", b"c": b"3"})
 
@@ -150,7 +150,7 @@ class KeepNewer(Operations):
         self.promote(drained)       # so the node supplies the past to itself
         drained.ask("SET", late, "newer")
         self.assertRegex(self.tool("history"), rf"(?s)The shard that {drained} left .* FLUSHALL")
-        self.assertIn("1 kept key stays lost", self.tool("diff", *KEEPING, "--keys", "-", typed=early))
+        self.assertIn("1 kept key is not restored", self.tool("diff", *KEEPING, "--keys", "-", typed=early))
         self.tool("undo", *KEEPING, "--yes")
         self.assertEqual(self.data(), {**DATA, early: b"newer", late: b"newer"})
         self.assertIn("of 2 shards", self.tool("backup", os.path.join(self.folder, "backup"), "--at", then))
@@ -171,12 +171,12 @@ class KeepNewer(Operations):
         arrived_ms = gone.now_ms()
         wait_until("no difference of clocks explains the visit", lambda: gone.now_ms() > arrived_ms + GAP_MS_MAX)
         self.tool("add", self.start(*IN_CLUSTER), "--yes")
-        self.assertIn("no longer reach the past", self.tool("remove", gone, "--yes"))
+        self.assertIn("no longer be available for point-in-time", self.tool("remove", gone, "--yes"))
         self.nodes.remove(gone)
         self.settle()
         said = self.tool("undo", *KEEPING, "--yes", status=1)
-        self.assertIn(f"Not undone: slot {slot_of(visitor)}: their newer keys are not known", said)
-        self.assertRegex(said, r"Not undone: 8,192 slots \S+ no node has their past\.")
+        self.assertIn(f"Not undone: slot {slot_of(visitor)}: newer keys cannot be identified", said)
+        self.assertRegex(said, r"Not undone: 8,192 slots \S+ no node retains their history\.")
         self.assertEqual(self.data(), {**own, visitor: b"newer"})
 
     def test_clients_are_told_from_migrate_in_a_half_moved_slot(self) -> None:

@@ -162,17 +162,17 @@ class Undo(Tools):
         shards = json.loads(self.tool("history", "--json"))["shards"]
         self.assertEqual(sum(note["keys"] for shard in shards for note in shard["notes"]), len(DATA))
         self.assertEqual(sum(minute["written"] for shard in shards for minute in shard["minutes"]), len(DATA) + 2)
-        self.assertRegex(self.tool("history"), rf"(?s){first} reaches back to .*\(\[bold\]job\) +default +FLUSHALL")
+        self.assertRegex(self.tool("history"), rf"(?s){first} retains history since .*\(\[bold\]job\) +default +FLUSHALL")
         found = json.loads(self.tool("diff", "--before", "flushall", "--json"))
         self.assertEqual([found[kind] for kind in ("missing", "changed", "added")], [len(DATA) - 1, 1, 1])
 
         said = self.tool("undo", "--before", "FLUSHALL", status=1, typed=b"n\n")
-        for text in ("passed over", "changed: key:1", 'added: "\\x1b[2J"', "overwrites 1 changed key and removes 1 added"):
+        for text in ("Ignoring a later", "changed: key:1", 'added: "\\x1b[2J"', "overwrites 1 changed key and removes 1 added"):
             self.assertIn(text, said)
         self.tool("undo", "--before", "FLUSHALL", "--yes", "--dry-run")
         self.assertEqual(self.data(), since)
         said = self.tool("undo", "--before", "FLUSHALL", typed=b"y\n")
-        self.assertIn("199 keys brought back, 1 overwritten and 1 removed", said)
+        self.assertIn("199 keys recreated, 1 overwritten and 1 removed", said)
         self.assertEqual(self.data(), DATA)
         wait_until("the replicas have it", lambda: sum(node.ask("DBSIZE") for node in self.nodes) == 2 * len(DATA))
         self.assertIn("nothing to undo", self.tool("undo", "--before", "FLUSHALL"))
@@ -187,7 +187,7 @@ class Undo(Tools):
         first.ask("FLUSHDB")
         later = dict.fromkeys(kept, b"later")
         self.write(later)
-        self.assertIn("shards without this FLUSHDB go back, too. --shard", self.tool("diff", "--before", "FLUSHDB"))
+        self.assertIn("not run this FLUSHDB are also rolled back. Use --shard", self.tool("diff", "--before", "FLUSHDB"))
         self.tool("undo", "--before", "FLUSHDB", "--shard", first, "--yes")
         self.assertEqual(self.data(), {**DATA, **later})
 
@@ -200,7 +200,7 @@ class Undo(Tools):
             new.ask("CLUSTER", "FAILOVER")
             wait_until("the replica is the only primary", lambda: self.primaries() == [new])
         with self.at_apply(old, fail_over):
-            self.assertIn("another attempt", self.tool("undo", "--before", "FLUSHALL", "--yes"))
+            self.assertIn("Retrying the affected slots", self.tool("undo", "--before", "FLUSHALL", "--yes"))
         self.assertEqual(new.data(), DATA)
 
         def interrupt(jobs: UndoJobs) -> None:
@@ -211,7 +211,7 @@ class Undo(Tools):
         with self.at_apply(new, interrupt):
             said = self.tool("undo", "--before", "FLUSHALL", "--yes", status=1)
         self.assertEqual(self.data(), {})
-        self.follow(said, "The undo is half done. To finish it")
+        self.follow(said, "The undo is incomplete. To finish it")
         self.assertEqual(self.data(), DATA)
 
     def test_a_single_server_takes_back_only_the_chosen_keys(self) -> None:
@@ -237,9 +237,9 @@ class Undo(Tools):
         self.assertEqual(node.data(), {b"a:3": b"5", b"c": b"7", b"b": b"3", odd: b"4"})
         node.ask("SELECT", 3)
         self.assertEqual(node.data(), {b"b": b"3", odd: b"4"})
-        self.assertIn("It shows the moment", self.tool("backup", os.path.join(self.folder, "b"), "--at", "now"))
+        self.assertIn("contains the data as of", self.tool("backup", os.path.join(self.folder, "b"), "--at", "now"))
 
-        self.assertIn("neither then nor now: 1 named key",
+        self.assertIn("Not found at the recovery point or now: 1 named key",
                       self.tool("diff", "--at", then, "--keys", "-", "--db", 3, typed=b"b\na:1\ntypo"))
         node.ask("CONFIG", "SET", "maxmemory", 1)
         self.assertIn("for lack of memory", self.tool("undo", "--to", then, "--yes", status=1))
@@ -258,7 +258,7 @@ class Undo(Tools):
         node.ask("DEBUG", "RECORD", slot, name)
         after = self.moment()
         self.flush()
-        warning = f"may cut transaction abababab-2-7. Other shards may have its writes, but they are not yet in slot {slot}."
+        warning = f"transaction abababab-2-7. Other shards may include its writes, but they are not yet in slot {slot}."
         self.assertNotIn("transaction", self.tool("diff", "--at", after))
         self.assertEqual(json.loads(self.tool("diff", "--at", during, "--json"))["open_transactions"],
                          [{"id": "abababab-2-7", "slots": str(slot)}])
@@ -273,7 +273,7 @@ class Undo(Tools):
         then = self.moment()
         node.ask_in_turn([("FLUSHALL",), ("SELECT", 1), ("SETRANGE", "late", 20_000_000, "x"), ("SELECT", 0)])
         node.ask("CONFIG", "SET", "maxmemory", 20_000_000)
-        self.assertIn("1 key brought back, 0 overwritten and 1 removed", self.tool("undo", "--to", then, "--yes"))
+        self.assertIn("1 key recreated, 0 overwritten and 1 removed", self.tool("undo", "--to", then, "--yes"))
         self.assertEqual(node.ask("STRLEN", "early"), 5_000_001)
 
     def test_what_cannot_be_done_is_refused_before_anything_changes(self) -> None:
@@ -282,22 +282,22 @@ class Undo(Tools):
         then = self.moment()
         node.ask("SET", "a", 2)
         for words, status, reason in (
-                (["--to", "2100-01-01 00:00"], 69, "is in the future"), (["--to", "10m"], 64, "is no time"),
-                (["--before", "FLUSHALL"], 69, "no note of FLUSHALL"), (["--to", then, "--db", 99], 69, "refuses UNDO"),
-                (["--to", then, "--keys", os.devnull], 69, "no key in it"), (["--to", then, "--match", ""], 64, "is empty"),
+                (["--to", "2100-01-01 00:00"], 69, "is in the future"), (["--to", "10m"], 64, "is not a valid time"),
+                (["--before", "FLUSHALL"], 69, "no record of FLUSHALL"), (["--to", then, "--db", 99], 69, "rejected UNDO"),
+                (["--to", then, "--keys", os.devnull], 69, "contains no keys"), (["--to", then, "--match", ""], 64, "is empty"),
                 (["--to", then, "--keys", os.path.join(self.folder, "none")], 69, "cannot read"),
                 (["--to", then, "--match", "a", "--match", "b"], 64, "only once"),
-                (["--to", then, "--shard", "7"], 69, "is no node"),
+                (["--to", then, "--shard", "7"], 69, "matches no node"),
                 (["--to", then, "--node", self.start("--appendonly", "no")], 69, "needs appendonly yes")):
             self.assertIn(reason, self.tool("undo", *words, "--yes", status=status))
         said = self.tool("undo", "--to", "24h ago", "--yes", status=69)
-        self.tool("diff", "--at", re.findall(r"only to (\S+), which is the earliest time that works", said)[0])
+        self.tool("diff", "--at", re.findall(r"only since (\S+), which is the earliest recovery point", said)[0])
         other = self.start(program=REDIS_SERVER)
         for words in (["history"], ["diff", "--at", then], ["undo", "--to", then], ["backup", self.folder, "--at", "now"]):
-            self.assertRegex(self.tool(*words, "--node", other, status=69), r"\A[^\n]*only Tarn can go back\n\Z")
+            self.assertRegex(self.tool(*words, "--node", other, status=69), r"\A[^\n]*recovery requires Tarn\n\Z")
         job = node.ask("UNDO", "DIFF", "AT", node.now_ms(), "SUPPLIED")
         with mock.patch("tarn_cluster.undo_job.BUSY_SECONDS_MAX", 0):
-            self.assertIn(f"UNDO CANCEL {job} ends it", self.tool("undo", "--to", then, "--yes", status=69))
+            self.assertIn(f"UNDO CANCEL {job} to cancel it", self.tool("undo", "--to", then, "--yes", status=69))
         self.assertEqual(node.data(), {b"a": b"2"})
 
     def test_former_owners_supply_the_past_of_moved_slots(self) -> None:
@@ -327,8 +327,8 @@ class Undo(Tools):
         for node in (first, second):
             node.ask("UNDO", "HISTORY")
         said = self.tool("undo", "--to", then, typed=b"y\n")
-        self.assertIn(f"{second}  gets the past of 2 slots ({moved[0]},{moved[1]}) from {first}", said)
-        self.assertIn(f"{young}  gets the past of slot {moved[2]} from {first}", said)
+        self.assertIn(f"{second}  reads the history of 2 slots ({moved[0]},{moved[1]}) from {first}", said)
+        self.assertIn(f"{young}  reads the history of slot {moved[2]} from {first}", said)
         self.assertEqual(self.data(), DATA)
         self.tool("undo", "--before", "UNDO", "--yes")
         self.assertEqual(self.data(), wrong)
@@ -342,16 +342,16 @@ class Undo(Tools):
         # Without its log, the first node has no past for itself or for others.
         first.ask("CONFIG", "SET", "appendonly", "no")
         wait_until("it has no past", lambda: first.info("tarn_undo_earliest_ms") == "-1")
-        self.assertRegex(self.tool("undo", "--to", then, "--yes", status=69), f"{first} has no past.*--shard.*{second}")
-        self.assertRegex(self.tool("backup", backup + "2", "--at", then, status=69), f"{first} has no past")
+        self.assertRegex(self.tool("undo", "--to", then, "--yes", status=69), f"{first} has no history.*--shard.*{second}")
+        self.assertRegex(self.tool("backup", backup + "2", "--at", then, status=69), f"{first} has no history")
         self.assertEqual(os.listdir(self.folder), ["backup"])
         self.write(wrong)
         said = self.tool("undo", "--to", then, "--shard", second, "--yes", status=1)
-        self.assertIn(f"Not undone: 2 slots ({moved[0]},{moved[1]}): no node has their past", said)
+        self.assertIn(f"Not undone: 2 slots ({moved[0]},{moved[1]}): no node retains their history", said)
         self.assertEqual(second.data(), {key: b"wrong" if slot_of(key) in moved else DATA[key] for key in second.data()})
 
         self.flush()
-        self.assertIn("2 files of the moment 2", self.tool("restore", backup, "--yes"))
+        self.assertRegex(self.tool("restore", backup, "--yes"), r"2 files from 2\S+ \(point-in-time backup\)")
         self.assertEqual(self.data(), DATA)
 
     def test_a_slot_that_moves_during_an_undo_gets_another_round(self) -> None:
@@ -371,7 +371,7 @@ class Undo(Tools):
         first.ask("CLUSTER", "SETSLOT", slot, "IMPORTING", own_row(second).id)
         second.ask("CLUSTER", "SETSLOT", slot, "MIGRATING", own_row(first).id)
         said = self.tool("backup", os.path.join(self.folder, "backup"), "--at", "now", status=69)
-        self.assertIn(f"no backup: no node has slot {slot} as of", said)
+        self.assertIn(f"no backup was created: no node retains slot {slot} as of", said)
 
 
 if __name__ == "__main__":

@@ -50,10 +50,11 @@ def why_not_atomic(cluster: Cluster, begun: Sequence[Move]) -> str:
     living = [node for node in cluster.nodes.values() if not node.failed]
     for node in living:
         if not node.dialect or node.dialect is not living[0].dialect:
-            return f"{node.address} does not offer atomic moves"
+            return f"{node.address} does not support atomic slot migration"
     marked = {slot for node in living for slot in (*node.migrating, *node.importing)}
     marked -= {slot for move in begun for slot in move.slots}
-    return f"the nodes have marks of an earlier move on {slot_ranges(marked)}" if marked else ""
+    return ("an earlier migration left these slots marked as migrating or importing: "
+            f"{slot_ranges(marked)}") if marked else ""
 
 
 def running_moves(cluster: Cluster) -> List[Move]:
@@ -121,8 +122,8 @@ class AtomicMover:
             raise self._failure
         if self._failure:
             total = sum(len(task.move.slots) for task in self._tasks)
-            raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. The same command "
-                            "goes on; with --key-by-key it does without atomic moves.")
+            raise NodeError(f"{self._failure}\n{self.done.slots:,} of {total:,} slots have moved. Run the same command "
+                            "again to resume, or add --key-by-key to migrate the slots with MIGRATE.")
 
     def _admit(self, waiting: List[Task], active: Sequence[Task]) -> List[Task]:
         """Takes the waiting tasks whose nodes have room for another job."""
@@ -184,7 +185,7 @@ class AtomicMover:
         self._note_left(task, task.left[max(len(task.left) - job.slots_left, 0):])
         if job.error and job.error != task.told_error:
             task.told_error = job.error
-            self._tell(f"Trying again: {self._describe(task)}. Its last error: {job.error}")
+            self._tell(f"Retrying {self._describe(task)}. Last error: {job.error}")
         gives_up = job.retries >= RETRIES_MAX and not self._is_tarn
         if task.is_own and (gives_up or self.stop.is_set()):
             self._dialect.cancel(link, job.id)
@@ -213,18 +214,18 @@ class AtomicMover:
         errors = [job.error]
         if not self._dialect.asks_target:
             try:
-                errors += [f"the target says: {other.error}"
+                errors += [f"the target reports: {other.error}"
                            for other in read_jobs(self._link(self._primary(task.move.target)), self._dialect)
                            if other.id == job.id and other.error not in ("", job.error)]
             except NodeError:
                 pass
-        return "; ".join(filter(None, errors)) or "the node names no reason"
+        return "; ".join(filter(None, errors)) or "the node reported no reason"
 
     def _describe(self, task: Task) -> str:
         ranges = slot_ranges(task.left)
         if len(ranges) > SHOWN_RANGES_CHARACTERS:
             ranges = ranges[:SHOWN_RANGES_CHARACTERS].rpartition(",")[0] + ",..."
-        return (f"the move of {ranges} from {self.cluster.nodes[task.move.source].address} to "
+        return (f"the migration of slots {ranges} from {self.cluster.nodes[task.move.source].address} to "
                 f"{self.cluster.nodes[task.move.target].address}")
 
     # ---- nodes ----

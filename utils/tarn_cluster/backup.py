@@ -26,7 +26,7 @@ DESCRIPTION = "cluster.json"
 FORMAT = 1
 LANES = 4                       # shards that are fetched at once
 LAG_BYTES_MAX = 1 << 20         # a replica that is further behind is not asked
-NOTE = "Each file shows its shard at one moment. The moments of the shards differ."
+NOTE = "Each file is a consistent snapshot of one shard. The snapshots were taken at different times."
 
 
 class Stopped(NodeError):
@@ -45,15 +45,15 @@ def sources(cluster: Cluster) -> List[Source]:
     free = [slot for slot, owner in enumerate(cluster.owners) if not owner]
     opened = {slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)}
     if free or opened:
-        raise NodeError(f"slots without an owner, or moved in part: {slot_ranges({*free, *opened})}. First: "
+        raise NodeError("cannot back up while slots are unassigned or partially migrated: "
+                        f"{slot_ranges({*free, *opened})}. First run: "
                         + cluster.suggest("heal"))
     found = []
     for primary, *copies in cluster.shards:
         if not primary.slots:
             continue
         if primary.failed:
-            raise NodeError(f"{primary.address} has failed: a backup would lack its "
-                            f"{len(primary.slots)} slots")
+            raise NodeError(f"{primary.address} has failed, so the backup would be missing its {len(primary.slots)} slots")
         written = primary.number("master_repl_offset")
         whole = [node for node in copies if not node.failed and node.info.get("master_link_status") == "up"
                  and written - node.number("slave_repl_offset") <= LAG_BYTES_MAX]
@@ -74,7 +74,7 @@ class Backup:
         self.notes: List[str] = []
         self._partial = self.folder + ".partial"
         if os.path.lexists(self.folder) and not (os.path.isdir(self.folder) and not os.listdir(self.folder)):
-            raise NodeError(f"{folder} exists already: name a new folder")
+            raise NodeError(f"{folder} already exists: specify a new or empty directory")
 
     def run(self) -> None:
         """Leaves a whole backup, or none."""
@@ -94,7 +94,7 @@ class Backup:
                 raise
             _sync(os.path.dirname(self.folder))
         except BlockingIOError:
-            raise NodeError(f"another backup to {self.folder} is under way") from None
+            raise NodeError(f"another backup to {self.folder} is in progress") from None
         except OSError as error:
             raise NodeError(f"cannot write {error.filename or self.folder}: {error.strerror}") from None
         finally:
@@ -129,7 +129,7 @@ class Backup:
     def _conclude(self) -> Dict[str, Any]:
         """Checks that the files fit together. Answers what the description says about their moments."""
         if _parts(sources(read_again(self.cluster))) != _parts(self.sources):
-            raise NodeError("slots have moved meanwhile, so keys may be missing: back up again")
+            raise NodeError("slots were migrated during the backup, so keys may be missing: run the backup again")
         return {"note": NOTE}
 
     def _fetch(self, number: int) -> Dict[str, Any]:
@@ -149,7 +149,7 @@ class Backup:
             except NodeError as error:
                 if node is source.nodes[-1] or isinstance(error, (FileError, Stopped)):
                     raise
-                self.notes.append(f"{error}; another node of its shard did")
+                self.notes.append(f"{error}; the shard was backed up from another node")
                 continue
             return {"file": name, "bytes": fetched.size_bytes, "sha256": fetched.sha256,
                     "slots": slot_ranges(source.slots),
@@ -173,7 +173,7 @@ class Backup:
 
     def _count(self, size_bytes: int) -> None:
         if self.stop.is_set():
-            raise Stopped("interrupted: there is no backup")
+            raise Stopped("interrupted: no backup was created")
         # Lanes may lose a part of it to each other: it is only shown.
         self.done = Amount(bytes=self.done.bytes + size_bytes)
 
@@ -216,15 +216,16 @@ def read_backup(folder: str) -> Tuple[str, List[Shard]]:
         with open(os.path.join(folder, DESCRIPTION), encoding="utf-8") as file:
             facts = json.load(file)
         if facts["format"] != FORMAT:
-            raise NodeError(f"{folder} was made by a newer tarn-cluster")
+            raise NodeError(f"the backup in {folder} was created by a newer tarn-cluster: upgrade tarn-cluster to "
+                            "restore it")
         shards = [Shard(os.path.join(os.path.abspath(folder), os.path.basename(row["file"])), int(row["bytes"]),
                         str(row["sha256"]), int(row["keys_about"]), str(row["version"]),
                         parse_slots(row["slots"]), int(facts.get("spread_databases") or 0) or None,
                         int(facts.get("used_databases", 1)))
                   for row in facts["shards"]]
-        return f"the moment {facts['moment']}" if "moment" in facts else str(facts["started"]), shards
+        return f"{facts['moment']} (point-in-time backup)" if "moment" in facts else str(facts["started"]), shards
     except FileNotFoundError as error:
-        raise NodeError(f"{folder} is no whole backup: there is no {error.filename}") from None
+        raise NodeError(f"{folder} is not a complete backup: {error.filename} is missing") from None
     except OSError as error:
         raise NodeError(f"cannot read {error.filename}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):
@@ -243,4 +244,4 @@ def verify(shard: Shard) -> None:
     except OSError as error:
         raise NodeError(f"cannot read {shard.path}: {error.strerror}") from None
     if digest.hexdigest() != shard.sha256:
-        raise NodeError(f"{shard.path} is damaged: its checksum differs from that in {DESCRIPTION}")
+        raise NodeError(f"{shard.path} is damaged: its checksum does not match the one in {DESCRIPTION}")

@@ -16,7 +16,7 @@ from .undo_plan import Sources, slots_text
 from .undo_screen import transactions_json
 from .undo_shards import Shards
 
-NOTE = "All files show the same moment, as far as the clocks of the nodes agree."
+NOTE = "All files contain the data as of the same point in time, within the clock skew between the nodes."
 
 
 class MomentBackup(Backup):
@@ -26,7 +26,7 @@ class MomentBackup(Backup):
         found = Sources(jobs, shards, goal, frozenset(range(SLOTS)))
         found.check(advises_shard=False)
         if found.missing:
-            raise NodeError(f"there is no backup: no node has {slots_text(list(found.missing))} as of "
+            raise NodeError(f"no backup was created: no node retains {slots_text(list(found.missing))} as of "
                             f"{moment_text(goal.time_ms)}")
         super().__init__(shards.cluster, folder, [Source(tuple(sorted(slots)), (found.logs[name],))
                                                   for name, slots in found.slots_of.items()])

@@ -80,7 +80,7 @@ class Cluster:
                  if name in (str(node.address), str(node.address.port))
                  or len(name) >= 4 and node.id.startswith(name)]
         if len(found) != 1:
-            raise NodeError(f"'{name}' is {'more than one' if found else 'no'} node of this cluster: "
+            raise NodeError(f"'{name}' matches {'more than one' if found else 'no'} node in this cluster. The nodes are: "
                             + ", ".join(sorted(str(node.address) for node in self.nodes.values())))
         return found[0]
 
@@ -129,7 +129,7 @@ def read_cluster(address: Address, access: Access, counts_slots: bool = True) ->
 
 def read_again(cluster: Cluster) -> Cluster:
     """The cluster as any node shows it that still answers."""
-    failure = NodeError("no node answers")
+    failure = NodeError("no node of the cluster is reachable")
     for node in sorted(cluster.nodes.values(), key=lambda node: node.failed):
         try:
             return read_cluster(node.address, cluster.access)
@@ -171,7 +171,7 @@ def _read_node(node: Node, access: Access, counts_slots: bool) -> Dict[int, Dict
             if "myself" in row.flags:
                 node.migrating, node.importing = row.migrating, row.importing
                 if row.id != node.id:
-                    raise NodeError(f"{node.address} is another node now")
+                    raise NodeError(f"{node.address} now has a different node ID: the node was reset or replaced")
         node.dialect, node.jobs = find_dialect(link)
         if not counts_slots:
             return {}

@@ -15,13 +15,14 @@ def check_at_rest(side: Side) -> None:
     """Refuses a cluster that is too old, or whose slots move or may begin to move."""
     for node in side.nodes:
         if not can_follow(node.info):
-            raise NodeError(f"{node.address} is {program_of(node.info)}: a cluster that serves needs 7.0 or later to "
-                            "move. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
+            raise NodeError(f"{node.address} runs {program_of(node.info)}, but live cluster migration requires 7.0 or "
+                            "later. Upgrade it, or copy its keys with tarn-cluster backup and tarn-cluster restore")
         if node.is_tarn and side.server(node).option("cluster-rebalance") == "auto":
-            raise NodeError("The balancer could move slots during the copy. Turn it off until the move has ended: "
+            raise NodeError("Automatic rebalancing could move slots during the copy. Turn it off until the migration "
+                            "has finished: "
                             + side.cluster.suggest("config", "set", "cluster-rebalance", "off"))
     if side.cluster.running_jobs:
-        raise NodeError(f"Slots are moving in the cluster of {side.address}: wait until they have arrived")
+        raise NodeError(f"A slot migration is in progress in the cluster of {side.address}: wait for it to finish")
     side.check_unchanged()
 
 
@@ -30,8 +31,8 @@ def check_databases(source: Side, target: Side) -> None:
     highest = max((number for found in source.each(source.primaries, source.databases) for number in found), default=0)
     for node in target.nodes if highest else []:
         if highest >= (node.spread_databases or int(target.server(node).option("cluster-databases") or 1)):
-            raise NodeError(f"Database {highest} has keys, so {node.address} needs cluster-databases {highest + 1}. "
-                            "Tarn and Valkey 9 have that option")
+            raise NodeError(f"Database {highest} contains keys, so {node.address} needs cluster-databases "
+                            f"{highest + 1}. Tarn and Valkey 9 support this option")
 
 
 def check_memory(target: Side) -> None:
@@ -41,8 +42,8 @@ def check_memory(target: Side) -> None:
         limit, used = int(info["maxmemory"]), int(info["used_memory"]) - int(info.get("mem_not_counted_for_evict", 0))
         is_over = 0 < limit < used and info.get("tarn_cold_status") != "ok"
         if is_over or int(info["evicted_keys"]) > node.number("evicted_keys"):
-            raise NodeError(f"The copy does not fit into {node.address}: raise its maxmemory of {size_text(limit)}"
-                            + (", or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
+            raise NodeError(f"The data does not fit on {node.address}: raise its maxmemory (currently {size_text(limit)})"
+                            + (" or its cold-size-max" if info.get("tarn_cold_enabled") == "1" else ""))
     target.each(target.primaries, check)
 
 

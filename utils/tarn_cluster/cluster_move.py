@@ -82,12 +82,12 @@ class ClusterMove:
     def check(self) -> None:
         """Refuses a move that could not end well, or that would replace newer data by older."""
         if self.source.stages & TARGET_STAGES:
-            raise NodeError(f"The cluster of {self.source.address} is the target of a move that has not ended. Run "
-                            "that move again")
+            raise NodeError(f"The cluster of {self.source.address} is the target of an unfinished migration. Run that "
+                            "migration again first")
         if self._is_committed:
             is_unused = self.target.stages == {Stage.OPEN} and not any(node.keys for node in self.target.nodes)
             if is_unused or not self.target.stages <= {Stage.READY, Stage.OPEN}:
-                raise NodeError(f"The cluster of {self.source.address} has moved to another cluster already")
+                raise NodeError(f"The cluster of {self.source.address} has already been migrated to another cluster")
             return
         if not self.source.primaries:
             raise NodeError(f"The cluster of {self.source.address} serves no slots")
@@ -101,27 +101,27 @@ class ClusterMove:
     def plan_text(self) -> str:
         """What the run will do."""
         if self._is_committed:
-            return (f"The cluster of {self.source.address} has moved already. This run copies NOTHING. It only "
-                    f"finishes the switch: the old cluster {self._end_text()}.")
+            return (f"The cluster of {self.source.address} has already been migrated. This run copies NOTHING. It only "
+                    f"completes the switchover: the old cluster {self._end_text()}.")
         old, new = (f"{program_of(side.nodes[0].info)} at {side.address}" for side in (self.source, self.target))
         keys, doomed = (sum(node.keys for node in side.primaries) for side in (self.source, self.target))
         memory = size_text(sum(node.data_bytes() for node in self.source.primaries))
         sample = self.choices.sample
         is_whole = sample is None or all(node.keys <= sample for node in self.source.primaries)
         text = "\n  ".join([
-            f"The cluster of {new} takes the place of the cluster of {old}:", *self.copier.plan_lines(),
-            f"It copies {count_text(keys, 'key')}, {memory} of data, and compares. Clients go on meanwhile.",
-            *([] if is_whole else [f"It counts all keys, and compares {sample:,} of each shard: see --sample."]),
-            f"Writes wait for at most {self.choices.pause_ms} ms while all shards switch.",
+            f"The cluster of {new} will replace the cluster of {old}:", *self.copier.plan_lines(),
+            f"It copies and verifies {count_text(keys, 'key')} ({memory}) while clients are still served.",
+            *([] if is_whole else [f"Verification counts all keys and compares {sample:,} per shard: see --sample."]),
+            f"Writes are paused for at most {self.choices.pause_ms} ms while all shards switch over.",
             f"Then the old cluster {self._end_text()}."])
         users = missing_users(self.source, self.target)
         if users:
-            text += f"\nUsers are not copied, and nodes of the new cluster lack: {', '.join(users)}."
-        return text + (f"\n{count_text(doomed, 'key')} of the new cluster will be DELETED." if doomed else "")
+            text += f"\nACL users are not copied. These users are missing on nodes of the new cluster: {', '.join(users)}."
+        return text + (f"\n{count_text(doomed, 'key')} in the new cluster will be DELETED." if doomed else "")
 
     def _end_text(self) -> str:
         """What becomes of the source."""
-        return "is shut down" if self.choices.ends_source else "refuses writes, and keeps the data of the switch"
+        return "is shut down" if self.choices.ends_source else "rejects writes and keeps its data as of the switchover"
 
     # ---- the move ----
 
@@ -184,12 +184,12 @@ class ClusterMove:
                         raise NodeError(str(reason)) from None
                     self._reopen_source()
                     self.target.set_stage(Stage.COPYING)
-                    self.say(f"  {reason}. Clients go on, and it tries again.")
+                    self.say(f"  {reason}. Writes have resumed, and the switchover will be retried.")
             time.sleep(REST_SECONDS)
 
     def _approach(self) -> None:
         """Catches up until little is left for the pause."""
-        tick = self._watching(lambda: "the new cluster and its replicas catch up")
+        tick = self._watching(lambda: "waiting for the new cluster and its replicas to catch up")
         self._check_clusters()
         for _ in range(APPROACHES_MAX):
             began = time.monotonic()
@@ -204,7 +204,7 @@ class ClusterMove:
 
         def tick() -> None:
             if (time.monotonic() - began) * 1000 > self.choices.pause_ms * USABLE_PART:
-                raise TryAgain(f"The last writes did not arrive within --pause {self.choices.pause_ms}")
+                raise TryAgain(f"The new cluster did not catch up within --pause {self.choices.pause_ms} ms")
         self.copier.pause(self.choices.pause_ms, tick)
         self.copier.catch_up(tick)
         self._comparison.compare_paused(self.choices.pause_ms / 1000 * COMPARING_PART, tick)
@@ -217,7 +217,7 @@ class ClusterMove:
             tick()
             self.copier.end()
         self._commit()
-        self.say(f"Writes waited for {(time.monotonic() - began) * 1000:.0f} ms.")
+        self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
         self.say(self._comparison.result_text())
 
     @contextlib.contextmanager
@@ -240,7 +240,7 @@ class ClusterMove:
                 has_ended.set()
                 was_opened = watchdog.result()
         if was_opened:
-            raise NodeError(f"A node did not answer within --pause {self.choices.pause_ms}")
+            raise NodeError(f"A node did not respond within --pause {self.choices.pause_ms} ms")
 
     def _commit(self) -> None:
         """Steps 5 and 6. A node of the source that fails now must not keep the target closed."""
@@ -264,18 +264,18 @@ class ClusterMove:
     def _give_up(self) -> None:
         """Undoes an uncommitted move as far as the nodes answer, and tells where the clients belong."""
         if self._is_committed:
-            self.say(f"The data belongs to the cluster of {self.target.address} now. If a node there refuses writes, "
-                     "run this command again: it finishes the switch.")
+            self.say(f"The cluster of {self.target.address} now holds the current data. If one of its nodes rejects "
+                     "writes, run this command again to complete the switchover.")
             return
         try:
             self._reopen_source()
         except NodeError:
-            self.say("A node of the old cluster does not answer, and may refuse writes until the next run.")
+            self.say("A node of the old cluster is unreachable. It may reject writes until you run this command again.")
         for step in (self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
             with contextlib.suppress(NodeError):
                 step()
-        self.say(f"Clients stay at the cluster of {self.source.address}. The other cluster has an incomplete copy, and "
-                 "refuses writes. Run this command again to begin anew.")
+        self.say(f"Clients must keep using the cluster of {self.source.address}. The other cluster has an incomplete "
+                 "copy and rejects writes. Run this command again to start over.")
 
     # ---- afterwards ----
 
@@ -285,8 +285,8 @@ class ClusterMove:
         forgetful = _store_options(self.source)
         self.source.each(self.source.nodes, self._dismiss)
         if forgetful:
-            self.say("These nodes cannot write a configuration file. After a restart they would take writes again, "
-                     f"with old data: {', '.join(forgetful)}")
+            self.say("These nodes cannot rewrite their config files, so after a restart they would accept writes "
+                     f"again, on stale data: {', '.join(forgetful)}")
         self.say(f"The old cluster {self._end_text()}. Clients must use "
                  f"{', '.join(str(node.address) for node in self.target.primaries)} now.")
 
@@ -296,7 +296,7 @@ class ClusterMove:
         with contextlib.suppress(NodeError):        # SHUTDOWN closes the connection.
             link.ask_each([("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub")])
             if self.choices.ends_source:
-                self.say(f"{node.address} does not end: {link.ask_each([('SHUTDOWN', 'NOW')])[0]}")
+                self.say(f"cannot shut down {node.address}: {link.ask_each([('SHUTDOWN', 'NOW')])[0]}")
 
 
 def _store_options(side: Side) -> List[str]:

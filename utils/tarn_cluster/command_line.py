@@ -55,8 +55,8 @@ def checked(parse: Callable[[str], Value]) -> Callable[[str], Value]:
 
 def add_plan_options(parser: Parser) -> None:
     """Options of everything that changes something."""
-    parser.add_argument("--dry-run", action="store_true", help="ends after the plan")
-    parser.add_argument("--yes", action="store_true", help="asks nothing")
+    parser.add_argument("--dry-run", action="store_true", help="print the plan and exit without changing anything")
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
 
 
 def agreed(args: argparse.Namespace) -> bool:
@@ -64,11 +64,11 @@ def agreed(args: argparse.Namespace) -> bool:
     if args.dry_run or args.yes:
         return not args.dry_run
     try:
-        answer = input("Go on? [y/N] ")
+        answer = input("Continue? [y/N] ")
     except EOFError:
         answer = ""
     if answer.strip().lower() not in ("y", "yes"):
-        raise Declined("Nothing was changed; --yes agrees without a question.")
+        raise Declined("Nothing was changed. Use --yes to skip the confirmation prompt.")
     return True
 
 

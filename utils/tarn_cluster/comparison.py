@@ -34,8 +34,8 @@ def _difference_text(differences: Differences) -> str:
     """Names the first key that differs, and how."""
     place, (old, new) = next(iter(differences.items()))
     aspect = next(name for name, one, other in zip(("type", "expiry", "length", "content"), old, new) if one != other)
-    return (f"The copy differs in {count_text(len(differences), 'key')}: '{printable(place.key)}' "
-            + ("is missing" if new.kind == b"none" else f"has another {aspect}"))
+    return (f"The copy differs from the source in {count_text(len(differences), 'key')}: '{printable(place.key)}' "
+            + ("is missing" if new.kind == b"none" else f"has a different {aspect}"))
 
 
 def _lasting_keys(side: Side) -> int:
@@ -88,12 +88,12 @@ class Comparison:
                 break
         old, new = _lasting_keys(self._source), _lasting_keys(self._target)
         if old != new:
-            raise TryAgain(f"The copy has {count_text(new, 'key')} without an expiry, not {old:,}")
+            raise TryAgain(f"The copy has {count_text(new, 'key')} without an expiry, but the source has {old:,}")
 
     def result_text(self) -> str:
         """Tells what was compared."""
         left = len(self._suspects) - self._cleared
-        return (f"Compared {count_text(self.count - left, 'key')}: no difference."
+        return (f"Compared {count_text(self.count - left, 'key')}: no differences."
                 + (f" {left:,} more changed too often to be compared." if left else ""))
 
     def _batches(self, places: Iterable[Place]) -> List[Batch]:

@@ -81,7 +81,7 @@ def plan_text(total: Amount, echo_seconds: float, is_atomic: bool = False) -> st
     if not echo_seconds:
         return text
     echoes = total.keys * ATOMIC_ECHOES_PER_KEY + total.bytes * ATOMIC_ECHOES_PER_BYTE if is_atomic else total.echoes
-    return f"{text}; this takes about {time_text(echoes * echo_seconds)} (an estimate)"
+    return f"{text}; estimated time: {time_text(echoes * echo_seconds)}"
 
 
 def progress_text(total: Amount, done: Amount, seconds: float) -> str:
@@ -90,9 +90,9 @@ def progress_text(total: Amount, done: Amount, seconds: float) -> str:
     if total.slots:
         parts.append(f"{done.slots:,} of {count_text(total.slots, 'slot')}")
     if total.keys:
-        parts.append(f"{count_text(done.keys, 'key')}, {done.keys / seconds:,.0f} a second")
+        parts.append(f"{count_text(done.keys, 'key')}, {done.keys / seconds:,.0f} keys/s")
     if total.bytes or done.bytes or not parts:
-        parts.append(f"{size_text(done.bytes)}, {size_text(done.bytes / seconds)} a second")
+        parts.append(f"{size_text(done.bytes)}, {size_text(done.bytes / seconds)}/s")
     if 0 < done.echoes < total.echoes:
         parts.append(f"{time_text(seconds * (total.echoes / done.echoes - 1))} left")
     return ", ".join(parts)

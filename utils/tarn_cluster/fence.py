@@ -56,7 +56,7 @@ class Fence(NamedTuple):
             return Fence(stage_of(count), rest % LAG_UNIT, rest // LAG_UNIT)
         if count >= LAG_UNIT or lag * LAG_UNIT >= STAGE_UNIT:
             raise NodeError(f"{link.address} needs {COUNT_OPTION} below {LAG_UNIT} and {LAG_OPTION} below "
-                            f"{STAGE_UNIT // LAG_UNIT} for a move")
+                            f"{STAGE_UNIT // LAG_UNIT} for the migration")
         return Fence(Stage.OPEN, count, lag)
 
     def write(self, link: Link, stage: Stage) -> None:
@@ -90,10 +90,10 @@ def write_through(wire: Wire, link: Link, commands: Sequence[Command]) -> List[A
     before, _, *replies, fenced, after = _ask_at_once(wire, link, [STATISTICS, *lifted, STATISTICS])
     for reply in (before, fenced, after):
         if isinstance(reply, Refusal):
-            raise NodeError(f"{link.address} refuses INFO or CONFIG SET: {reply}")
+            raise NodeError(f"{link.address} rejected INFO or CONFIG SET: {reply}")
     if _count_calls(after) - _count_calls(before) > 1 + len(lifted):
-        raise NodeError(f"{link.address} has served another client while it was open for the copy. A write of that "
-                        "client will not be kept. Keep clients away from the new cluster until the switch")
+        raise NodeError(f"{link.address} served another client while keys were being copied to it. Writes by that "
+                        "client will not be kept. Do not connect clients to the new cluster before the switchover")
     return replies
 
 
@@ -107,7 +107,7 @@ def _check_lengths(link: Link, commands: Sequence[Command]) -> None:
     """A word that is too long would end the connection in the middle of the pipeline, with the fence lifted."""
     longest = max((len(word) for words in commands for word in words if isinstance(word, bytes)), default=0)
     if longest > BULK_LIMIT_MIN and longest > int(link.ask("CONFIG", "GET", "proto-max-bulk-len")[1]):
-        raise NodeError(f"{link.address} needs a proto-max-bulk-len of at least {longest} for a large value")
+        raise NodeError(f"{link.address} needs a proto-max-bulk-len of at least {longest} to accept a large value")
 
 
 def _ask_at_once(wire: Wire, link: Link, commands: Sequence[Command]) -> List[Any]:
@@ -116,7 +116,7 @@ def _ask_at_once(wire: Wire, link: Link, commands: Sequence[Command]) -> List[An
     client = wire.receive(1)[0]
     # The pipeline is sent only when the WAIT blocks. Valkey 9 stalls at a command of which it has parsed a part before.
     if isinstance(client, Refusal) or not _wait_for_client(link, client, lambda row: "b" in row["flags"]):
-        raise NodeError(f"{link.address} refuses CLIENT ID or WAIT")
+        raise NodeError(f"{link.address} rejected CLIENT ID or WAIT, which the migration requires")
     begin = wire.sent_bytes
     wire.send(commands)
 
@@ -124,7 +124,7 @@ def _ask_at_once(wire: Wire, link: Link, commands: Sequence[Command]) -> List[An
         # Later servers parse ahead, which empties the query buffer. They count the bytes that they have read.
         return int(row.get("tot-net-in") or begin + int(row["qbuf"])) >= wire.sent_bytes
     if not _wait_for_client(link, client, has_arrived):
-        raise NodeError(f"{link.address} does not take {wire.sent_bytes - begin:,} bytes of keys at once: check its "
+        raise NodeError(f"{link.address} did not accept a batch of {wire.sent_bytes - begin:,} bytes: check its "
                         "client-query-buffer-limit")
     link.ask("CLIENT", "UNBLOCK", client)
     return wire.receive(1 + len(commands))[1:]

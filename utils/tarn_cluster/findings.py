@@ -38,9 +38,9 @@ class Finding(NamedTuple):
 def findings(cluster: Cluster) -> List[Finding]:
     """All that is wrong, the worst first."""
     if cluster.moved_to:
-        return [Finding(f"the nodes have new addresses, and do not find each other: the one at {cluster.moved_to} "
-                        "is not where the cluster's map has it",
-                        "for each other node: "
+        return [Finding("the nodes have new addresses and cannot reach each other: the cluster topology lists a "
+                        f"different address for the node at {cluster.moved_to}",
+                        "for each of the other nodes, run: "
                         + suggest(cluster.moved_to, cluster.access, "redis-cli", "CLUSTER", "MEET", "NEW-IP", "PORT"))]
     if cluster.is_single:
         return [*_of_nodes(cluster), *of_settings(cluster), *_of_differences(cluster)]
@@ -56,19 +56,20 @@ def _of_slots(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(f"{count_text(len(free), 'slot')} without an owner: {slot_ranges(free)}", cluster.suggest("heal"))
     for node in cluster.nodes.values():
         if node.slots and "fail" in node.flags:
-            yield Finding(f"{count_text(len(node.slots), 'slot')} down with {node.address}",
+            yield Finding(f"{count_text(len(node.slots), 'slot')} down with {node.address}, the failed primary",
                           _way_out(cluster, node))
     opened = sorted({slot for node in cluster.nodes.values() for slot in (*node.migrating, *node.importing)})
     if opened:
-        yield Finding(f"{count_text(len(opened), 'slot')} moved only in part: {slot_ranges(opened)}",
+        yield Finding(f"{count_text(len(opened), 'slot')} moved only in part: {slot_ranges(opened)} (unfinished slot "
+                      "migration)",
                       cluster.suggest("heal"))
     for job in cluster.running_jobs:
         if job.error:
             yield Finding(f"{job_text(cluster, job)} is being tried again: {job.error}",
-                          "see the logs of both nodes")
+                          "check the server logs of both nodes")
     if len({node.owners for node in cluster.nodes.values() if node.owners}) > 1:
-        yield Finding("the nodes disagree on who owns which slot",
-                      "if it stays so for a minute: " + cluster.suggest("heal"))
+        yield Finding("the nodes disagree about slot ownership",
+                      "if this persists for a minute: " + cluster.suggest("heal"))
 
 
 def _of_fences(cluster: Cluster) -> Iterator[Finding]:
@@ -76,23 +77,23 @@ def _of_fences(cluster: Cluster) -> Iterator[Finding]:
     stages = {node.address: stage_of(int((node.options or {}).get(COUNT_OPTION, 0))) for node in cluster.nodes.values()}
     closed = sorted(address for address, stage in stages.items() if stage != Stage.OPEN)
     if closed:
-        yield Finding(f"move-from-redis has closed {named(closed)} for writes",
-                      "use the cluster to which the data has moved" if Stage.MOVED in stages.values() else
-                      "let the move end, or run it again; docs/redis.md tells how to open a cluster by hand")
+        yield Finding(f"move-from-redis has disabled writes on {named(closed)}",
+                      "use the cluster that the data was migrated to" if Stage.MOVED in stages.values() else
+                      "let the migration finish, or run it again; docs/redis.md explains how to enable writes manually")
 
 
 def _of_databases(cluster: Cluster) -> Iterator[Finding]:
     """Keys of whole databases that no client can reach."""
     for node in cluster.nodes.values():
         if node.whole_keys and not node.primary_id and ANCHOR not in node.slots:
-            yield Finding(f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in whole "
-                          f"databases, but does not own slot {ANCHOR}: nobody is served them",
-                          "to save them: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"))
+            yield Finding(f"{node.address} has {count_text(sum(node.whole_keys.values()), 'key')} in unsharded "
+                          f"databases but does not own slot {ANCHOR}, so clients cannot access them",
+                          "to save these keys: " + suggest(node.address, cluster.access, "redis-cli", "--rdb", "FILE"))
 
 
 def job_text(cluster: Cluster, job: Job) -> str:
     """A running job, for people."""
-    return (f"the move of {count_text(len(job.slots), 'slot')} from {cluster.nodes[job.source].address} to "
+    return (f"the migration of {count_text(len(job.slots), 'slot')} from {cluster.nodes[job.source].address} to "
             f"{cluster.nodes[job.target].address}")
 
 
@@ -105,7 +106,7 @@ def _way_out(cluster: Cluster, lost: Node) -> str:
     if copies:
         return ("if no replica takes over within a minute: "
                 + suggest(copies[0], cluster.access, "redis-cli", "CLUSTER", "FAILOVER", "TAKEOVER"))
-    return f"start {lost.address} again, or: " + cluster.suggest("replace", lost.address, "HOST:PORT")
+    return f"restart {lost.address}, or: " + cluster.suggest("replace", lost.address, "HOST:PORT")
 
 
 def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
@@ -114,24 +115,24 @@ def _of_nodes(cluster: Cluster) -> Iterator[Finding]:
         if node.is_loading:
             percent = node.info.get("loading_loaded_perc", "0").partition(".")[0]
             yield Finding(f"{node.address} is loading its data: {percent} % so far",
-                          "wait: a restart would begin the loading again")
+                          "wait for loading to finish; a restart would start it over")
             continue
         if node.problem and "fail" not in node.flags:
-            yield Finding(node.problem, "start it again, or look at the network between you and it")
+            yield Finding(node.problem, "restart the node, or check the network connection to it")
         elif node.failed and node.info:
             yield Finding(f"{node.address} runs, but the other nodes do not hear from it",
-                          "see its log and theirs, and check its cluster port")
+                          "check the server logs, and that its cluster bus port is reachable")
         elif node.failed and not node.slots:
-            yield Finding(f"{node.address} has failed", "start it again, or: " + cluster.suggest("remove", node.address))
+            yield Finding(f"{node.address} has failed", "restart the node, or: " + cluster.suggest("remove", node.address))
         # -1: it has never had a connection.
         down_seconds = node.number("master_link_down_since_seconds")
         if down_seconds > LINK_SECONDS_MAX or down_seconds < 0 and not node.number("master_sync_in_progress"):
-            yield Finding(f"{node.address} has no connection to its primary", "see its log")
-        for name, what in (("aof_last_write_status", "log"), ("rdb_last_bgsave_status", "last snapshot")):
+            yield Finding(f"{node.address} has no connection to its primary", "check its server log")
+        for name, what in (("aof_last_write_status", "append-only log"), ("rdb_last_bgsave_status", "last snapshot")):
             if node.info.get(name, "ok") != "ok":
-                yield Finding(f"{node.address} could not write its {what}", "see its log and its disk")
+                yield Finding(f"{node.address} could not write its {what}", "check its server log and its disk")
         if node.info.get("tarn_log_is_at_max", "0") != "0":
-            yield Finding(f"{node.address} accepts no writes: its disk is full", "make room on its disk")
+            yield Finding(f"{node.address} is rejecting writes: its disk is full", "free up disk space on the node")
         yield from _of_room(cluster, node)
     yield from _of_cold_copies(cluster)
 
@@ -143,10 +144,11 @@ def _of_room(cluster: Cluster, node: Node) -> Iterator[Finding]:
     status, limit = node.info.get("tarn_cold_status"), node.number("maxmemory")
     cold, share = node.number("tarn_cold_bytes"), node.number("tarn_cold_share_bytes")
     if status == "write_error":
-        yield Finding(f"{node.address} cannot write values to its cold-dir", "see its log and its disk")
+        yield Finding(f"{node.address} cannot write values to its cold-dir", "check its server log and its disk")
     elif status in ("share_full", "disk_full") or status == "ok" and cold > share * MEMORY_PART_MAX:
-        yield Finding(f"{node.address} has little room left for values on disk: {size_text(max(share - cold, 0))}",
-                      "make room on its disk, or: " + more("cold-size-max"))
+        yield Finding(f"{node.address} has little room left for values on disk: {size_text(max(share - cold, 0))} of "
+                      "tiered storage is free",
+                      "free up disk space on the node, or: " + more("cold-size-max"))
     elif status != "ok" and limit and node.number("used_memory") > limit * MEMORY_PART_MAX:
         yield Finding(f"{node.address} uses {100 * node.number('used_memory') // limit} % of its maxmemory",
                       more("maxmemory"))
@@ -157,7 +159,8 @@ def _of_cold_copies(cluster: Cluster) -> Iterator[Finding]:
     for primary, *replicas in cluster.shards:
         for node in replicas if primary.number("tarn_cold_bytes") else []:
             if not node.number("tarn_cold_enabled") and 0 < node.number("maxmemory") < primary.data_bytes():
-                yield Finding(f"{node.address} has no cold-size-max, and less maxmemory than its primary has data",
+                yield Finding(f"{node.address} has no cold-size-max (tiered storage is off), and its maxmemory is too "
+                              "low for its primary's data",
                               cluster.suggest("config", "set", "cold-size-max", "SIZE"))
 
 
@@ -178,7 +181,7 @@ def _of_copies(cluster: Cluster) -> Iterator[Finding]:
         where = _only_place(cluster, primary, copies)
         if where:
             can_heal = any(node.place in moved for node in (primary, *copies))
-            yield Finding(f"{primary.address} would stop with {where}: too many of its copies are there",
+            yield Finding(f"the shard of {primary.address} would stop with {where} down: too many of its nodes are there",
                           cluster.suggest("heal") if can_heal else
                           cluster.suggest("add", "HOST:PORT", "--as-replica-of", primary.address))
 
@@ -212,8 +215,8 @@ def _of_voters(cluster: Cluster) -> Iterator[Finding]:
         return f"in zone {node.zone}" if has_zones and node.zone else f"on host {node.address.host}"
     for name, there in Counter(map(place, voters)).items():
         if VOTERS_LEAST <= count < 2 * there and any(place(node) != name for node in nodes):
-            yield Finding(f"{there} of {count} voters are {name}: after its loss no primary is replaced",
-                          f"start nodes {'in a third zone' if has_zones else 'on a third host'}, and: "
+            yield Finding(f"{there} of {count} voters are {name}: losing them would prevent automatic failover",
+                          f"start nodes {'in a third zone' if has_zones else 'on a third host'}, then run: "
                           + cluster.suggest("add", "HOST:PORT"))
 
 
@@ -223,8 +226,8 @@ def of_settings(cluster: Cluster) -> Iterator[Finding]:
         if setting.is_vital:
             others = named(node.address for variant in setting.variants[1:] for node in variant.nodes)
             usual, *odd = map(setting.text_of, setting.variants)
-            values = "" if setting.kind == USER else f" ({named(odd)} against {usual})"
-            yield Finding(f"the {setting.title} is different or missing on some nodes: {others} against the rest{values}",
+            values = "" if setting.kind == USER else f" ({named(odd)} instead of {usual})"
+            yield Finding(f"the {setting.title} is different or missing on some nodes: {others}{values}",
                           remedy_of(cluster, setting))
 
 
@@ -252,7 +255,9 @@ def _of_differences(cluster: Cluster) -> Iterator[Finding]:
         last = min(alive, key=lambda node: node.clock_ahead_seconds[1])
         apart = first.clock_ahead_seconds[0] - last.clock_ahead_seconds[1]
         if apart > CLOCK_SECONDS_MAX:
-            yield Finding(f"the clock of {first.address} is {apart:.1f} s ahead of that of {last.address}", "synchronise the clocks with NTP")
+            yield Finding(f"the clock of {first.address} is {apart:.1f} s ahead of the clock of "
+                          f"{last.address}", "synchronize "
+                          "the clocks with NTP")
 
 
 def weaknesses(cluster: Cluster) -> List[str]:

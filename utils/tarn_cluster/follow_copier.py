@@ -37,12 +37,12 @@ class FollowCopier(Copier):
     def check(self) -> None:
         wanted = len(self.source.primaries)
         if not len(self.target.primaries) <= wanted <= len(self._pairs):
-            raise NodeError(f"Redis has {count_text(wanted, 'shard')}, and Tarn has {len(self.target.cluster.shards)}. "
-                            "Create Tarn with the same number, and change the number after the move")
+            raise NodeError(f"Redis has {count_text(wanted, 'shard')}, but Tarn has {len(self.target.cluster.shards)}. "
+                            "Create the Tarn cluster with the same number of shards, and resize it after the migration")
         for node in self.target.nodes:
             known = self.target.link(node).ask_each([("COMMAND", "INFO", "cluster|follow")])[0]
             if not isinstance(known, Refusal) and not known[0]:
-                raise NodeError(f"{node.address} is too old to follow a cluster: upgrade it")
+                raise NodeError(f"{node.address} runs a Tarn version that cannot replicate from Redis Cluster: upgrade it")
         for node in self._followers:
             source = self._pairs[node.id]
             if is_local(source.address) and not is_local(node.address):
@@ -55,9 +55,9 @@ class FollowCopier(Copier):
         for node in self._followers:
             source = self._pairs[node.id]
             gained = len(set(source.slots) - set(node.slots))
-            lines.append(f"{node.address} follows {source.address}: {count_text(len(source.slots), 'slot')}, "
+            lines.append(f"{node.address} replicates from {source.address}: {count_text(len(source.slots), 'slot')}, "
                          + count_text(source.keys, "key")
-                         + (f". It first gets {gained:,} of these slots." if gained else "."))
+                         + (f". {gained:,} of these slots are reassigned to it first." if gained else "."))
         return lines
 
     def copy(self, tick: Tick) -> None:
@@ -106,14 +106,14 @@ class FollowCopier(Copier):
         """Returns how far the node has applied its source's stream, or -1 while the link is not up."""
         info, source = self.target.info(node, "replication"), self._pairs[node.id].address
         if (info.get("tarn_follow_host"), info.get("tarn_follow_port")) != (source.host, str(source.port)):
-            raise NodeError(f"{node.address} no longer follows {source}, as after a failover")
+            raise NodeError(f"{node.address} is no longer replicating from {source}, possibly because of a failover")
         if info["tarn_follow_status"] == "up":
             self._down_since.pop(node.id, None)
             return int(info["tarn_follow_offset"])
         now = time.monotonic()
         if (info["tarn_follow_status"] == "down" and info["tarn_follow_error"]
                 and now - self._down_since.setdefault(node.id, now) > DOWN_SECONDS_MAX):
-            raise NodeError(f"{node.address} cannot copy {source}: {info['tarn_follow_error']}")
+            raise NodeError(f"{node.address} cannot replicate from {source}: {info['tarn_follow_error']}")
         return -1
 
     def end(self) -> None:

@@ -8,10 +8,10 @@ from .cluster import Cluster
 from .effort import size_text
 from .node import SENTINEL, STANDALONE, Node, count_text, named
 
-CLIENTS = {STANDALONE: "Clients for one server", SENTINEL: "Clients for Sentinel"}
+CLIENTS = {STANDALONE: "Addresses for standalone clients", SENTINEL: "Addresses for Sentinel clients"}
 LINKS_MAX = 12                  # lines of `status`
-NO_PORTS = ("Only cluster clients can use this cluster. For all others, start the nodes with cluster-standalone-port, "
-            "and perhaps sentinel-port: see docs/one-server.md")
+NO_PORTS = ("Only cluster-aware clients can use this cluster. To support other clients, start the nodes with "
+            "cluster-standalone-port and, optionally, sentinel-port: see docs/one-server.md")
 # A failover ends an open transaction well within this time.
 STUCK_TRANSACTION_MS = 10_000
 
@@ -65,15 +65,15 @@ def traffic_lines(cluster: Cluster) -> List[str]:
 
     def total(name: str) -> int:
         return sum(node.number(f"tarn_forward_{name}") for node in cluster.nodes.values())
-    lines = [f"Forwarded so far: {count_text(total('requests'), 'request')}. Routed anew: {total('retries'):,}. "
-             f"Not served: {total('timeouts'):,}. Refused for several shards: {total('cross_shard_errors'):,}. "
-             f"Clients closed: {total('closed_clients'):,}"]
+    lines = [f"Forwarded so far: {count_text(total('requests'), 'request')}. Retried: {total('retries'):,}. Timed out: "
+             f"{total('timeouts'):,}. Cross-shard errors: {total('cross_shard_errors'):,}. Clients disconnected: "
+             f"{total('closed_clients'):,}"]
     for peer in links[:LINKS_MAX]:
         lines.append(f"  {peer.front} to {peer.to}: {count_text(peer.requests, 'request')}, {size_text(peer.bytes)}"
-                     + (f", {peer.round_trip_usec / 1000:.2f} ms a round trip" if peer.round_trip_usec else "")
+                     + (f", {peer.round_trip_usec / 1000:.2f} ms round trip" if peer.round_trip_usec else "")
                      + (f"; {peer.state}: {peer.trouble}" if peer.trouble else ""))
     if len(links) > LINKS_MAX:
-        lines.append(f"  and {count_text(len(links) - LINKS_MAX, 'more link')}; --json has all")
+        lines.append(f"  and {count_text(len(links) - LINKS_MAX, 'more link')}; use --json to list all")
     return lines
 
 
@@ -83,7 +83,7 @@ def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
     for options in CLIENTS:
         lacking = [str(node.address) for node in nodes if not node.ports.keys() & options]
         if 0 < len(lacking) < len(nodes):
-            yield (f"other nodes have a {options[0]}, but not {named(lacking)}",
+            yield (f"other nodes have a {options[0]}, but it is not set on {named(lacking)}",
                    f"restart each of these nodes with {options[0]}")
     refused: Dict[str, List[str]] = {}
     for peer in peers(cluster):
@@ -91,9 +91,10 @@ def troubles(cluster: Cluster) -> Iterator[Tuple[str, str]]:
             refused.setdefault(f"{peer.to}: {peer.trouble}", []).append(peer.front)
     for reason, fronts in refused.items():
         yield (f"{named(fronts)} cannot forward requests to {reason}",
-               "see docs/one-server.md, \"Security\"; the next request for that node tries again")
+               "see \"Security\" in docs/one-server.md; the connection is retried with the next request for that node")
     for node in nodes:
         age_ms = node.number("tarn_forward_prepared_age_ms")
         if age_ms > STUCK_TRANSACTION_MS:
-            yield (f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s",
-                   "bring back the shard that CLUSTER TRANSACTIONS names on that node")
+            yield (f"a transaction over shards has pinned slots of {node.address} for {age_ms // 1000:,.0f} s: the "
+                   "slots stay locked until this cross-shard transaction is resolved",
+                   "run CLUSTER TRANSACTIONS on that node, and bring the shard that it lists back online")

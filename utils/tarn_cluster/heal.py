@@ -86,7 +86,7 @@ def steps(cluster: Cluster, stale: Slots) -> List[Step]:
     given = _free_slots(cluster)
     placed = _new_replicas(cluster, set(given)) or _replicas_apart(cluster)
     return [
-        *(Step(f"{cluster.nodes[name].address} forgets that it was moving {slot_ranges(slots)}",
+        *(Step(f"{cluster.nodes[name].address} clears the stale migration state of slots {slot_ranges(slots)}",
                partial(set_slots, cluster.link(cluster.nodes[name]), cluster.nodes[name], slots, "STABLE"))
           for name, slots in stale.items()),
         *(Step(f"{cluster.nodes[name].address} becomes the owner of {slot_ranges(slots)}",
@@ -143,7 +143,8 @@ def _replicas_apart(cluster: Cluster) -> List[Step]:
     """Replicas move, or two change places, where a shard would stop with one zone or host."""
     nodes = {node.place: node for node in cluster.nodes.values()}
     shards = living_shards(cluster)
-    return [Step(f"{place.address} copies {shards[target][0].address} instead, so that the copies stand apart",
+    return [Step(f"{place.address} becomes a replica of {shards[target][0].address}, to spread the shards across hosts "
+                 "and zones",
                  partial(replicate, cluster, nodes[place], shards[target][0].id))
             for place, target in moves_apart([[node.place for node in shard] for shard in shards],
                                              [shard[0].quorum for shard in shards])]

@@ -21,8 +21,8 @@ class Joiner:
         try:
             member = cluster.nodes.get(own_row(link).id)
         except PasswordError as error:
-            raise NodeError(f"{error} --copy-config gives the cluster's users to a node that has no password, or "
-                            "ours as its requirepass") from None
+            raise NodeError(f"{error} --copy-config can copy the cluster's ACL users to the new node if the node has "
+                            "no password, or if its requirepass is the password in use") from None
         self._newcomer: Optional[Newcomer] = None
         if not member:
             link.close()

@@ -50,7 +50,7 @@ class KeyCopier(Copier):
         self._read_libraries()
 
     def plan_lines(self) -> List[str]:
-        return ["The keys pass through this program. Redis keeps its slots."]
+        return ["This tool copies the keys itself. The slot assignment of the Redis cluster does not change."]
 
     def _read_libraries(self) -> Dict[bytes, bytes]:
         """Returns the libraries of all shards. Each primary of Redis gets all of them."""
@@ -58,8 +58,8 @@ class KeyCopier(Copier):
         for node in self.source.primaries:
             for name, code in read_libraries(self.source.link(node)).items():
                 if found.setdefault(name, code) != code:
-                    raise NodeError(f"The library {printable(name)} of {node.address} differs from that of another "
-                                    "shard: load one version on all primaries")
+                    raise NodeError(f"The function library {printable(name)} on {node.address} differs from the one on "
+                                    "another shard: load the same version on all primaries")
         return found
 
     def copy(self, tick: Tick) -> None:
@@ -71,7 +71,7 @@ class KeyCopier(Copier):
             close_blocked_clients(self.target.link(node))
             for words, reply in zip(commands, self._write(node, 0, commands)):
                 if isinstance(reply, Refusal):
-                    raise NodeError(f"{node.address} refuses {words[0]!s}: {reply}")
+                    raise NodeError(f"{node.address} rejected {words[0]!s}: {reply}")
         for batch in self.source.scan():
             self._copy_keys(batch)
             tick()
@@ -109,8 +109,8 @@ class KeyCopier(Copier):
         if kind == b"hash" and "payload" in str(refusal):
             commands = _hash_commands(source, key)
         if not commands or any(isinstance(reply, Refusal) for reply in self._write(part.node, part.database, commands)):
-            hint = ". This value needs a later version of the server" if "payload" in str(refusal) else ""
-            raise NodeError(f"{part.node.address} refuses the {printable(kind)} '{printable(key)}': {refusal}{hint}")
+            hint = ". This value requires a later version of the server" if "payload" in str(refusal) else ""
+            raise NodeError(f"{part.node.address} rejected the {printable(kind)} '{printable(key)}': {refusal}{hint}")
 
     def _write(self, node: Node, database: int, commands: List[Command]) -> List[Any]:
         """Writes to a primary of the target, in pipelines that fit into its query buffer. Returns the replies."""
@@ -141,7 +141,7 @@ class KeyCopier(Copier):
 
     def confirm(self, tick: Tick) -> None:
         if any(self.source.each(self.source.primaries, self._has_transactions)):
-            raise TryAgain("A transaction over shards is under way")
+            raise TryAgain("A cross-shard transaction is in progress")
         self.catch_up(tick)
 
     def end(self) -> None:

@@ -21,7 +21,7 @@ _QUOTED = re.compile(rb'([^"\\]*(?:\\.[^"\\]*)*)"\s*')
 
 def read_keys(path: str) -> Set[bytes]:
     """The keys of a file, or with "-" of the standard input. There is at least one."""
-    name = "the standard input" if path == "-" else repr(path)
+    name = "standard input" if path == "-" else repr(path)
     try:
         if path == "-":
             return parse_keys(sys.stdin.buffer.read())
@@ -45,7 +45,7 @@ def parse_keys(content: bytes) -> Set[bytes]:
             except ValueError as error:
                 raise ValueError(f"line {number} {error}") from None
     if not keys:
-        raise ValueError("there is no key in it")
+        raise ValueError("the file contains no keys")
     return keys
 
 
@@ -68,19 +68,20 @@ def _as_utf8(content: bytes) -> bytes:
     try:
         return content.decode(encoding).encode() if encoding else content
     except UnicodeError:
-        raise ValueError(f"it begins like {encoding.upper()}, but is damaged") from None
+        raise ValueError(f"the file has a {encoding.upper()} byte order mark, but is not valid in that encoding") from None
 
 
 def _parse_line(line: bytes) -> bytes:
     if begin := _QUOTE_BEGINS.match(line):
         quoted = _QUOTED.fullmatch(line, begin.end())
         if not quoted:
-            raise ValueError('begins with a quote, but is not one key in quotes: write \\" for a quote in a key')
+            raise ValueError('begins with a quote but is not a single quoted key: use \\" for a quote inside a key')
         return _ESCAPE.sub(lambda found: bytes([int(found[1][1:], 16)]) if len(found[1]) > 1
                            else _ESCAPES.get(found[1], found[1]), quoted[1])
     if 0 in line:
-        raise ValueError('has a zero byte: write such a key in quotes, as in "a\\x00b"')
+        raise ValueError('contains a NUL byte: quote and escape such a key, as in "a\\x00b"')
     if line != line.strip():
         # The key with the space and the key without it may both exist.
-        raise ValueError(f"begins or ends with white space: remove it, or write {key_text(line[:200])}")
+        raise ValueError("begins or ends with whitespace: remove the whitespace, or quote the key as "
+                         f"{key_text(line[:200])}")
     return line

@@ -81,17 +81,19 @@ class KeyHistory:
             shown = changes[-SHOWN_CHANGES_MAX:] if is_short else changes
             lines = [*_change_lines(shown, len(shards) > 1), self._reach_text(shards)]
             if len(shown) < len(changes):
-                lines.append(f"These are the latest of {len(changes):,} changes. A pipe or a file gets all of them.")
+                lines.append(f"Showing the latest of {len(changes):,} changes. Redirect the output to a pipe or a file "
+                             "to list all of them.")
             if dropped:
                 until = moment_text(max(shard.changes[0].time_ms for shard in found if shard.dropped))
-                lines.append(f"Not listed: {count_text(dropped, 'older change')}. Add --until {until}, or --event del.")
+                lines.append(f"Not listed: {count_text(dropped, 'older change')}. Narrow the search with --until "
+                             f"{until} or --event del.")
             self._jobs.say("\n".join([*lines, *(f"Warning: changes may be missing: {text}" for text in problems)]))
         return NOT_FINISHED if problems else 0
 
     def _reach_text(self, shards: Sequence[Sequence[Node]]) -> str:
         begins = [max(self._since_ms, logs[-1].number(EARLIEST)) for logs in shards if has_past(logs[0])]
-        return (f"The search reaches back to {moment_text(max(begins))}"
-                + (f", in some shards to {moment_text(min(begins))}." if min(begins) < max(begins) else "."))
+        return (f"Searched the history since {moment_text(max(begins))}"
+                + (f" (on some shards, since {moment_text(min(begins))})." if min(begins) < max(begins) else "."))
 
     def _read_shard(self, logs: Sequence[Node]) -> Found:
         """The second log supplies the time before the first one begins."""
@@ -127,15 +129,15 @@ def _merge(lists: Sequence[Found]) -> List[Change]:
 
 def _change_lines(changes: Sequence[Change], names_nodes: bool) -> List[str]:
     if not changes:
-        return ["No such change was found."]
+        return ["No matching changes were found."]
     rows = [("just before", "node", "db", "event", "change"),
             *((moment_text(change.time_ms - 1), str(change.node), str(change.database), change.event or "-",
                _change_text(change)) for change in changes)]
     is_shown = (True, names_nodes, any(change.database for change in changes), True, True)
     lines = table_lines([[cell for cell, shown in zip(row, is_shown) if shown] for row in rows], ())
     if any(change.key is not None and not change.event for change in changes):
-        lines.append("A change without an event is a step of a command such as RENAME, LTRIM or XREADGROUP, or of a slot's move.")
-    return [*lines, "undo --to takes any of these times. With --match or --keys it leaves all other keys alone."]
+        lines.append("A change without an event comes from a slot migration, RENAME, LTRIM, XREADGROUP or similar.")
+    return [*lines, "Pass any of these times to undo --to. Add --match or --keys to restore only specific keys."]
 
 
 def _change_text(change: Change) -> str:
@@ -145,7 +147,7 @@ def _change_text(change: Change) -> str:
         text += f"  key {key_text(change.key)}"
     if note := change.note:
         # The note of one command in a transaction or script has the position of all the others, too.
-        relation = "in the request with" if note.arguments.endswith(("(in EXEC)", "(in a script)")) else "by"
+        relation = "in the same request as" if note.arguments.endswith(("(in EXEC)", "(in a script)")) else "by"
         text += f"  {relation} {note.command} from {note.client}{f' ({note.name})' if note.name else ''}, user {note.user}"
     return text
 

@@ -79,7 +79,8 @@ class KeyWatch:
     def _note(self, database: int, words: List[bytes], places: Dict[bytes, slice]) -> None:
         """Notes the keys of one command. A change without keys, such as FLUSHALL, ends the run."""
         if words[0] not in places:
-            raise NodeError(f"{self.node.address} has run {printable(words[0].upper())} during the copy")
+            raise NodeError(f"{self.node.address} executed {printable(words[0].upper())} during the copy, and this "
+                            "command cannot be migrated")
         is_transfer = words[0] == b"move" or words[0] == b"copy" and len(words) > 4
         others = [int(words[2 if words[0] == b"move" else 4])] if is_transfer else []
         with self._lock:

@@ -54,7 +54,7 @@ class Address(NamedTuple):
         host = host[1:-1] if host.startswith("[") and host.endswith("]") else host
         host = host if colon else LOCAL_HOST
         if not host or not port.isascii() or not port.isdigit() or not 0 < int(port) < 65536:
-            raise ValueError(f"'{text}' is no address: it must be HOST:PORT")
+            raise ValueError(f"'{text}' is not a valid address: expected HOST:PORT")
         return Address(host, int(port))
 
     @staticmethod
@@ -192,7 +192,7 @@ class Link:
     def _refusal(self, words: Sequence[Word], error: Exception) -> NodeError:
         # Some commands have a password among their later words, which an unknown command's error repeats.
         command = " ".join(str(word) for word in words[:3])
-        return RefusedError(f"{self.address} refuses {command}: {str(error).partition(', with args')[0]}")
+        return RefusedError(f"{self.address} rejected {command}: {str(error).partition(', with args')[0]}")
 
 
 class DatabaseLink(Link):

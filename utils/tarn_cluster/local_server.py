@@ -43,8 +43,7 @@ def find_program(version: str) -> str:
         program = found[name]
         if program:
             return program
-    raise NodeError("there is neither a tarn-server nor a redis-server here to load the files: name one with "
-                    "--server")
+    raise NodeError("cannot find tarn-server or redis-server to load the RDB files: specify one with --server")
 
 
 class LocalServer:
@@ -83,7 +82,8 @@ class LocalServer:
             with open(self._log, encoding="utf-8", errors="replace") as log:
                 lines = [line for line in log if not line.startswith(CHECK_PREFIXES)]
             said = "".join(lines[-LOG_LINES:]).strip()
-            raise NodeError(f"{self._program} cannot load {self._path}; --server names another program:\n{said}")
+            raise NodeError(f"{self._program} cannot load {self._path}; use --server to try another server "
+                            f"binary:\n{said}")
         link = self.link()
         try:
             link.ask("PING")

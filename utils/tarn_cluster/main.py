@@ -23,13 +23,13 @@ def _size(text: str) -> int:
     if number[-1:] in SIZES:
         number, unit = number[:-1], number[-1:]
     if not number.isdigit() or not int(number):
-        raise ValueError(f"'{text}' is no size: write 500M or 2G")
+        raise ValueError(f"'{text}' is not a valid size: expected a value such as 500M or 2G")
     return int(number) * SIZES[unit]
 
 
 def _count(text: str) -> int:
     if not text.isdigit():
-        raise ValueError(f"'{text}' is no number")
+        raise ValueError(f"'{text}' is not a non-negative integer")
     return int(text)
 
 
@@ -40,7 +40,7 @@ def _weight(text: str) -> Tuple[str, float]:
     except ValueError:
         number = -1
     if not node or not 0 <= number < 1e6:
-        raise ValueError(f"'{text}' is no weight: write NODE=2 or NODE=0")
+        raise ValueError(f"'{text}' is not a valid weight: expected a value such as NODE=2 or NODE=0")
     return node, number
 
 
@@ -59,94 +59,99 @@ def new_parser() -> Parser:
     server = Parser(add_help=False)
     server.add_argument("--node", type=checked(Address.parse_loosely), metavar="HOST:PORT",
                         default=os.environ.get("TARN_NODE", "127.0.0.1:6379"),
-                        help="any node of the cluster, or its host or port alone; otherwise TARN_NODE, or "
-                        "127.0.0.1:6379")
-    server.add_argument("--user", default="", help="the name of an ACL user")
+                        help="connect to this cluster node; a host or a port alone is also accepted (default: "
+                             "$TARN_NODE, or 127.0.0.1:6379)")
+    server.add_argument("--user", default="", help="authenticate as this ACL user")
     common = Parser(add_help=False, parents=[server])
     tls.add_options(common)
     changes = Parser(add_help=False, parents=[common])
     add_plan_options(changes)
     moves = Parser(add_help=False, parents=[changes])
     moves.add_argument("--key-by-key", action="store_true",
-                       help="moves slots with MIGRATE, though the nodes offer atomic moves")
+                       help="migrate slots key by key with MIGRATE, even if the nodes support atomic slot migration")
 
-    parser = Parser(prog="tarn-cluster", description="Shows, grows, shrinks and heals a cluster of Tarn, "
-                    "of redis-server 7 and later, or of Valkey.", epilog="The password is read from REDISCLI_AUTH, "
-                    "TARN_PASSWORD or TARN_AUTH, or asked for. "
-                    "A NODE is named by its address, its port, or the first letters of its ID.")
+    parser = Parser(prog="tarn-cluster", description="Inspect, resize, back up and repair a Tarn, Valkey or Redis (7 "
+                                                     "or later) "
+                                                     "cluster.", epilog="The password is read from REDISCLI_AUTH, "
+                    "TARN_PASSWORD or TARN_AUTH, or prompted for. NODE is a node's address, its port, or a prefix of "
+                    "its ID.")
     parser.add_version()
     parser.set_defaults(key_by_key=False, json=False, at=None)
-    verbs = parser.add_subparsers(dest="verb", metavar="VERB", required=True)
+    verbs = parser.add_subparsers(dest="verb", metavar="SUBCOMMAND", required=True)
 
     def verb(name: str, text: str, parents: Parser = changes) -> Parser:
         return verbs.add_parser(name, help=text, description=text, parents=[parents])
 
-    status = verb("status", "shows nodes, slots, load, and what the cluster would not survive", common)
-    status.add_argument("--watch", action="store_true", help="again every two seconds")
-    status.add_argument("--json", action="store_true", help="for programs")
-    verb("check", "lists what needs a person; exit code 0 if there is nothing", common)
+    status = verb("status", "show nodes, slots, load, and single points of failure", common)
+    status.add_argument("--watch", action="store_true", help="refresh every two seconds")
+    status.add_argument("--json", action="store_true", help="print the output as JSON")
+    verb("check", "list problems and how to fix them; exit with code 0 if there are none", common)
     for name, noun in (("config", "options"), ("users", "users")):
-        settings_options.describe(verb(name, f"shows which {noun} differ between the nodes, or changes them on all"), name)
+        settings_options.describe(verb(name, f"show which {noun} differ between nodes, or change them on all nodes"), name)
 
-    create = verb("create", "makes a cluster of new nodes")
+    create = verb("create", "create a cluster from empty nodes")
     create.add_argument("address", nargs="+", type=checked(Address.parse), metavar="HOST:PORT")
-    create.add_argument("--replicas", type=checked(_count), default=0, help="of each primary")
+    create.add_argument("--replicas", type=checked(_count), default=0, help="number of replicas per primary (default: 0)")
     create.add_argument("--zones", action="store_true",
-                        help="refuses if two copies of a shard would be in one zone")
+                        help="fail if two nodes of a shard would be in the same availability zone")
 
-    add = verb("add", "joins a new node and moves its share of the slots to it", moves)
+    add = verb("add", "add a node and migrate its share of the slots to it", moves)
     add.add_argument("address", type=checked(Address.parse), metavar="HOST:PORT")
     role = add.add_mutually_exclusive_group()
     role.add_argument("--with-replica", type=checked(Address.parse), action="append", default=[], metavar="HOST:PORT",
-                      help="this node becomes the new node's replica before slots move; may be repeated")
-    role.add_argument("--as-replica-of", metavar="NODE", help="the new node copies this primary instead")
+                      help="add this node as a replica of the new node before slots are migrated; may be repeated")
+    role.add_argument("--as-replica-of", metavar="NODE",
+                      help="add the new node as a replica of this primary, without migrating slots")
 
-    for name, text in (("drain", "moves all slots of a primary to the others"),
-                       ("remove", "drains a node and takes it out of the cluster")):
+    for name, text in (("drain", "migrate all slots of a primary to the other primaries"),
+                       ("remove", "drain a node and remove it from the cluster")):
         verb(name, text, moves).add_argument("name", metavar="NODE")
 
-    replace = verb("replace", "puts a new node in the place of one that is gone for good")
+    replace = verb("replace", "replace a permanently failed node with a new node")
     replace.add_argument("name", metavar="NODE")
     replace.add_argument("address", type=checked(Address.parse), metavar="HOST:PORT")
     for joining in (add, replace):
         joining.add_argument("--copy-config", action="store_true",
-                             help="first gives the new node the users and options of the cluster")
+                             help="copy the cluster's ACL users and options to the new node before it joins")
 
-    reshard = verb("reshard", "moves a part of one primary's slots to another", moves)
+    reshard = verb("reshard", "migrate slots from one primary to another", moves)
     reshard.add_argument("--from", dest="source", metavar="NODE", required=True)
     reshard.add_argument("--to", dest="target", metavar="NODE", required=True)
     part = reshard.add_mutually_exclusive_group(required=True)
-    part.add_argument("--slots", type=checked(_count), metavar="N", help="so many slots")
-    part.add_argument("--bytes", type=checked(_size), metavar="SIZE", help="so much data: 500M, 2G")
-    part.add_argument("--slot", type=checked(parse_slots), metavar="LIST", help="these slots: 5,10-20")
+    part.add_argument("--slots", type=checked(_count), metavar="N", help="migrate this number of slots")
+    part.add_argument("--bytes", type=checked(_size), metavar="SIZE",
+                      help="migrate this amount of data, such as 500M or 2G")
+    part.add_argument("--slot", type=checked(parse_slots), metavar="LIST", help="migrate these slots, such as 5,10-20")
 
-    rebalance = verb("rebalance", "moves as little as possible to bring all primaries near their shares", moves)
+    rebalance = verb("rebalance", "balance the primaries, migrating as little data as possible", moves)
     rebalance.add_argument("--by", choices=("slots", "keys", "bytes", "operations", "all"), default="slots",
-                           help="what to even out (slots); operations: the processor time that they take; "
-                           "all: the bytes, and the processor time of busy nodes")
+                           help="metric to balance (default: slots); 'operations' balances the CPU time of commands; "
+                                "'all' balances bytes and also moves load off busy nodes")
     rebalance.add_argument("--weight", type=checked(_weight), action="append", default=[],
-                           metavar="NODE=W", help="its share beside others, which have 1")
+                           metavar="NODE=W", help="set a node's relative share; may be repeated (default weight: 1)")
     rebalance.add_argument("--threshold", type=checked(_percent), default=2.0, metavar="PERCENT",
-                           help="how far from its share a node may be (2)")
-    backup = verb("backup", "fetches an RDB file of each shard into a new folder", common)
-    backup.add_argument("folder", metavar="FOLDER")
+                           help="allowed deviation from a node's target share, in percent (default: 2)")
+    backup = verb("backup", "save an RDB file of each shard to a new directory", common)
+    backup.add_argument("folder", metavar="DIR")
     undo_options.add_backup_options(backup)
 
-    restore = verb("restore", "brings the keys of a backup into a cluster of any size")
-    restore.add_argument("folder", metavar="FOLDER", help="of `backup`, or one RDB file")
+    restore = verb("restore", "restore a backup into a cluster with any number of shards")
+    restore.add_argument("folder", metavar="DIR", help="a directory created by `backup`, or a single RDB file")
     restore.add_argument("--replace", action="store_true",
-                         help="overwrites keys that the cluster has; otherwise they stay")
-    restore.add_argument("--list-kept", action="store_true", help="names all keys that stay, not only a few")
+                         help="overwrite existing keys (default: keep them)")
+    restore.add_argument("--list-kept", action="store_true",
+                         help="list all existing keys that were kept, instead of a sample")
     restore.add_argument("--server", metavar="PROGRAM",
-                         help="loads the files into this tarn-server or redis-server first, which is slower")
-    undo_options.add_history_options(verb("history", "lists large changes and how far back each shard reaches, "
-                                          "or the changes of some keys", server))
-    diff = verb("diff", "tells which keys are different from an earlier moment", common)
+                         help="load the files through this tarn-server or redis-server binary (slower)")
+    undo_options.add_history_options(verb("history", "list bulk changes and each shard's retention, or the changes to "
+                                                     "specific keys", server))
+    diff = verb("diff", "show which keys have changed since a point in time", common)
     undo_options.add_choice_options(diff)
-    diff.add_argument("--json", action="store_true", help="for programs")
-    undo_options.add_choice_options(verb("undo", "takes all keys, or some, back to an earlier moment"))
-    verb("heal", "finishes interrupted moves, gives free slots an owner, and shards a replica, and moves copies apart")
-    sizing.add_options(verb("plan", "estimates the memory and disk that a data set needs; asks no server",
+    diff.add_argument("--json", action="store_true", help="print the output as JSON")
+    undo_options.add_choice_options(verb("undo", "restore all or selected keys to a point in time"))
+    verb("heal", "finish interrupted slot migrations, assign unowned slots, and redistribute replicas across shards, "
+                 "hosts and zones")
+    sizing.add_options(verb("plan", "estimate the memory and disk space for a dataset, without connecting to a server",
                             Parser(add_help=False)))
     return parser
 

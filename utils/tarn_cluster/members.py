@@ -27,15 +27,15 @@ class Newcomer:
         self.link = Link(address, access)
         rows = read_nodes(self.link)
         if access.password and not self.link.access.password:
-            raise NodeError(f"{address} lets everybody in, unlike the cluster: set its requirepass and "
-                            "masterauth first" + ("" if company else ", or give --copy-config"))
+            raise NodeError(f"{address} requires no password, unlike the cluster: set its requirepass and masterauth "
+                            "first" + ("" if company else ", or use --copy-config"))
         self.row = next(row for row in rows if "myself" in row.flags)
         self.known = {row.id for row in rows}
         if any(name != self.row.id and name not in company for name in self.known):
             raise _member_error(address, access, len(rows) - 1)
         if self.row.slots and len(rows) == 1:
-            raise NodeError(f"{address} has {count_text(len(self.row.slots), 'slot')} already: "
-                            "`CLUSTER RESET` frees them")
+            raise NodeError(f"{address} already owns {count_text(len(self.row.slots), 'slot')}: run `CLUSTER RESET` on "
+                            "it first")
         if any(database_keys(parse_info(self.link.text("INFO", "keyspace"))).values()):
             raise NodeError(f"{address} has keys: a new node must be empty")
         zone = self.link.ask_each([("CONFIG", "GET", "availability-zone")])[0]
@@ -46,7 +46,7 @@ class Newcomer:
 
 
 def _member_error(address: Address, access: Access, others: int) -> NodeError:
-    return NodeError(f"{address} is in a cluster already, with {count_text(others, 'other node')}: see "
+    return NodeError(f"{address} is already in a cluster with {count_text(others, 'other node')}: see "
                      + suggest(address, access, "tarn-cluster", "status"))
 
 
@@ -69,7 +69,8 @@ def is_begun(shards: Sequence[Sequence[Newcomer]]) -> bool:
                                     *((copy, (), primary.row.id) for copy in copies)):
             has = node.row.slots, node.row.primary_id
             if has[0] not in ((), slots) or has[1] not in ("", source):
-                raise NodeError(f"{node.place.address} has another place in a cluster already: see "
+                raise NodeError(f"{node.place.address} already has different slots or a different primary in a "
+                                "cluster: see "
                                 + suggest(node.place.address, node.link.access, "tarn-cluster", "status"))
             missing -= has == (slots, source)
     if not missing:
@@ -99,7 +100,7 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
     for shard in shards:
         for node in shard[1:]:
             _replicate(node.link, node.row.id, shard[0].row.id, links)
-    _wait("the cluster is well", lambda: all(_state(node.link) == "ok" for node in nodes))
+    _wait("the cluster state is ok", lambda: all(_state(node.link) == "ok" for node in nodes))
     wait_for_copies(links)
     if all(node.row.is_tarn for node in nodes):
         _wait_for_group(links, has_replicas=all(len(shard) > 1 for shard in shards))
@@ -107,7 +108,8 @@ def create(shards: Sequence[Sequence[Newcomer]]) -> None:
 
 def wait_for_copies(links: Sequence[Link]) -> None:
     """Waits until the replicas among these nodes follow their primaries."""
-    _wait("each replica has copied its primary. See the replicas' logs: a password needs masterauth or cluster-secret",
+    _wait("all replicas have synchronized with their primaries. Check the replicas' server logs: if a password is set, "
+          "they need masterauth or cluster-secret",
           lambda: all("master_link_status:down" not in link.text("INFO", "replication") for link in links))
 
 
@@ -143,7 +145,7 @@ def join(cluster: Cluster, node: Newcomer) -> Cluster:
         node.row.id in other.text("CLUSTER", "NODES") and first.id in other.text("CLUSTER", "NODES")
         for other in links))
     # A node of redis-server refuses keys until it trusts what it has heard.
-    _wait(f"{node.place.address} sees the cluster as the others do",
+    _wait(f"{node.place.address} reports the same cluster state as the other nodes",
           lambda: _state(node.link) == _state(link))
     return read_cluster(first.address, cluster.access, counts_slots=False)
 
@@ -175,7 +177,7 @@ def settle(cluster: Cluster) -> None:
         views = {owners_of(read_nodes(link)) for link in alive.values()}
         return len(views) == 1 and (not set(views.pop()) <= set(alive) or all(
             _state(link) == "ok" for link in alive.values()))
-    _wait("all nodes agree on who owns which slot", settled)
+    _wait("all nodes agree on slot ownership", settled)
     for link in alive.values():
         link.close()
 
@@ -188,7 +190,7 @@ def shard_for(cluster: Cluster, place: Place, leaving: Iterable[str] = ()) -> st
                       if not node.failed and node.id not in away and node.address != place.address]
         for shard in cluster.shards if shard[0].slots and shard[0].id not in away}
     if not shards:
-        raise NodeError("no shard has slots that could be copied")
+        raise NodeError("cannot assign the replica: no other shard owns slots")
     return neediest_shard(place, shards)
 
 
@@ -201,7 +203,7 @@ def forget(cluster: Cluster, old: Node) -> None:
         answer = link.ask_each([("CLUSTER", "FORGET", old.id)])[0]
         link.close()
         if isinstance(answer, Refusal) and "Unknown node" not in str(answer):
-            raise NodeError(f"{node.address} does not forget {old.address}: {answer}")
+            raise NodeError(f"{node.address} rejected CLUSTER FORGET for {old.address}: {answer}")
     if not old.problem:
         link = cluster.link(old)
         # With a new ID it can join again at once: the others refuse the old one for a minute.
@@ -226,7 +228,7 @@ def _meet(link: Link, nodes: Sequence[Newcomer]) -> None:
                 address = node.place.address
                 link.ask("CLUSTER", "MEET", ip_address(address), address.port, node.row.bus_port)
         return all(node.row.id in known for node in nodes)
-    _wait(f"{link.address} meets the new nodes", have_met)
+    _wait(f"{link.address} is connected to the new nodes", have_met)
 
 
 def _wait(what: str, happened: Callable[[], bool]) -> None:
@@ -237,5 +239,5 @@ def _wait(what: str, happened: Callable[[], bool]) -> None:
             if happened():
                 return
         if time.monotonic() > deadline:
-            raise NodeError(f"this did not happen in {PATIENCE_SECONDS} s: {what}")
+            raise NodeError(f"timed out after {PATIENCE_SECONDS} s waiting until {what}")
         time.sleep(0.1)

@@ -83,7 +83,7 @@ class Mover:
             marks = own_row(source).migrating
             for slot in group.slots:
                 if marks.get(slot) != group.source.migrating.get(slot):
-                    raise NodeError(f"slot {slot} of {source.address} is being moved by another run")
+                    raise NodeError(f"slot {slot} of {source.address} is already being migrated by another process")
             set_slots(target, group.target, group.slots, "IMPORTING", group.source.id)
             set_slots(source, group.source, group.slots, "MIGRATING", group.target.id)
             # The source makes no new key in a marked slot, so no further database can get one.
@@ -195,5 +195,6 @@ def set_slots(link: Link, node: Node, slots: Iterable[int], *state: str) -> None
 def _check(link: Link, answers: Iterable[object]) -> None:
     for answer in answers:
         if isinstance(answer, Refusal):
-            help_text = "; compare the two values, and delete one" if "BUSYKEY" in str(answer) else ""
-            raise NodeError(f"{link.address} cannot move keys: {answer}{help_text}")
+            help_text = ("; the key exists on both nodes, so compare the two values and delete "
+                         "one") if "BUSYKEY" in str(answer) else ""
+            raise NodeError(f"{link.address} cannot migrate keys: {answer}{help_text}")

@@ -22,31 +22,34 @@ PAUSE_MS_MAX = 60_000
 
 def new_parser() -> Parser:
     """The command line of move-from-redis."""
-    parser = Parser(prog="move-from-redis", description="Puts Tarn in the place of a running redis-server: copies its "
-                    "data, has writes wait for a moment, and changes the roles. No write is lost. If both "
-                    "addresses are nodes of clusters, the whole cluster moves.",
-                    epilog="Passwords are read from REDISCLI_AUTH for the redis-server, TARN_AUTH for Tarn and "
-                    "SENTINEL_AUTH for a Sentinel, or asked for.")
-    parser.add_argument("host", metavar="HOST", help="of the redis-server, or of a Sentinel")
-    parser.add_argument("port", type=checked(_port), metavar="PORT", help="of the redis-server, or of a Sentinel")
+    parser = Parser(prog="move-from-redis",
+                    description="Migrate from a running redis-server to Tarn without losing writes: copy the data, "
+                                "pause writes briefly, and switch over. If both addresses are cluster nodes, the "
+                                "entire cluster is migrated.",
+                    epilog="Passwords are read from REDISCLI_AUTH (redis-server), TARN_AUTH (Tarn) and SENTINEL_AUTH "
+                           "(Sentinel), or prompted for.")
+    parser.add_argument("host", metavar="HOST", help="host of the redis-server or Sentinel")
+    parser.add_argument("port", type=checked(_port), metavar="PORT", help="port of the redis-server or Sentinel")
     parser.add_argument("--tarn", type=checked(Address.parse_loosely), metavar="HOST:PORT", default="127.0.0.1:6379",
-                        help="Tarn, whose own data is replaced; otherwise 127.0.0.1:6379")
+                        help="address of the Tarn server, whose existing data is replaced (default: 127.0.0.1:6379)")
     way = parser.add_mutually_exclusive_group()
-    way.add_argument("--back", action="store_true", help="the redis-server takes the place of Tarn")
+    way.add_argument("--back", action="store_true", help="migrate from Tarn back to the redis-server")
     way.add_argument("--sentinel", metavar="NAME",
-                     help="HOST PORT is a Sentinel: Tarn becomes the primary of its group NAME, and clients follow")
+                     help="treat HOST PORT as a Sentinel, and make Tarn the primary of its group NAME; Sentinel "
+                          "clients switch automatically")
     parser.add_argument("--end", action="store_true",
-                        help="shuts the old server or cluster down; otherwise it stays, and refuses writes")
+                        help="shut down the old server or cluster (default: leave it running read-only)")
     parser.add_argument("--pause", type=checked(_pause_ms), metavar="MS",
-                        help=f"clusters: how long writes may wait; otherwise {PAUSE_MS}")
+                        help=f"maximum time to pause writes during the switchover; clusters only (default: {PAUSE_MS})")
     parser.add_argument("--sample", type=checked(_sample), default=SAMPLE_KEYS, metavar="KEYS",
-                        help=f"clusters: compares so many keys of each shard, or 'all'; otherwise {SAMPLE_KEYS}")
+                        help=f"number of keys to verify per shard, or 'all'; clusters only (default: {SAMPLE_KEYS})")
     for option, name in (("--user", "the redis-server"), ("--tarn-user", "Tarn"), ("--sentinel-user", "the Sentinel")):
-        parser.add_argument(option, default="", metavar="NAME", help=f"an ACL user of {name}")
+        parser.add_argument(option, default="", metavar="NAME", help=f"authenticate to {name} as this ACL user")
     parser.add_version()
     add_plan_options(parser)
     tls.add_options(parser)
-    parser.add_argument("--plain", choices=("redis", "tarn"), help="with TLS: this one of the two is reached without it")
+    parser.add_argument("--plain", choices=("redis", "tarn"),
+                        help="connect to this server without TLS, while the other one uses TLS")
     return parser
 
 
@@ -57,7 +60,7 @@ def _port(text: str) -> int:
 def _count(text: str) -> int:
     """A number from 0 on."""
     if not text.isascii() or not text.isdigit():
-        raise ValueError(f"'{text}' is no whole number")
+        raise ValueError(f"'{text}' is not a non-negative integer")
     return int(text)
 
 
@@ -69,7 +72,7 @@ def _sample(text: str) -> Optional[int]:
 def _pause_ms(text: str) -> int:
     """The value of --pause."""
     if not 0 < _count(text) <= PAUSE_MS_MAX:
-        raise ValueError(f"a pause has 1 to {PAUSE_MS_MAX} ms")
+        raise ValueError(f"the pause must be between 1 and {PAUSE_MS_MAX} ms")
     return int(text)
 
 
@@ -119,7 +122,7 @@ def _new_move(args: argparse.Namespace) -> Union[ServerMove, ClusterMove]:
         if tarn.info().get("cluster_enabled") == "1":
             return _new_cluster_move(args, redis, tarn)
     elif args.pause is not None or args.sample != SAMPLE_KEYS:
-        raise NodeError(f"--pause and --sample are for clusters, and {redis.address} is a single server")
+        raise NodeError(f"--pause and --sample apply only to clusters, but {redis.address} is a standalone server")
     if sentinel is not None:
         return SentinelMove(sentinel, redis, tarn, args.end, _say)
     return ServerMove(*(tarn, redis) if args.back else (redis, tarn), args.end, _say)

@@ -153,10 +153,10 @@ def check_port(link: Link) -> None:
     if info.get("redis_mode") == "sentinel":
         kind = "a Sentinel port"
     elif info.get("cluster_enabled") == "0" and "tarn_forward_requests" in info:
-        kind = "the standalone port of a cluster's node"
+        kind = "the standalone port of a cluster node"
     else:
         return
-    raise NodeError(f"{link.address} is {kind}: give the node's `port` or `tls-port`, as in its config file")
+    raise NodeError(f"{link.address} is {kind}: use the `port` or `tls-port` from the node's config file")
 
 
 def read_nodes(link: Link) -> List[Node]:
@@ -167,7 +167,7 @@ def read_nodes(link: Link) -> List[Node]:
         if "cluster support disabled" in str(error) or "unknown command" in str(error):
             check_port(link)
         if "cluster support disabled" in str(error):
-            raise NodeError(f"{link.address} is no node of a cluster: it needs cluster-enabled yes") from None
+            raise NodeError(f"{link.address} is not a cluster node: start it with cluster-enabled yes") from None
         raise
 
 
@@ -250,6 +250,6 @@ def parse_slots(text: str) -> Tuple[int, ...]:
         last = last if dash else first
         if not (first + last).isascii() or not first.isdigit() or not last.isdigit() \
                 or not int(first) <= int(last) < SLOTS:
-            raise ValueError(f"'{part}' is no range of slots: write 5 or 5-10, up to {SLOTS - 1}")
+            raise ValueError(f"'{part}' is not a valid slot range: expected a value such as 5 or 5-10, up to {SLOTS - 1}")
         slots.update(range(int(first), int(last) + 1))
     return tuple(sorted(slots))

@@ -36,5 +36,6 @@ def _warnings(shard: Sequence[Node], quorum: int) -> List[str]:
     count = sum(not node.failed for node in shard)
     if count >= quorum:
         return []
-    return [f"Warning: the shard of {shard[0].address} will have {count_text(count, 'node')}, and write-quorum {quorum}. "
-            f"Its clients get NOQUORUM errors until it has {count_text(quorum - count, 'more replica')}."]
+    return [f"Warning: the shard of {shard[0].address} will have {count_text(count, 'node')}, but write-quorum is "
+            f"{quorum}. Its clients will get NOQUORUM errors until it has "
+            f"{count_text(quorum - count, 'more replica')}."]

@@ -54,7 +54,7 @@ class Output:
     def result(self) -> Fetched:
         """All that was written."""
         if not self._head.startswith(MAGIC):
-            raise ValueError("this is no RDB file")
+            raise ValueError("the data is not an RDB file")
         return Fetched(self._size_bytes, self._hash.hexdigest())
 
 
@@ -83,7 +83,7 @@ def fetch(address: Address, access: Access, file: IO[bytes], count: Callable[[in
                 _copy(stream, output, int(head[1:]))
         return output.result()
     except (OSError, ValueError) as error:
-        raise NodeError(f"{address} does not send its data: {error}") from None
+        raise NodeError(f"cannot fetch an RDB file from {address}: {error}") from None
 
 
 def _order(connection: socket.socket, stream: IO[bytes], *words: Word) -> None:
@@ -96,14 +96,14 @@ def _order(connection: socket.socket, stream: IO[bytes], *words: Word) -> None:
 def _line(stream: IO[bytes]) -> bytes:
     line = stream.readline(LINE_BYTES_MAX)
     if not line.endswith(b"\n"):
-        raise ValueError("the connection ended")
+        raise ValueError("the connection was closed")
     return line.rstrip(b"\r\n")
 
 
 def _part(stream: IO[bytes], size_max: int) -> bytes:
     part: bytes = stream.read1(min(size_max, CHUNK_BYTES))  # type: ignore[attr-defined]
     if not part:
-        raise ValueError("the connection ended before its file did")
+        raise ValueError("the connection was closed before the end of the file")
     return part
 
 
@@ -116,7 +116,7 @@ def _copy(stream: IO[bytes], output: Output, size_bytes: int) -> None:
 
 def _copy_to_mark(stream: IO[bytes], output: Output, mark: bytes) -> None:
     if len(mark) != END_MARK_BYTES:
-        raise ValueError("its answer to SYNC is not understood")
+        raise ValueError("unexpected reply to SYNC")
     held = b""
     while held[-END_MARK_BYTES:] != mark:
         held += _part(stream, CHUNK_BYTES)

@@ -59,8 +59,8 @@ def count_keys(program: str, path: str) -> int:
 def _failure(program: str, exit_code: int, said: bytes) -> NodeError:
     """The error for a run of tarn-snapshot that has failed."""
     if said.startswith(b"usage:"):
-        return NodeError(f"{program} is older than tarn-cluster: upgrade it, or name a server with --server")
-    return NodeError(said.decode(errors="replace").strip() or f"{program} has ended with code {exit_code}")
+        return NodeError(f"{program} is older than tarn-cluster: upgrade it, or specify a server binary with --server")
+    return NodeError(said.decode(errors="replace").strip() or f"{program} exited with code {exit_code}")
 
 
 class BatchReader:

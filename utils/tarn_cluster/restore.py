@@ -133,7 +133,7 @@ class Restore:
                     answer = node.ask_each([("FUNCTION", "RESTORE", payload, *policy)])[0]
                 served.add(owner)
                 if isinstance(answer, Refusal):
-                    self.notes.append(f"functions not restored at {node.address}: {answer}")
+                    self.notes.append(f"functions not restored on {node.address}: {answer}")
         self._look_again()
         self._patiently(send)
 
@@ -163,11 +163,11 @@ def loss_warnings(before: Cluster) -> List[str]:
         with closing(before.link(node)) as link, suppress(NodeError):
             info = parse_info(link.text("INFO"))
         if any(info.get(name) != node.info.get(name) for name in ("run_id", "role")):
-            warnings.append(f"Warning: {node.address} has failed or was replaced meanwhile, so its last keys may be "
-                            "lost. A second restore, without --replace, adds missing keys.")
+            warnings.append(f"Warning: {node.address} failed or was replaced during the restore, so recently restored "
+                            "keys may be lost. Run restore again without --replace to add any missing keys.")
         elif (evicted := int(info.get("evicted_keys", 0)) - node.number("evicted_keys")) > 0:
-            warnings.append(f"Warning: {node.address} has evicted {count_text(evicted, 'key')} meanwhile. For all keys, "
-                            "raise its maxmemory and restore again.")
+            warnings.append(f"Warning: {node.address} evicted {count_text(evicted, 'key')} during the restore. To keep "
+                            "all keys, raise its maxmemory and restore again.")
     return warnings
 
 

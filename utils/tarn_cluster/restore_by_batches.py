@@ -38,7 +38,7 @@ class BatchWire(Wire):
             while missing > 0:
                 pieces.append(self._stream.read1(READ_BYTES))
                 if not pieces[-1]:
-                    raise ValueError("the connection ended")
+                    raise ValueError("the connection was closed")
                 missing -= pieces[-1].count(b"\n")
         return b"".join(pieces)
 
@@ -157,7 +157,7 @@ class BatchRestore(Restore):
             if len(left) < count:
                 deadline = time.monotonic() + PATIENCE_SECONDS
             elif time.monotonic() > deadline:
-                raise NodeError(f"the cluster does not take {count_text(count, 'key')}: {failure}")
+                raise NodeError(f"the cluster did not accept {count_text(count, 'key')}: {failure}")
             elif self.stop.wait(RETRY_SECONDS):
                 return
             else:
@@ -193,7 +193,7 @@ class BatchRestore(Restore):
             if reply in DONE:
                 self._count_outcome(len(parts), 0)
             elif len(parts) == 1 and reply.startswith(FINAL_ERRORS):
-                raise NodeError(f"{address} refuses the key {printable(parts[0].key)}: {printable(reply[1:])}")
+                raise NodeError(f"{address} rejected the key {printable(parts[0].key)}: {printable(reply[1:])}")
             elif len(parts) == 1 and reply.startswith(EXISTS):
                 self._count_outcome(0, 1)
                 self._name_kept(batch.database, parts[0].key)

@@ -121,7 +121,7 @@ class ServerRestore(Restore):
                 deadline = time.monotonic() + PATIENCE_SECONDS
             elif keys:
                 if time.monotonic() > deadline or self.stop.is_set():
-                    raise NodeError(f"the cluster does not take {count_text(len(keys), 'key')}: {failure}")
+                    raise NodeError(f"the cluster did not accept {count_text(len(keys), 'key')}: {failure}")
                 time.sleep(RETRY_SECONDS)
                 self._look_again()
         link.close()

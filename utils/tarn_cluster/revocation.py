@@ -78,5 +78,5 @@ def load(file: str | None, folder: str | None) -> frozenset[Identity]:
         except OSError as error:
             raise ValueError(f"cannot load {path}: {error.strerror}") from None
         except (IndexError, ValueError):
-            raise ValueError(f"cannot load {path}: a CRL in it is damaged") from None
+            raise ValueError(f"cannot load {path}: it contains a malformed CRL") from None
     return frozenset(revoked)

@@ -49,15 +49,16 @@ def new_console() -> Console:
 def _show_single(console: Console, cluster: Cluster) -> None:
     """`status` of a server that is in no cluster."""
     sums = totals(cluster)
-    console.print(f"A server with {count_text(sums['nodes'] - 1, 'replica')}, {count_text(sums['keys'], 'key')}, "
-                  f"{size_text(sums['bytes'])}, {count_text(sums['operations_per_second'], 'operation')} a second\n",
+    console.print(f"Standalone server with {count_text(sums['nodes'] - 1, 'replica')}, "
+                  f"{count_text(sums['keys'], 'key')}, {size_text(sums['bytes'])}, "
+                  f"{count_text(sums['operations_per_second'], 'operation')} per second\n",
                   soft_wrap=True)
     console.print(nodes_table(cluster, console))
     for text in (*version_lines(cluster), *database_lines(cluster), *(finding.text for finding in findings(cluster))):
         console.print(text, soft_wrap=True)
     losses = not_survived(cluster)
     if losses:
-        console.print("\nThe data would be lost with:\n  " + "\n  ".join(losses))
+        console.print("\nData would be lost if any of these were lost:\n  " + "\n  ".join(losses))
 
 
 def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[float]]) -> None:
@@ -66,9 +67,9 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
         _show_single(console, cluster)
         return
     sums = totals(cluster)
-    console.print(f"{count_text(sums['nodes'], 'node')} in {count_text(sums['shards'], 'shard')}, {sums['slots']} of {SLOTS} slots served, "
-                  f"{count_text(sums['keys'], 'key')}, {size_text(sums['bytes'])}, "
-                  f"{count_text(sums['operations_per_second'], 'operation')} a second\n", soft_wrap=True)
+    console.print(f"{count_text(sums['nodes'], 'node')} in {count_text(sums['shards'], 'shard')}, {sums['slots']} of "
+                  f"{SLOTS} slots served, {count_text(sums['keys'], 'key')}, {size_text(sums['bytes'])}, "
+                  f"{count_text(sums['operations_per_second'], 'operation')} per second\n", soft_wrap=True)
     console.print(nodes_table(cluster, console))
     for node in cluster.nodes.values():
         if node.problem:
@@ -76,9 +77,9 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     for text in (*version_lines(cluster), *database_lines(cluster), *port_lines(cluster), *traffic_lines(cluster)):
         console.print(text, soft_wrap=True)
     for job in cluster.running_jobs:
-        console.print(f"Under way: {job_text(cluster, job)}, {job.slots_left:,} left"
-                      + (f". Its last error: {job.error}" if job.error else ""), soft_wrap=True)
-    console.print("\nSlots by owner, keys and load; each sign is 64 slots", soft_wrap=True)
+        console.print(f"In progress: {job_text(cluster, job)}, {job.slots_left:,} left"
+                      + (f". Last error: {job.error}" if job.error else ""), soft_wrap=True)
+    console.print("\nSlots by owner, keys and load; each character represents 64 slots", soft_wrap=True)
     row_cells = ROW_CELLS
     while row_cells > 1 and row_cells + MARGIN > console.width:
         row_cells //= 2
@@ -87,11 +88,11 @@ def show_status(console: Console, cluster: Cluster, load: Sequence[Optional[floa
     unknown = [str(node.address) for node in cluster.nodes.values()
                if any(load[slot] is None for slot in node.slots)]
     if unknown:
-        console.print(f"The load of slots is unknown at {', '.join(unknown)}", soft_wrap=True)
+        console.print(f"Per-slot load is not available from {', '.join(unknown)}", soft_wrap=True)
     losses = not_survived(cluster)
     console.print()
     if losses:
-        console.print("The cluster would lose data with:\n  " + "\n  ".join(losses))
+        console.print("Data would be lost if any of these were lost:\n  " + "\n  ".join(losses))
     elif sums["slots"]:
         console.print("No single node, host or zone has the only copy of a slot")
     for text in weaknesses(cluster):
@@ -115,7 +116,7 @@ def database_lines(cluster: Cluster) -> List[str]:
     """A line for each database with keys, unless that is only database 0."""
     rows = databases(cluster)
     return [f"Database {row['db']}: {count_text(row['keys'], 'key')}, "
-            + (f"whole at {row['whole_at']}" if row["whole_at"] else "spread over the slots")
+            + (f"unsharded, on {row['whole_at']}" if row["whole_at"] else "sharded")
             for row in rows] if any(row["db"] for row in rows) else []
 
 

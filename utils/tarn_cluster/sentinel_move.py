@@ -37,10 +37,11 @@ class Sentinel:
         """Refuses a server that is no Sentinel of Redis, and a name that the Sentinel does not know."""
         info = parse_info(self.link.text("INFO", "server"))
         if "sentinel" not in (info.get("redis_mode"), info.get("server_mode")) or "tarn_version" in info:
-            raise NodeError(f"{self.link.address} is no redis-sentinel: with --sentinel, HOST PORT must be one")
+            raise NodeError(f"{self.link.address} is not a redis-sentinel: with --sentinel, HOST PORT must be the "
+                            "address of a Sentinel")
         names = [_record(fields)["name"] for fields in self.link.ask("SENTINEL", "MASTERS")]
         if self.name not in names:
-            raise NodeError(f"{self.link.address} watches no group '{self.name}'. It watches: "
+            raise NodeError(f"{self.link.address} does not monitor a group named '{self.name}'. It monitors: "
                             + (", ".join(names) or "none"))
 
     def primary(self) -> Record:
@@ -74,23 +75,24 @@ class SentinelMove(ServerMove):
         """Refuses a group in which the Sentinel would not choose the target, or could not log in to it."""
         flags = self.sentinel.primary()["flags"]
         if flags != "master":
-            raise NodeError(f"The Sentinel flags {self.source.address} as {flags}: try again when the group is well")
+            raise NodeError(f"The Sentinel flags {self.source.address} as {flags}: try again when the group is healthy")
         for row in self.sentinel.replicas():
             if row["slave-priority"] == FIRST and row["runid"] != self._target_id:
-                raise NodeError(f"The Sentinel could choose {row['name']} in place of Tarn: raise replica-priority "
-                                f"there above {FIRST}")
+                raise NodeError(f"The Sentinel could promote {row['name']} instead of Tarn: raise that replica's "
+                                f"replica-priority above {FIRST}")
         if bool(self.source.access.tls) != bool(self.target.access.tls):
-            raise NodeError("A Sentinel reaches all servers of a group alike: both need TLS, or neither")
+            raise NodeError("Sentinel uses one TLS setting for all servers in a group: enable TLS on both servers or "
+                            "on neither")
 
     def plan_text(self) -> str:
         """What the move will do, with the Sentinels' part."""
         others = [row for row in self.sentinel.replicas() if row["runid"] != self._target_id]
-        text = super().plan_text() + f"\nThe Sentinels of '{self.sentinel.name}' then send their clients to Tarn."
+        text = super().plan_text() + f"\nThe Sentinels of '{self.sentinel.name}' then direct their clients to Tarn."
         if others and can_follow(self.source.info()):
-            text += f" They make {count_text(len(others), 'other replica')} follow it."
+            text += f" They reconfigure {count_text(len(others), 'other replica')} to replicate from Tarn."
         elif others:
-            text += ("\nReplicas before Redis 7.0 cannot copy Tarn. Shut them down afterwards, or a Sentinel may "
-                     "promote one with old data: " + ", ".join(row["name"] for row in others))
+            text += ("\nReplicas older than Redis 7.0 cannot replicate from Tarn. Shut them down afterwards, or a "
+                     "Sentinel may promote one with stale data: " + ", ".join(row["name"] for row in others))
         return text
 
     def _orphans_text(self, source: Dict[str, str]) -> str:
@@ -104,12 +106,12 @@ class SentinelMove(ServerMove):
         self._set_priority(NEVER)
         super()._copy()
         self._set_priority(FIRST)
-        self.say("Waiting until the Sentinel has noticed the new replica.")
+        self.say("Waiting for the Sentinel to discover the new replica.")
         until = time.monotonic() + NOTICE_SECONDS_MAX
         while not self._is_first_choice():
             if time.monotonic() > until:
-                raise NodeError(f"The Sentinel does not reach {self.target.address}. Tarn must accept the login that "
-                                "the Sentinels use for this group (auth-user, auth-pass)")
+                raise NodeError(f"The Sentinel cannot connect to {self.target.address}. Tarn must accept the "
+                                "credentials that the Sentinels use for this group (auth-user, auth-pass)")
             time.sleep(POLL_SECONDS * 10)
 
     def _is_first_choice(self) -> bool:
@@ -129,7 +131,7 @@ class SentinelMove(ServerMove):
         until = time.monotonic() + ROLE_SECONDS_MAX
         while self.sentinel.named() != self._place:
             if time.monotonic() > until:
-                raise NodeError(f"The Sentinel names {self.sentinel.named()}, not {self._place}")
+                raise NodeError(f"The Sentinel reports {self.sentinel.named()} as the primary instead of {self._place}")
             time.sleep(POLL_SECONDS)
         self.target.link.close()        # The Sentinel has closed the clients of the server that it has promoted.
         self._set_priority(self._priority)
@@ -137,20 +139,20 @@ class SentinelMove(ServerMove):
     def _give_up(self) -> None:
         """Leaves the target a replica that is never promoted. The Sentinels would make a primary follow again."""
         self._set_priority(NEVER)
-        self.say(f"{self.target.address} stays in the group, with replica-priority {NEVER}. To take it out, shut it "
-                 f"down and send SENTINEL RESET {self.sentinel.name} to each Sentinel.")
+        self.say(f"{self.target.address} stays in the Sentinel group with replica-priority {NEVER}. To remove it, shut "
+                 f"it down and send SENTINEL RESET {self.sentinel.name} to each Sentinel.")
 
     def _retire(self, place: Address) -> None:
         """Also closes the source's clients, as a Sentinel does: some ask again only then."""
         try:
             self.source.link.ask_each([("CLIENT", "KILL", "TYPE", kind) for kind in ("normal", "pubsub")])
         except NodeError as error:
-            self.say(f"The clients of the old primary were not closed: {error}")
+            self.say(f"Could not disconnect the clients of the old primary: {error}")
         super()._retire(self._place)
 
     def _advice(self, place: Address) -> str:
         """The clients need no change."""
-        return f"The Sentinels send clients to {place} now."
+        return f"The Sentinels now direct clients to {place}."
 
     def _set_priority(self, priority: str) -> None:
         """Sets the target's rank in the Sentinels' choice."""

@@ -70,7 +70,7 @@ class Server:
         until = time.monotonic() + ROLE_SECONDS_MAX
         while self.info()["role"] != "master":
             if time.monotonic() > until:
-                raise NodeError(f"{self.address} does not become a primary")
+                raise NodeError(f"timed out waiting for {self.address} to become a primary")
             time.sleep(POLL_SECONDS)
 
     def let_in(self, other: Server) -> None:
@@ -112,7 +112,7 @@ def check_same_options(source: Server, target: Server, names: Sequence[str]) -> 
     values = ((name, source.option(name), target.option(name)) for name in names)
     words = [word for name, old, new in values if old and new and float(old) != float(new) for word in (name, old)]
     if words:
-        raise NodeError(f"{target.address} needs options of {source.address} to follow it: "
+        raise NodeError(f"{target.address} must use the same settings as {source.address} to replicate from it: "
                         + suggest(target.address, target.access, "tarn-cluster", "config", "set", *words))
 
 
@@ -133,39 +133,38 @@ class ServerMove:
             raise NodeError(f"{self.source.address} and {self.target.address} are the same server")
         for server, info in ((self.source, source), (self.target, target)):
             if info.get("cluster_enabled") == "1":
-                raise NodeError(f"{server.address} is a node of a cluster, and the other server is not. Give nodes of "
+                raise NodeError(f"{server.address} is a cluster node, but the other server is not. Specify nodes of "
                                 "two clusters, or copy the keys with tarn-cluster backup and tarn-cluster restore")
         if source["role"] != "master":
-            raise NodeError(f"{self.source.address} is a replica of {source['master_host']}:"
-                            f"{source['master_port']}: move that one")
+            raise NodeError(f"{self.source.address} is a replica of {source['master_host']}:{source['master_port']}: "
+                            "migrate that primary instead")
         self._check_watchers()
         if "tarn_version" not in source:
             check_same_options(self.source, self.target, FILTER_OPTIONS)
         if is_local(self.source.address) and not is_local(self.target.address):
-            raise NodeError(f"{self.target.address} cannot reach the other server as {self.source.address}: name it by "
-                            "its address in the network")
+            raise NodeError(f"{self.target.address} cannot reach the other server at the loopback address "
+                            f"{self.source.address}: specify its network address")
         if "tarn_version" in source and "tarn_version" not in target and _major(target) < 7:
-            raise NodeError(f"{self.target.address} is too old: data of Tarn needs redis-server 7.0 or later")
+            raise NodeError(f"{self.target.address} is too old: migrating from Tarn requires redis-server 7.0 or later")
         check_types(self.source.link, self.target.link)
 
     def _check_watchers(self) -> None:
         """Refuses a source that a Sentinel watches."""
         if b"name=sentinel-" in self.source.link.ask("CLIENT", "LIST"):
-            raise NodeError(f"Sentinel watches {self.source.address}, and would undo the move: give the address of a "
-                            "Sentinel with --sentinel NAME, or first send SENTINEL REMOVE NAME to each Sentinel")
+            raise NodeError(f"Sentinel monitors {self.source.address} and would revert the switchover: specify a "
+                            "Sentinel's address with --sentinel NAME, or first send SENTINEL REMOVE NAME to each "
+                            "Sentinel")
 
     def plan_text(self) -> str:
         """What it will do."""
         source, target = self.source.info(), self.target.info()
         size = int(source["used_memory"]) + int(source.get("tarn_cold_bytes", 0))
-        text = (f"{program_of(target)} at {self.target.address} takes the place of {program_of(source)} at "
-                f"{self.source.address}:\n"
-                f"  It copies {count_text(keys_of(source), 'key')}, {size_text(size)} of data. "
-                "Clients go on meanwhile.\n"
-                "  Writes wait for a moment while it becomes the primary.\n"
-                f"  Then {self.source.address} {self._end_of(source)}.")
+        text = (f"{program_of(target)} at {self.target.address} will replace {program_of(source)} at "
+                f"{self.source.address}:\n  It copies {count_text(keys_of(source), 'key')} ({size_text(size)}). "
+                "Clients are served during the copy.\n  Writes are paused briefly while it becomes the primary.\n  "
+                f"Then {self.source.address} {self._end_of(source)}.")
         if keys_of(target):
-            text += f"\n{count_text(keys_of(target), 'key')} of {self.target.address} will be DELETED."
+            text += f"\n{count_text(keys_of(target), 'key')} on {self.target.address} will be DELETED."
         return text + self._orphans_text(source)
 
     def _orphans_text(self, source: Dict[str, str]) -> str:
@@ -179,7 +178,7 @@ class ServerMove:
         if self.ends_source:
             return "is shut down"
         return ("becomes a replica of the new server" if can_follow(source) else
-                "takes no writes, and keeps the data of that moment")
+                "rejects writes and keeps its data as of the switchover")
 
     # ---- the move ----
 
@@ -224,8 +223,8 @@ class ServerMove:
             linked = now if is_busy or info["master_link_status"] == "up" else linked
             problem = info.get("master_link_error", "") or problem
             if now - linked > LINK_SECONDS_MAX:
-                raise NodeError(f"{self.target.address} cannot copy {self.source.address}: "
-                                + (problem or "its log tells why"))
+                raise NodeError(f"{self.target.address} cannot replicate from {self.source.address}: "
+                                + (problem or "see its server log for the cause"))
             if now - told > TELL_SECONDS:
                 told = now
                 self.say(f"  {_progress(info) if is_busy else f'no link to {self.source.address} yet'}"
@@ -236,7 +235,7 @@ class ServerMove:
     def _is_saved(self, info: Dict[str, str]) -> bool:
         """Whether the target has its copy on disk, if it keeps a log: as a primary it would let writes wait for that."""
         if info["aof_enabled"] == "1" and info["aof_last_bgrewrite_status"] != "ok":
-            raise NodeError(f"{self.target.address} cannot save its copy: its log tells why")
+            raise NodeError(f"{self.target.address} cannot save the copied data to disk: see its server log for the cause")
         return info["aof_rewrite_in_progress"] == "0"
 
     def _take_over(self) -> Address:
@@ -251,9 +250,10 @@ class ServerMove:
                     return self._change_roles(began)
             finally:
                 self.source.link.ask("CLIENT", "UNPAUSE")
-            self.say("  The last writes did not arrive within the pause: clients go on, and it tries again.")
+            self.say("  The new server did not catch up during the pause. Writes have resumed, and the switchover will "
+                     "be retried.")
             time.sleep(CATCH_UP_SECONDS)
-        raise NodeError(f"{self.target.address} does not catch up with the writes: nothing has changed")
+        raise NodeError(f"{self.target.address} cannot keep up with the write rate: the switchover was canceled")
 
     def _change_roles(self, began: float) -> Address:
         # Ended between the next steps, this program would leave nobody who takes writes. They take seconds at most.
@@ -263,17 +263,17 @@ class ServerMove:
         if time.monotonic() - began > PAUSE_SECONDS:
             # The pause may have ended before: a write that the target lacks is possible.
             self.source.lead()
-            raise NodeError(f"{self.source.address} answered too late: nothing has changed")
+            raise NodeError(f"{self.source.address} responded too late: the switchover was canceled")
         try:
             self._promote()
         except NotPromoted as error:
             self.source.lead()
-            raise NodeError(f"{error}: nothing has changed") from None
+            raise NodeError(f"{error}: the switchover was canceled") from None
         except NodeError as error:
-            raise HalfDone(f"{error}\n{self.source.address} takes no writes any more. If ROLE at {self.target.address} "
-                           "does not say master, end that server, then send REPLICAOF NO ONE to "
+            raise HalfDone(f"{error}\n{self.source.address} no longer accepts writes. If ROLE on {self.target.address} "
+                           "does not return master, shut that server down, then send REPLICAOF NO ONE to "
                            f"{self.source.address}") from None
-        self.say(f"Writes waited for {(time.monotonic() - began) * 1000:.0f} ms.")
+        self.say(f"Writes were paused for {(time.monotonic() - began) * 1000:.0f} ms.")
         # A replica tells its port of the kind that its own link has.
         is_other_kind = bool(self.source.access.tls) != bool(self.target.access.tls)
         return Address(row["ip"], self.target.address.port if is_other_kind else int(row["port"]))
@@ -289,11 +289,11 @@ class ServerMove:
                 self.source.let_in(self.target)
                 self.source.follow(*place)
             if not self.ends_source and not self.source.keep_role():
-                self.say(f"{self.source.address} cannot keep its role in a configuration file: after a restart it "
-                         "would take writes again, with old data.")
+                self.say(f"{self.source.address} cannot save its new role to a config file, so after a restart it "
+                         "would accept writes again, on stale data.")
             end = self._end_of(source)
         except NodeError as error:
-            end = f"takes no writes, and does not follow the new server ({error})"
+            end = f"rejects writes, but is not replicating from the new server ({error})"
         self.say(f"{self.source.address} {end}. {self._advice(place)}")
 
     def _shut_down(self) -> None:
@@ -301,7 +301,7 @@ class ServerMove:
             refusal = self.source.link.ask_each([("SHUTDOWN",)])[0]
         except NodeError:
             return      # It closes the connection.
-        self.say(f"{self.source.address} does not end: {refusal}")
+        self.say(f"cannot shut down {self.source.address}: {refusal}")
 
     # ---- how far it is ----
 
@@ -322,8 +322,8 @@ class ServerMove:
         rows = [row for row in replicas_of(source) if row["port"] == port]
         named = [row for row in rows if row["ip"] == self.target.address.host]
         if len(rows) > 1 and len(named) != 1:
-            raise NodeError(f"{self.source.address} has several replicas with the port {port}: name the new server by "
-                            "its address in the network")
+            raise NodeError(f"{self.source.address} has several replicas on port {port}: specify the new server by its "
+                            "network address")
         return (named or rows or [{}])[0]
 
 
@@ -343,8 +343,8 @@ def _major(info: Dict[str, str]) -> int:
 
 def _progress(info: Dict[str, str]) -> str:
     if info["master_link_status"] == "up":
-        return "saves its copy"
+        return "saving the copied data to disk"
     done, total = (int(info.get(f"master_sync_{name}_bytes", "0")) for name in ("read", "total"))
     if not done:
-        return "the other server prepares its data, or this one loads it"
+        return "waiting for the source to create its snapshot, or for the target to load it"
     return f"{size_text(done)} of {size_text(total)}" if total > done else size_text(done)

@@ -26,7 +26,7 @@ def send(link: Link, command: Command) -> None:
     if isinstance(answer, Refusal):
         reason = re.sub(r"(?<=modifier ').*(?=': )|(?<=starting at ').*", lambda rule: rule_text(rule[0]),
                         str(answer).partition(", with args")[0])
-        raise RefusedError(f"{link.address} refuses {' '.join(command[:2])}: {shown(reason)}")
+        raise RefusedError(f"{link.address} rejected {' '.join(command[:2])}: {shown(reason)}")
 
 
 def _store_command(node: Node, kind: str) -> Command:
@@ -47,7 +47,7 @@ def store(link: Link, node: Node, kinds: Sequence[str]) -> None:
         for command in sorted({tuple(_store_command(node, kind)) for kind in kinds} - {()}):
             send(link, command)
     except NodeError as error:
-        raise NodeError(f"{str(error).rstrip('.')}. The change holds there until a restart") from None
+        raise NodeError(f"{str(error).rstrip('.')}. The change is active on that node, but only until a restart") from None
 
 
 def find_newcomer_access(address: Address, access: Access) -> Access:
@@ -85,15 +85,17 @@ class Alignment:
             usual, own = map(setting.text_of, setting.variants)
             lines.append(f"    {setting.title}: {own}; the cluster: {usual}")
         if not self._is_known:
-            lines.append(f"The users and options of {address} cannot all be compared: that needs ACL LIST and CONFIG GET.")
+            lines.append(f"Cannot compare all users and options of {address}: this requires permission to run ACL LIST "
+                         "and CONFIG GET.")
             if copies:
                 raise NodeError(lines[-1])
         elif self.settings and not copies:
-            lines.append("These differences stay. --copy-config gives the node the cluster's users and options first.")
+            lines.append("These differences will remain. Use --copy-config to copy the cluster's users and options to "
+                         "the node first.")
         elif self.settings:
-            lines.append("The node gets the cluster's users and options first."
+            lines.append("The cluster's users and options are copied to the node first."
                          + ("" if can_store(self._node, self._kinds) else
-                            " It has no config file, so they last only until its restart."))
+                            " The node has no config file, so they are lost when it restarts."))
         return lines
 
     def copy(self, say: Callable[[str], None]) -> None:

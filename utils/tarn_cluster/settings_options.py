@@ -24,16 +24,16 @@ class Action(NamedTuple):
 
 ACTIONS: Dict[str, Dict[str, Action]] = {
     "config": {
-        "get": Action("PATTERN...", lambda count: count > 0, "shows these options of all nodes"),
+        "get": Action("PATTERN...", lambda count: count > 0, "show matching options on all nodes"),
         "set": Action("NAME VALUE...", lambda count: count > 0 and count % 2 == 0,
-                      "sets and stores options on all nodes; the VALUE - is asked for"),
+                      "set and save options on all nodes; use - as VALUE to be prompted"),
     },
     "users": {
-        "get": Action("PATTERN...", lambda count: count > 0, "shows these users of all nodes"),
+        "get": Action("PATTERN...", lambda count: count > 0, "show matching ACL users on all nodes"),
         "set": Action("NAME RULE...", lambda count: count > 1,
-                      "applies and stores rules on all nodes; the RULE - asks for a password"),
-        "delete": Action("NAME...", lambda count: count > 0, "deletes users on all nodes"),
-        "copy": Action("NODE NAME...", lambda count: count > 1, "gives all nodes these users as NODE has them"),
+                      "apply and save ACL rules on all nodes; use - as RULE to enter a password"),
+        "delete": Action("NAME...", lambda count: count > 0, "delete ACL users on all nodes"),
+        "copy": Action("NODE NAME...", lambda count: count > 1, "copy ACL users from NODE to all nodes"),
     },
 }
 

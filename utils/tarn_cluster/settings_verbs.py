@@ -47,7 +47,7 @@ class SettingsRun:
             self._show_setting(setting_of(self.nodes, OPTION, name))
             # An unknown name may be a misspelt name of a password.
             is_known = any(name in (node.options or ()) for node in self.nodes)
-            self.say(f"{shown(name)} becomes {option_text(name, value) if is_known else 'the given value'}.")
+            self.say(f"{shown(name)} will be set to {option_text(name, value) if is_known else 'the given value'}.")
         for line in option_warnings(self.cluster, dict(pairs).get("write-quorum", "")):
             self.say(line)
         kinds = (OPTION, USER) if "requirepass" in dict(pairs) else (OPTION,)
@@ -66,9 +66,9 @@ class SettingsRun:
     def _show(self, kind: str) -> int:
         """Shows the settings that the user has named, or else those that differ."""
         silent = [node for node in self.nodes if values_of(node, kind) is None]
-        refusal = f"refuses {'ACL LIST' if kind == USER else 'CONFIG GET'}"
+        refusal = f"rejected {'ACL LIST' if kind == USER else 'CONFIG GET'}"
         if len(silent) == len(self.nodes):
-            raise NodeError(silent[0].problem or f"{silent[0].address} {refusal}: name another user with --user")
+            raise NodeError(silent[0].problem or f"{silent[0].address} {refusal}: specify another user with --user")
         settings = self._matching(kind) if self.args.action else differences(self.nodes, [kind])
         for setting in settings:
             self._show_setting(setting)
@@ -77,7 +77,7 @@ class SettingsRun:
         if not settings:
             self.say(f"The {kind}s are the same on {count_text(len(self.nodes) - len(silent), 'node')}.")
         for node in silent:
-            self.say(f"Unknown: {node.problem or f'{node.address} {refusal}'}")
+            self.say(f"Not compared: {node.problem or f'{node.address} {refusal}'}")
         return DIFFERENT if silent or settings and not self.args.action else 0
 
     def _matching(self, kind: str) -> List[Setting]:
@@ -100,35 +100,37 @@ class SettingsRun:
 
     def _plan_rules(self, name: str, *given: str) -> List[Command]:
         if rule_text(name) != shown(name):
-            raise NodeError("the user's name must stand before the rules")
-        rules = [">" + _ask(f"New password of {shown(name)}") if rule == "-" else rule for rule in given]
+            raise NodeError("the user name must come before the ACL rules")
+        rules = [">" + _ask(f"New password for {shown(name)}") if rule == "-" else rule for rule in given]
         setting = setting_of(self.nodes, USER, name)
         self._show_setting(setting)
         self.say(f"{shown(name)} gets these rules: {' '.join(map(rule_text, rules))}")
         if len(setting.variants) > 1 and "reset" not in rules:
-            self.say("Each node adds them to its own rules, so the user may still differ. The rule `reset` begins anew.")
+            self.say("Each node adds these rules to the user's existing rules, so the user may still differ between "
+                     "nodes. Start with the rule `reset` to replace all rules.")
         return [("ACL", "SETUSER", name, *rules)]
 
     def _plan_deletion(self, *names: str) -> List[Command]:
         if self.cluster.access.user in names:
-            raise NodeError("this run could not store the deletion of its own user: name another user with --user")
+            raise NodeError("cannot delete the user that tarn-cluster is authenticated as: specify another user with "
+                            "--user")
         for name in names:
             self._show_setting(setting_of(self.nodes, USER, name))
             # This is no error: a repeated command has to store the deletion where that has failed.
             is_absent = all(node.users and name not in node.users for node in self.nodes)
             self.say(f"Warning: no node has the user {shown(name)}. Check the name." if is_absent else
-                     f"{shown(name)} is deleted, and its connections are closed.")
+                     f"{shown(name)} will be deleted, and its connections will be closed.")
         return [("ACL", "DELUSER", *names)]
 
     def _plan_copy(self, source: str, *names: str) -> List[Command]:
         model = self.cluster.find(source)
         if model.users is None:
-            raise NodeError(model.problem or f"{model.address} refuses ACL LIST")
+            raise NodeError(model.problem or f"{model.address} rejected ACL LIST")
         for name in names:
             if name not in model.users:
                 raise NodeError(f"{model.address} has no user {shown(name)}")
             self._show_setting(setting_of(self.nodes, USER, name))
-            self.say(f"{shown(name)} gets the rules and passwords that it has at {model.address}.")
+            self.say(f"The rules and passwords of {shown(name)} will be copied from {model.address}.")
         return [user_command(name, model.users[name]) for name in names]
 
     # ---- changing all nodes ----
@@ -143,7 +145,7 @@ class SettingsRun:
                 self.say(f"{node.problem.rstrip('.')}. Repeat this command when that node is back.")
         fleeting = [node.address for node in nodes if not can_store(node, kinds)]
         if fleeting:
-            self.say(f"Without a config file, the change lasts only until a restart: {named(fleeting)}")
+            self.say(f"These nodes have no config file, so the change lasts only until a restart: {named(fleeting)}")
         if not agreed(self.args):
             return 0
         return 0 if self._change_each(nodes, commands, kinds) and len(nodes) == len(self.nodes) else NOT_FINISHED
@@ -175,5 +177,5 @@ def _ask(what: str) -> str:
     except EOFError:
         secret = ""
     if not secret:
-        raise NodeError(f"{what}: nothing was given")
+        raise NodeError(f"{what}: no value was entered")
     return secret

@@ -46,8 +46,8 @@ class Side:
         self.cluster = read_cluster(address, access, counts_slots=False)
         for node in self.nodes:
             if node.failed:
-                raise NodeError(f"{node.problem or f'{node.address} has failed'}. A move needs all nodes: start that "
-                                "node, or remove it from its cluster")
+                raise NodeError(f"{node.problem or f'{node.address} has failed'}. All nodes must be up for the "
+                                "migration: start that node, or remove it from its cluster")
         self._links = {node.id: self.cluster.link(node) for node in self.nodes}
         self._wires: Dict[str, Wire] = {}
         self._threads = ThreadPoolExecutor(READERS)
@@ -136,10 +136,10 @@ class Side:
         if self.info(node, "server")["run_id"] != node.info["run_id"]:
             return "was restarted"
         if now.primary_id != node.primary_id:
-            return "has another role or primary now, as after a failover"
+            return "has changed its role or its primary, possibly because of a failover"
         if now.slots != node.slots or now.migrating or now.importing:
-            return "takes part in a move of slots"
-        return "" if len(lines) == len(self.cluster.nodes) else "sees another number of nodes"
+            return "is involved in a slot migration"
+        return "" if len(lines) == len(self.cluster.nodes) else "reports that the number of cluster nodes has changed"
 
     def offsets(self) -> Dict[str, int]:
         """The end of each primary's replication stream, by the primary's ID."""

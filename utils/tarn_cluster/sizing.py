@@ -59,12 +59,12 @@ def _number(units: Dict[str, int], least: int, most: int, example: str) -> Calla
         plain = re.sub(r"_|(?<=\d),(?=\d{3}(?!\d))", "", text.strip().lower())
         found = re.fullmatch(r"(\d{1,20}(?:\.\d{1,20})?) ?([a-z]*)", plain, re.ASCII)
         if not found or found[2] not in units:
-            raise ValueError(f"{text!r} is no such number: write {example}")
+            raise ValueError(f"{text!r} is not a valid number: expected a value such as {example}")
         number = round(float(found[1]) * units[found[2]], 3)
         if not least <= number <= most:
             raise ValueError(f"{text!r} is not between {least:,} and {most:,}")
         if units[found[2]] == 1 and not number.is_integer():
-            raise ValueError(f"{text!r} is no whole number")
+            raise ValueError(f"{text!r} is not an integer")
         return round(number)
     return checked(parse)
 
@@ -74,7 +74,7 @@ def _parse_rate(text: str) -> float:
     with contextlib.suppress(ValueError):
         if 0 < float(text) / 2 < 0.5:
             return float(text)
-    raise ValueError(f"{text!r} is no rate between 0 and 1: write 0.01 or 1e-6")
+    raise ValueError(f"{text!r} is not a rate between 0 and 1: expected a value such as 0.01 or 1e-6")
 
 
 def add_options(parser: Parser) -> None:
@@ -82,27 +82,29 @@ def add_options(parser: Parser) -> None:
     many = _number(COUNT_UNITS, 1, COUNT_MAX, "5000, 250K, 100M or 1.5G")
     size = _number(SIZE_UNITS, 0, VALUE_BYTES_MAX, "300, 4K or 1.5M")
     add = parser.add_argument
-    add("--keys", type=many, required=True, metavar="N", help="how many keys: 100M is a hundred million")
+    add("--keys", type=many, required=True, metavar="N", help="number of keys, such as 100M (100 million)")
     add("--value", type=size, required=True, metavar="SIZE",
-        help="the average bytes of a string, of a JSON text without blanks, or of one element or item: 300, 4K")
-    add("--key", type=size, default=24, metavar="SIZE", help="the average bytes of a key's name (24)")
-    add("--expiry", action="store_true", help="the keys have a time to live")
-    add("--type", choices=footprint.TYPES, default="string", help="of the values (string)")
-    add("--elements", type=many, metavar="N", help="in each hash, list, set or zset; the capacity of a Bloom filter")
+        help="average size in bytes of a string, a minified JSON document, or one collection element, such as 300 or 4K")
+    add("--key", type=size, default=24, metavar="SIZE", help="average size of a key name in bytes (default: 24)")
+    add("--expiry", action="store_true", help="assume that the keys have a TTL")
+    add("--type", choices=footprint.TYPES, default="string", help="data type of the values (default: string)")
+    add("--elements", type=many, metavar="N",
+        help="number of elements per hash, list, set or zset, or the capacity of a Bloom filter")
     add("--error-rate", type=checked(_parse_rate), metavar="RATE",
-        help=f"of a Bloom filter ({footprint.FILTER_ERROR_RATE})")
-    add("--field", type=size, metavar="SIZE", help="the average bytes of the name of a hash's field (8)")
+        help=f"false positive rate of a Bloom filter (default: {footprint.FILTER_ERROR_RATE})")
+    add("--field", type=size, metavar="SIZE", help="average size of a hash field name in bytes (default: 8)")
     add("--shards", type=_number({"": 1}, 1, NODES_MAX, "3"), default=1, metavar="N",
-        help="primaries that share the keys (1)")
-    add("--replicas", type=_number({"": 1}, 0, NODES_MAX - 1, "2"), default=0, metavar="N", help="of each primary (0)")
+        help="number of shards (default: 1)")
+    add("--replicas", type=_number({"": 1}, 0, NODES_MAX - 1, "2"), default=0, metavar="N",
+        help="number of replicas per primary (default: 0)")
     add("--writes", type=_number(COUNT_UNITS, 0, COUNT_MAX, "5000 or 250K"), default=0, metavar="N",
-        help="strings or elements that are written in a second, to all shards together (0)")
+        help="strings or elements written per second, across all shards (default: 0)")
     add("--disk-speed", type=_number(SIZE_UNITS, MIB, 1 << 40, "200M or 2G"), default=200 * MIB, metavar="SIZE",
-        help="bytes that a node's disk writes in a second (200M)")
-    add("--no-rdb", action="store_true", help='the nodes run with save "", and write no RDB file')
+        help="disk write throughput of each node in bytes per second (default: 200M)")
+    add("--no-rdb", action="store_true", help='assume that the nodes run with save "" and write no RDB files')
     add("--warm", type=_number({"": 1, "%": 1}, 0, 100, "10"), metavar="PERCENT",
-        help="with cold-size-max: so many of the values stay in memory, and the others are on disk")
-    add("--json", action="store_true", help="for programs: the bytes of one node")
+        help="assume tiered storage (cold-size-max), with this percentage of the values in memory")
+    add("--json", action="store_true", help="print the requirements of one node as JSON, in bytes")
 
 
 def _key_of(args: argparse.Namespace) -> Key:
@@ -117,7 +119,7 @@ def _key_of(args: argparse.Namespace) -> Key:
     if args.type != "hash" and args.field is not None:
         raise ValueError("--field needs --type hash")
     if args.shards * (1 + args.replicas) > NODES_MAX:
-        raise ValueError(f"--shards and --replicas make more than the {NODES_MAX} nodes that a cluster can have")
+        raise ValueError(f"--shards and --replicas exceed the limit of {NODES_MAX} nodes per cluster")
     return Key(args.type, args.key, args.value, args.elements or 0, 8 if args.field is None else args.field,
                args.expiry, args.error_rate or footprint.FILTER_ERROR_RATE)
 
@@ -129,7 +131,7 @@ def needs_of(key: Key, args: argparse.Namespace) -> Needs:
     keys_bytes = cold = cold_size_max = 0.0
     if args.warm is not None:
         if not footprint.cold_bytes(key):
-            raise ValueError("--warm does not help: such values stay in memory")
+            raise ValueError("--warm does not apply: tiered storage keeps values of this type and size in memory")
         cold_keys = keys * (1 - args.warm / 100)
         keys_bytes = keys * footprint.cold_memory_bytes(key)
         data -= cold_keys * (footprint.memory_bytes(key) - footprint.cold_memory_bytes(key))
@@ -140,9 +142,9 @@ def needs_of(key: Key, args: argparse.Namespace) -> Needs:
     files = snapshot * (1 if args.no_rdb else 2)
     log_per_second = args.writes / args.shards * footprint.write_bytes(key)
     if 2 * log_per_second > args.disk_speed:
-        raise ValueError(f"--writes make {size_text(log_per_second)} of log a second on each node, and snapshots "
-                         f"as much again. That is more than the --disk-speed of {size_text(args.disk_speed)}: "
-                         "take more --shards or a faster disk")
+        raise ValueError(f"--writes produces {size_text(log_per_second)} of WAL per second on each node, and snapshots "
+                         f"double that. This exceeds the --disk-speed of {size_text(args.disk_speed)}: use more "
+                         "--shards or a faster disk")
     # A snapshot begins when the log has grown by the size of the data. The log goes on growing meanwhile.
     snapshot_seconds = files / (args.disk_speed - log_per_second)
     log = (max(snapshot, REWRITE_BYTES_MIN) + log_per_second * snapshot_seconds + SEGMENTS_BYTES
@@ -174,15 +176,15 @@ def _lines(key: Key, args: argparse.Namespace, needs: Needs) -> List[str]:
     nodes = args.shards * (1 + args.replicas)
     on_disk = f", {footprint.cold_memory_bytes(key)} with its value on disk" if needs.cold_size_max else ""
     rows = [("Memory", needs.memory, "for the machine or container"),
-            ("  maxmemory", needs.maxmemory, "the data, a tenth more, and clients"),
-            ("  data", needs.data, f"used_memory: {footprint.memory_bytes(key):,.0f} bytes a key{on_disk}"),
-            ("Disk", needs.disk, "the log, and old and new files side by side"),
+            ("  maxmemory", needs.maxmemory, "data, 10% headroom, and client buffers"),
+            ("  data", needs.data, f"used_memory: {footprint.memory_bytes(key):,.0f} bytes per key{on_disk}"),
+            ("Disk", needs.disk, "WAL, plus old and new files during a save"),
             *([("  cold files", needs.cold_size_max, f"cold-size-max, for {size_text(needs.cold)} of values")]
               if needs.cold_size_max else []),
             ("  snapshot", needs.snapshot, "less if the values compress"),
             *([] if args.no_rdb else [("  RDB file", needs.snapshot, "none with --no-rdb")]),
-            ("  log", needs.log, "at its largest, without the undo window"),
-            *([("Log a second", needs.log_per_second, "to the disk, and to each replica")] if args.writes else [])]
+            ("  WAL", needs.log, "peak size, excluding undo-window retention"),
+            *([("WAL/second", needs.log_per_second, "written to disk and sent to each replica")] if args.writes else [])]
 
     def line(name: str, each: str, together: str, remark: str) -> str:
         return f"{name:<12}{each:>11}{together if nodes > 1 else '':>{12 if nodes > 1 else 0}}  {remark}".rstrip()

@@ -16,7 +16,7 @@ COMMAND_OF_TYPE = {b"ReJSON-RL": "json.get", b"MBbloom--": "bf.loadchunk", b"blo
                    b"MBbloomCF": "cf.add", b"array": "arget"}
 # The commands above tell enough about these modules. Any other module may have types of its own.
 KNOWN_MODULES = frozenset({"ReJSON", "json", "bf", "lua"})
-MEANINGS = {b"ReJSON-RL": "JSON", b"MBbloom--": "Bloom filter of Redis", b"bloomfltr": "Bloom filter of Valkey",
+MEANINGS = {b"ReJSON-RL": "JSON", b"MBbloom--": "Redis Bloom filter", b"bloomfltr": "Valkey Bloom filter",
             b"MBbloomCF": "cuckoo filter", b"CMSk-TYPE": "count-min sketch", b"TopK-TYPE": "top-k",
             b"TDIS-TYPE": "t-digest", b"TSDB-TYPE": "time series"}
 # One step of SCAN. Returns the cursor, and for each type its name, its count and one key.
@@ -50,7 +50,7 @@ def check_types(source: Link, target: Link) -> None:
         except RefusedError:
             pass
     if lines:
-        raise NodeError("\n    ".join([f"{source.address} has data that {target.address} cannot hold. Nothing was "
+        raise NodeError("\n    ".join([f"{source.address} has data that {target.address} does not support. Nothing was "
                                        "copied. Remove this data, or keep it on another server:", *lines]))
 
 
@@ -84,8 +84,8 @@ def _keys_beyond(source: Link, taken: Set[bytes]) -> List[str]:
                 if name not in taken:
                     counts[name] += count
                     examples.setdefault(name, f'"{printable(key)}" in database {database}')
-    return [f"{count_text(count, 'key')} of the type {printable(name)}"
-            f"{f' ({MEANINGS[name]})' if name in MEANINGS else ''}, such as {examples[name]}"
+    return [f"{count_text(count, 'key')} of type "
+            f"{printable(name)}{f' ({MEANINGS[name]})' if name in MEANINGS else ''}, such as {examples[name]}"
             for name, count in counts.most_common()]
 
 

@@ -51,14 +51,14 @@ def parse_time(text: str) -> When:
         return When(int(found[1]) * 1000 + _fraction_ms(found[2]))
     found = _CLOCK.fullmatch(plain)
     if not found:
-        raise ValueError(f"{text!r} is no time: write {FORMS}")
+        raise ValueError(f"{text!r} is not a valid time: expected a value such as {FORMS}")
     try:
         clock = time(int(found[2]), int(found[3]), int(found[4] or 0), _fraction_ms(found[5]) * 1000, _zone(found[6]))
         day = date.fromisoformat(found[1]) if found[1] else None
         if day and day.year not in YEARS:
             raise ValueError("the year is out of range")
     except ValueError as error:
-        raise ValueError(f"{text!r} is no time: {error}") from None
+        raise ValueError(f"{text!r} is not a valid time: {error}") from None
     return When(_only_unix_ms(datetime.combine(day, clock))) if day else When(time_of_day=clock)
 
 
@@ -92,6 +92,7 @@ def _only_unix_ms(moment: datetime) -> int:
     first, second = _unix_ms(moment), _unix_ms(moment.replace(fold=1))
     if first != second:
         raise ValueError(f"the local time {moment:%Y-%m-%d %H:%M:%S} "
-                         f"{'occurs twice' if first < second else 'does not exist'}, because the clocks were changed: "
-                         f"add the offset, as in {moment_text(min(first, second))} or {moment_text(max(first, second))}")
+                         f"{'occurs twice' if first < second else 'does not exist'} because of a daylight saving time "
+                         f"change: add the UTC offset, as in {moment_text(min(first, second))} or "
+                         f"{moment_text(max(first, second))}")
     return first

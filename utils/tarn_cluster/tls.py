@@ -31,13 +31,15 @@ class Tls(NamedTuple):
 def add_options(parser: argparse.ArgumentParser, has_key: bool = True) -> None:
     """Adds --tls and the options for its files. Without `has_key`, the caller adds an option --key of its own."""
     group = parser.add_argument_group("TLS")
-    group.add_argument("--tls", action="store_true", help="speaks TLS; each of the next options implies it")
-    group.add_argument("--cacert", metavar="FILE", help="the authorities to trust; otherwise those of the system")
-    group.add_argument("--cacertdir", metavar="FOLDER", help="a folder of them, prepared by openssl rehash")
-    group.add_argument("--cert", metavar="FILE", help="the certificate to show to servers")
+    group.add_argument("--tls", action="store_true", help="connect with TLS; implied by each of the following options")
+    group.add_argument("--cacert", metavar="FILE",
+                       help="trust the CA certificates in this file (default: the system's CAs)")
+    group.add_argument("--cacertdir", metavar="DIR",
+                       help="trust the CA certificates in this directory, prepared with openssl rehash")
+    group.add_argument("--cert", metavar="FILE", help="authenticate with this client certificate")
     if has_key:
-        group.add_argument("--key", metavar="FILE", help="its private key")
-    group.add_argument("--sni", metavar="NAME", help="the name that servers' certificates must have")
+        group.add_argument("--key", metavar="FILE", help="private key of the client certificate")
+    group.add_argument("--sni", metavar="NAME", help="require server certificates to match this name")
 
 
 def is_wanted(args: argparse.Namespace) -> bool:

@@ -16,7 +16,7 @@ from .undo_shards import Shards
 
 Libraries = Dict[bytes, bytes]  # sources by name
 # What an undo does to a library of each kind.
-KINDS = {"missing": "brought back", "changed": "overwritten", "added": "removed", "kept": "kept, since it is newer"}
+KINDS = {"missing": "restored", "changed": "overwritten", "added": "removed", "kept": "kept because it is newer"}
 
 
 class Past(NamedTuple):
@@ -57,7 +57,7 @@ class Functions:
     def lines(self) -> List[str]:
         """A line for each library that is different now."""
         lines = [f"{row['node']}  library {row['library']}: {row['kind']}" for row in self.rows()]
-        return lines if lines or not self._slots else ["No library of functions is different now."]
+        return lines if lines or not self._slots else ["No function libraries have changed."]
 
     def rows(self) -> List[Dict[str, Any]]:
         """The same for programs."""
@@ -77,7 +77,7 @@ class Functions:
         results = self._jobs.each(self._write, self._pasts)
         for past, result in zip(self._pasts, results):
             if isinstance(result, NodeError):
-                self._jobs.say(f"Functions not undone: {result}")
+                self._jobs.say(f"Functions not restored: {result}")
                 continue
             for name, kind in result.items():
                 self._jobs.say(f"{self._owner(past).address}  library {printable(name)} was {KINDS[kind]}.")
@@ -99,7 +99,8 @@ class Functions:
         return [first[owner.id] for owner in owners]
 
     def _read(self, step: Step) -> Libraries:
-        job = self._jobs.finish_newer(step.source.address, "take functions back", "FIND", *step.moment.words, "FUNCTIONS")
+        job = self._jobs.finish_newer(step.source.address, "restore function "
+                                                           "libraries", "FIND", *step.moment.words, "FUNCTIONS")
         return {row[0]: row[1] for row in job.status["libraries"]}
 
     def _owner(self, past: Past) -> Node:

@@ -64,7 +64,7 @@ class UndoJob:
             if self.status["state"] == "failed":
                 error = printable(self.status["error"]).rstrip(".")
                 if error == "cancelled":
-                    raise FinalError(f"somebody has cancelled the job at {self._link.address}")
+                    raise FinalError(f"another client canceled the undo job on {self._link.address}")
                 raise (FinalError if error.startswith("too many") else NodeError)(f"{self._link.address}: {error}")
 
     def read(self) -> bytes:
@@ -122,7 +122,7 @@ class UndoJobs:
             finally:
                 job.cancel()
                 if not job.has_ended and (self.stop.is_set() or words[0] == "APPLY"):
-                    self.say(f"{address} has not confirmed the end of its job, which may go on.")
+                    self.say(f"{address} did not acknowledge the cancellation, so its undo job may still be running.")
 
     def finish(self, address: Address, *words: Word) -> UndoJob:
         """Runs a job to its end."""
@@ -172,14 +172,14 @@ class UndoJobs:
                 break
             busy = re.search(r"job (\d+) is still running", str(answer))
             if not busy:
-                raise RefusedError(f"{link.address} refuses UNDO {words[0]!s}: {printable(str(answer).encode())}")
+                raise RefusedError(f"{link.address} rejected UNDO {words[0]!s}: {printable(str(answer).encode())}")
             waited = time.monotonic() - began
             if waited > BUSY_SECONDS_MAX:
-                raise FinalError(f"{link.address} is busy with another undo job. There, UNDO STATUS {busy[1]} shows it, "
-                                 f"and UNDO CANCEL {busy[1]} ends it")
+                raise FinalError(f"{link.address} is busy with another undo job. On that node, run UNDO STATUS "
+                                 f"{busy[1]} to inspect the job or UNDO CANCEL {busy[1]} to cancel it")
             if waited > 1 and not has_told:
                 has_told = True
-                self.say(f"Waiting for undo job {busy[1]}, which is running at {link.address}.")
+                self.say(f"Waiting for undo job {busy[1]}, which is running on {link.address}.")
         return int(answer)
 
 

@@ -196,11 +196,12 @@ class GoalBefore(Goal):
                         if before and note.keys and note.time_ms >= self.time_ms - EARLIER_MS]
             has_later |= any(not before and note != own and not note.has_changed for note, before in zip(notes, is_before))
         if has_later and self._latest.has_changed:
-            self.remarks.append(f"A later {self.command} changed no key, and is passed over.")
+            self.remarks.append(f"Ignoring a later {self.command} that changed no keys.")
         if earlier:
-            self.remarks.append(f"Warning: shortly before, {self.command} had changed "
-                                f"{count_text(sum(note.keys for note in earlier), 'key')} already. They stay so. To "
-                                f"go back before that, too: --to {moment_text(min(note.before_ms for note in earlier))}")
+            self.remarks.append(f"Warning: another {self.command} changed "
+                                f"{count_text(sum(note.keys for note in earlier), 'key')} shortly before this one, and "
+                                "is not undone. To undo it as well, use --to "
+                                f"{moment_text(min(note.before_ms for note in earlier))}")
 
 
 def latest_note(notes: Sequence[Note]) -> Optional[Note]:
@@ -249,8 +250,8 @@ def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought,
         else:
             others = sorted({note.command for history in histories for note in history.notes})
             where = f" in database {sought.database}" if sought.command in others else ""
-            where += " among the newest notes" if any(history.notes_dropped for history in histories) else ""
-            raise NodeError(f"there is no note of {sought.command}{where}"
+            where += " among the most recent entries" if any(history.notes_dropped for history in histories) else ""
+            raise NodeError(f"the history has no record of {sought.command}{where}"
                             + (f", only of {', '.join(others)}" if others and sought.command not in others else "")
-                            + ". Only large changes leave a note. Use --to, with a time from: "
+                            + ". Only bulk changes are listed by command. Use --to with a time from: "
                             + suggest(shards[0][0].address, jobs.access, "tarn-cluster", "history"))

@@ -10,8 +10,9 @@ from . import tls
 from .command_line import Parser, checked
 from .times import parse_time
 
-TIME_TEXT = ("A TIME is 10:42, 10:42:05.250, '2026-12-26 10:42:05', the same with an offset such as +01:00 or Z, "
-             "@1798281725 (Unix seconds), '10m ago' (s, m, h or d), or now. Without an offset it is local time.")
+TIME_TEXT = ("TIME formats: 10:42, 10:42:05.250, '2026-12-26 10:42:05' (each with an optional UTC offset such as "
+             "+01:00 or Z), @1798281725 (Unix time), '10m ago' (s, m, h or d), or now. A time without an offset is "
+             "local time.")
 
 
 class _Once(argparse.Action):
@@ -29,7 +30,7 @@ class _Once(argparse.Action):
 
 def _database(text: str) -> int:
     if not text.isascii() or not text.isdigit():
-        raise ValueError(f"{text!r} is no number of a database")
+        raise ValueError(f"{text!r} is not a valid database number")
     return int(text)
 
 
@@ -37,17 +38,23 @@ def add_history_options(parser: Parser) -> None:
     """Options of `history`."""
     parser.epilog = TIME_TEXT
     parser.add_argument("--since", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="otherwise as far back as each shard reaches")
-    parser.add_argument("--shard", action=_Once, metavar="NODE", help="only the shard of this node")
-    parser.add_argument("--json", action="store_true", help="for programs")
-    keys = parser.add_argument_group("changes of keys", "Each of these options lists when keys have changed, and how.")
+                        help="list changes from this time on (default: all retained history)")
+    parser.add_argument("--shard", action=_Once, metavar="NODE", help="show only the shard that this node belongs to")
+    parser.add_argument("--json", action="store_true", help="print the output as JSON")
+    keys = parser.add_argument_group("key history", "With any of these options, history lists when and how "
+                                                        "individual keys changed.")
     keys.add_argument("--key", dest="names", action="append", default=[], metavar="NAME",
-                      help="this key; may be repeated. With --cert, a --key that names a file is the private key")
-    keys.add_argument("--keys", action=_Once, metavar="FILE", help="these keys, one in each line; - is the standard input")
-    keys.add_argument("--match", action=_Once, metavar="PATTERN", help="keys that match, as with SCAN")
-    keys.add_argument("--db", action=_Once, type=checked(_database), metavar="N", help="keys of this database")
-    keys.add_argument("--event", action=_Once, metavar="NAME", help="only this keyspace event: del, expired, hset, ...")
-    keys.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME", help="no later changes")
+                      help="list changes to this key; may be repeated. With --cert, a --key that names a file is used "
+                           "as the TLS private key")
+    keys.add_argument("--keys", action=_Once, metavar="FILE",
+                      help="list changes to the keys in this file, one per line; - reads standard input")
+    keys.add_argument("--match", action=_Once, metavar="PATTERN", help="list changes to keys that match this glob pattern")
+    keys.add_argument("--db", action=_Once, type=checked(_database), metavar="N",
+                      help="list changes to keys in this database")
+    keys.add_argument("--event", action=_Once, metavar="NAME",
+                      help="list only this keyspace event, such as del, expired or hset")
+    keys.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME",
+                      help="list changes up to this time")
     tls.add_options(parser, has_key=False)
 
 
@@ -63,21 +70,23 @@ def add_choice_options(parser: Parser) -> None:
     parser.epilog = TIME_TEXT
     moment = parser.add_mutually_exclusive_group(required=True)
     moment.add_argument("--to", "--at", dest="at", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="the moment")
+                        help="point in time to compare with or restore to")
     moment.add_argument("--before", action=_Once, type=str.upper, metavar="COMMAND",
-                        help="just before the latest such command that `history` lists")
+                        help="use the point in time just before the latest COMMAND that `history` lists, such as FLUSHALL")
     parser.add_argument("--keep-newer", action="store_true",
-                        help="keys that clients have written after the damage stay as they are")
+                        help="keep keys that clients wrote after the unwanted change")
     parser.add_argument("--until", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="with --keep-newer: the end of the damage; --before needs none")
-    parser.add_argument("--match", action=_Once, metavar="PATTERN", help="only keys that match, as with SCAN")
+                        help="time at which the unwanted change ended, for --keep-newer; optional with --before")
+    parser.add_argument("--match", action=_Once, metavar="PATTERN", help="select only keys that match this glob pattern")
     parser.add_argument("--keys", action=_Once, metavar="FILE",
-                        help="only these keys, one in each line; - is the standard input")
-    parser.add_argument("--db", action=_Once, type=checked(_database), metavar="N", help="only keys of this database")
-    parser.add_argument("--shard", action=_Once, metavar="NODE", help="only keys of the shard of this node")
-    parser.add_argument("--functions", action="store_true", help="also the libraries of functions")
+                        help="select only the keys in this file, one per line; - reads standard input")
+    parser.add_argument("--db", action=_Once, type=checked(_database), metavar="N",
+                        help="select only keys in this database")
+    parser.add_argument("--shard", action=_Once, metavar="NODE",
+                        help="select only keys in the shard that this node belongs to")
+    parser.add_argument("--functions", action="store_true", help="include function libraries")
     parser.add_argument("--only-functions", action="store_true",
-                        help="these libraries, and no keys; --before FUNCTION implies it")
+                        help="select only function libraries and no keys; implied by --before FUNCTION")
 
 
 def check_options(parser: Parser, args: argparse.Namespace) -> None:
@@ -88,19 +97,19 @@ def check_options(parser: Parser, args: argparse.Namespace) -> None:
         return
     has_keys = args.match or args.keys or args.db is not None
     if args.only_functions and has_keys:
-        parser.error("--only-functions takes no --match, --keys or --db")
+        parser.error("--only-functions cannot be combined with --match, --keys or --db")
     is_of_functions = (args.before or "").partition(" ")[0] == "FUNCTION"
     args.only_functions |= is_of_functions and not has_keys
     args.functions |= args.only_functions or is_of_functions
     if args.until and not args.keep_newer:
         parser.error("--until needs --keep-newer")
     if args.keep_newer and args.at and not args.until:
-        parser.error("--keep-newer with --to needs --until TIME, the end of the damage")
+        parser.error("--keep-newer with --to needs --until TIME, the time at which the unwanted change ended")
 
 
 def add_backup_options(parser: Parser) -> None:
     """The option of `backup` that names a moment."""
     parser.epilog = TIME_TEXT
     parser.add_argument("--at", action=_Once, type=checked(parse_time), metavar="TIME",
-                        help="all files show this moment; only with Tarn")
+                        help="back up all shards as of this point in time (Tarn only)")
     parser.set_defaults(before=None, keys=None, shard=None)

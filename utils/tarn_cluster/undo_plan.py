@@ -14,10 +14,10 @@ from .undo_shards import Shards, no_past_text, read_info, why_unfit
 
 SLOTS_TEXT_MAX = 200
 # Why slots are left.
-NO_SOURCE = "no node has their past"
-NO_MARKS = "their newer keys are not known, because a log of the time since the damage is missing"
-NO_OWNER = "they have no owner; {} tells more"
-MOVING = "they are being moved; {} finishes a move that was interrupted"
+NO_SOURCE = "no node retains their history"
+NO_MARKS = "newer keys cannot be identified, because part of the WAL since the unwanted change is missing"
+NO_OWNER = "they have no owner; run {} for details"
+MOVING = "they are being migrated; if the migration was interrupted, run {} to finish it"
 
 
 class TooEarly(NodeError):
@@ -25,7 +25,7 @@ class TooEarly(NodeError):
 
     def __init__(self, node: Node, earliest_ms: int) -> None:
         super().__init__(no_past_text(node) if earliest_ms < 0 else
-                         f"{node.address} reaches back only to {moment_text(earliest_ms)}")
+                         f"{node.address} retains history only since {moment_text(earliest_ms)}")
         self.earliest_ms = earliest_ms
 
 
@@ -72,10 +72,10 @@ class Sources:
             return
         worst = max(early, key=lambda failure: (failure.earliest_ms < 0, failure.earliest_ms))
         text = str(worst) if worst.earliest_ms < 0 else \
-            f"{moment_text(self._goal.time_ms)} is too early: {worst}, which is the earliest time that works"
+            f"{moment_text(self._goal.time_ms)} is too early: {worst}, which is the earliest recovery point"
         able = [str(node.address) for node in self._owners if node.id not in self.failures]
         if able and advises_shard:
-            text += f". --shard NODE takes one shard alone; these reach back far enough: {', '.join(able)}"
+            text += f". Use --shard NODE to select a single shard; these shards retain enough history: {', '.join(able)}"
         raise NodeError(text)
 
     def steps(self) -> Tuple[List[Step], Dict[int, str]]:

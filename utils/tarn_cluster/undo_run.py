@@ -185,7 +185,7 @@ class Pass:
                     continue
                 if str(result) not in self._told:
                     self._told.add(str(result))
-                    self._jobs.say(f"{result}. Its slots get another attempt.")
+                    self._jobs.say(f"{result}. Retrying the affected slots.")
                 again.update(step.slots)
         return again
 
@@ -234,7 +234,8 @@ class Pass:
             file.writelines(iter(export.read, b""))
             file.seek(0)
         except OSError as error:
-            raise FinalError(f"cannot write a temporary file (TMPDIR names its folder): {error.strerror}") from None
+            raise FinalError("cannot write a temporary file (set TMPDIR to use another directory): "
+                             f"{error.strerror}") from None
         return iter(lambda: file.read(PIECE_BYTES_MAX), b"")
 
     def _run_job(self, step: Step, words: Sequence[Word], is_last: bool) -> UndoJob:

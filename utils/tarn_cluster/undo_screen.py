@@ -34,27 +34,28 @@ def history_lines(logs: Sequence[Node], history: History, is_short: bool) -> Lis
     body = table_lines([("just before", "keys", "client", "user", "command"),
                         *((moment_text(note.before_ms), "" if note.command == "UNDO" else f"{note.keys:,}",
                            _client_text(note), note.user,
-                           f"{note.command} {note.arguments}") for note in notes)], {1}) if notes else ["no large change"]
+                           f"{note.command} {note.arguments}") for note in notes)], {1}) if notes else ["no bulk changes"]
     if history.notes_dropped:
-        body.append(f"{count_text(history.notes_dropped, 'older note')} cannot be listed")
+        body.append(f"{count_text(history.notes_dropped, 'older bulk change')} cannot be listed")
     if minutes:
         body += table_lines([("minute from", *Minute._fields[1:]),
                              *((moment_text(minute.time_ms), *(f"{count:,}" for count in minute[1:]))
                                for minute in minutes)], range(1, len(Minute._fields)))
     if len(notes) + len(minutes) < len(history.notes) + len(history.minutes):
-        body.append(f"The latest and the largest of {count_text(len(history.notes), 'note')} and "
-                    f"{count_text(len(history.minutes), 'minute')}; a pipe or a file gets all of them")
+        body.append(f"Showing the latest and largest of {count_text(len(history.notes), 'bulk change')} and "
+                    f"{count_text(len(history.minutes), 'minute')}; redirect the output to a pipe or a file to list "
+                    "all")
     return [_reach_text(logs), *("  " + line for line in body)]
 
 
 def _reach_text(logs: Sequence[Node]) -> str:
     """Names a shard, and tells how far back its logs reach."""
     first, oldest = logs[0], logs[-1]
-    reach = f"reaches back to {moment_text(oldest.number(EARLIEST))}"
+    reach = f"retains history since {moment_text(oldest.number(EARLIEST))}"
     if isinstance(first, FormerLog):
         return f"The shard that {first.address} left at {moment_text(first.left_ms)} {reach}"
     return (f"{first.address} {reach} ({time_text(oldest.number('tarn_undo_reach_seconds'))})"
-            + (f", with the log of {oldest.address}" if oldest is not first else ""))
+            + (f", using the WAL of {oldest.address}" if oldest is not first else ""))
 
 
 def _chosen(rows: Sequence[Row], size: Callable[[Row], int]) -> List[Row]:
@@ -85,27 +86,30 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
     lines = []
     for step in steps:
         if step.source is not step.owner:
-            lines.append(f"  {step.owner.address}  gets the past of {slots_text(step.slots)} from {step.source.address}"
-                         + (" (its former log)" if isinstance(step.source, FormerLog) else "")
+            lines.append(f"  {step.owner.address}  reads the history of {slots_text(step.slots)} from "
+                         f"{step.source.address}"
+                         + (" (WAL of its former shard)" if isinstance(step.source, FormerLog) else "")
                          + (f": {_moment_text(goal, step.moment)}" if goal.command else ""))
         elif goal.command:
             lines.append(f"  {step.owner.address}  {_moment_text(goal, step.moment)}")
     lacks_note = goal.command and any(not step.moment.note for step in steps)
     if goal.keeps_newer:
         end = moment_text(goal.until_ms) if goal.until_ms else f"the {goal.command}"
-        lines.append(f"Keys that clients have written after {end} stay as they are.")
+        lines.append(f"Keys that clients wrote after {end} are kept.")
         if lacks_note and not goal.until_ms:
-            lines.append(f"Warning: on shards without this {goal.command}, all writes count as newer. If the damage "
-                         "has reached them, name its end with --until TIME.")
+            lines.append(f"Warning: on shards that did not run this {goal.command}, all writes count as newer and are "
+                         "kept. If those shards were also affected, use --until TIME to specify when the unwanted "
+                         "change ended.")
     elif lacks_note:
-        lines.append(f"Warning: shards without this {goal.command} go back, too. --shard NODE takes one shard alone.")
+        lines.append(f"Warning: shards that did not run this {goal.command} are also rolled back. Use --shard NODE to "
+                     "select a single shard.")
     return [*lines, *goal.remarks]
 
 
 def _moment_text(goal: Goal, moment: Moment) -> str:
     note = moment.note
     if not note:
-        return f"{moment_text(moment.time_ms)}  it had no {goal.command} then"
+        return f"{moment_text(moment.time_ms)}  no {goal.command} on this shard at that time"
     return (f"{moment_text(moment.time_ms)}  before {note.command} {note.arguments}".rstrip()
             + (f" ({count_text(note.keys, 'key')})" if note.keys else "") + f" from {_client_text(note)}, user {note.user}")
 
@@ -124,7 +128,7 @@ def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool) -> List[s
             shown = tally.samples[kind][:SHOWN_SAMPLES_MAX]
             if shown and kind != "lost" and (shows_samples or kind == "no_room"):
                 texts = [_place_text(database, key) for database, key in shown]
-                lines.append(f"    {kind.replace('_', ' ')}: " + "  ".join(texts)
+                lines.append(f"    {'out of memory' if kind == 'no_room' else kind}: " + "  ".join(texts)
                              + ("  ..." if tally.counts[kind] > len(shown) else ""))
     return lines
 
@@ -137,7 +141,8 @@ def name_lines(names: Sequence[str], count: int, is_short: bool) -> List[str]:
     """Lists the names that are known of `count` keys, one in each line."""
     shown = list(names[:SHOWN_NAMES_MAX] if is_short else names)
     if shown and len(shown) < count:
-        shown.append(f"... and {count - len(shown):,} more" + ("; a pipe or a file gets the list" if is_short else ""))
+        shown.append(f"... and {count - len(shown):,} more" + ("; redirect the output to a pipe or a file for the "
+                     "list" if is_short else ""))
     return ["    " + name for name in shown]
 
 
@@ -145,10 +150,10 @@ def kept_lines(work: Pass, is_short: bool) -> List[str]:
     """Counts the keys that --keep-newer leaves, and names those that the damage had hit."""
     lines = []
     if work.count(*KEPT):
-        lines.append(f"Written after the damage, and kept: {count_text(work.count(*KEPT), 'key')}.")
+        lines.append(f"Written after the unwanted change, and kept: {count_text(work.count(*KEPT), 'key')}.")
     if work.count("lost"):
         lost = sorted(key for tally in work.tallies.values() for key in tally.lost_keys)
-        lines += [f"Warning: the earlier content of {count_text(work.count('lost'), 'kept key')} stays lost:",
+        lines += [f"Warning: the earlier content of {count_text(work.count('lost'), 'kept key')} is not restored:",
                   *name_lines([_place_text(*key) for key in lost], work.count("lost"), is_short)]
     return lines
 
@@ -160,8 +165,9 @@ def left_lines(left: Mapping[int, str], words: str) -> List[str]:
 
 def transaction_lines(transactions: Mapping[str, Set[int]]) -> List[str]:
     """A warning for each transaction over shards that the moment may cut."""
-    return [f"Warning: the moment may cut transaction {name}. Other shards may have its writes, but they are not yet in "
-            f"{'slot' if len(slots) == 1 else 'slots'} {slot_ranges(sorted(slots))}." for name, slots in sorted(transactions.items())]
+    return [f"Warning: this point in time may split cross-shard transaction {name}. Other shards may include its "
+            f"writes, but they are not yet in {'slot' if len(slots) == 1 else 'slots'} "
+            f"{slot_ranges(sorted(slots))}." for name, slots in sorted(transactions.items())]
 
 
 def transactions_json(transactions: Mapping[str, Set[int]]) -> List[Dict[str, str]]:

@@ -62,7 +62,7 @@ class Shards:
             if self.is_single or not joiners:
                 return
             if turn == 0:
-                say(f"Waiting up to {JOIN_SECONDS_MAX} s for {joiners[0].address} to follow its primary.")
+                say(f"Waiting up to {JOIN_SECONDS_MAX} s for {joiners[0].address} to start replicating from its primary.")
             time.sleep(JOIN_PAUSE_SECONDS)
             self.cluster = self._read(self._seeds[0], self.cluster.access)
 
@@ -73,7 +73,7 @@ class Shards:
 
     def read_again(self) -> None:
         """Asks another node each time, since a node that is cut off does not learn of a failover."""
-        failure = NodeError("no node answers")
+        failure = NodeError("no node is reachable")
         for _ in range(len(self._seeds)):
             self._seeds.append(self._seeds.pop(0))
             try:
@@ -99,7 +99,7 @@ class Shards:
                 info = read_info(address, access)
             except NodeError as error:
                 raise NodeError(f"{replica} is a replica of {address}, and {error}") from None
-        raise NodeError(f"{address} is a replica of replicas: name the primary with --node")
+        raise NodeError(f"the replication chain at {address} is too long to follow: specify the primary with --node")
 
 
 def read_info(address: Address, access: Access) -> Dict[str, str]:
@@ -132,7 +132,8 @@ def _check_successor(before: Node, after: Node) -> None:
     """REPLICAOF can point a server to one with other data, which an undo must not touch."""
     if after.address != before.address and before.info.get("master_replid") not in (
             after.info.get("master_replid"), after.info.get("master_replid2")):
-        raise NodeError(f"the primary is {after.address} now, which has not taken over from {before.address}")
+        raise NodeError(f"the primary is now {after.address}, which does not share the replication history of "
+                        f"{before.address}")
 
 
 def why_unfit(node: Node) -> str:
@@ -141,11 +142,11 @@ def why_unfit(node: Node) -> str:
         return node.problem or f"{node.address} has failed"
     if not node.is_tarn:
         program = "Valkey" if "valkey_version" in node.info else "redis-server"
-        return f"{node.address} is {program}, which keeps no past: only Tarn can go back"
+        return f"{node.address} is {program}: point-in-time recovery requires Tarn"
     if node.is_loading:
         return f"{node.address} is loading its data"
     if EARLIEST not in node.info:
-        return f"{node.address} runs an older Tarn without the command UNDO: upgrade it first"
+        return f"{node.address} runs an older Tarn without the UNDO command: upgrade it first"
     return ""
 
 
@@ -162,13 +163,13 @@ def check_keeps_newer(nodes: Sequence[Node]) -> None:
         if FORMER_COUNT not in node.info:
             raise NodeError(f"{node.address} runs an older Tarn without --keep-newer: upgrade it first")
         if node.info.get("aof_enabled") == "0":
-            raise NodeError(f"--keep-newer needs appendonly yes at {node.address}")
+            raise NodeError(f"--keep-newer needs appendonly yes on {node.address}")
 
 
 def no_past_text(node: Node) -> str:
     """The sentence about a node that can rebuild no moment at all."""
-    return f"{node.address} has no past to go back to" + (
-        ": that needs appendonly yes" if node.info.get("aof_enabled") == "0" else "")
+    return f"{node.address} has no history for point-in-time recovery" + (
+        ", which requires appendonly yes" if node.info.get("aof_enabled") == "0" else "")
 
 
 class Clock(NamedTuple):
@@ -202,12 +203,12 @@ def clock_warnings(clocks: Sequence[Clock]) -> List[str]:
     slow = min(clocks, key=lambda clock: clock.ahead_ms_max)
     found = []
     if (apart_ms := fast.ahead_ms_min - slow.ahead_ms_max) > APART_MS_MAX:
-        found.append(f"Warning: the clock of {fast.address} is {apart_ms / 1000:.1f} s ahead of that of {slow.address}. "
-                     "Their moments differ by as much.")
+        found.append(f"Warning: the clock on {fast.address} is {apart_ms / 1000:.1f} s ahead of the clock on "
+                     f"{slow.address}. Their recovery points differ by the same amount.")
     off_ms, clock, side = max((fast.ahead_ms_min, fast, "ahead of"), (-slow.ahead_ms_max, slow, "behind"))
     if off_ms > AHEAD_MS_MAX:
-        found.append(f"Warning: the clock of {clock.address} is {off_ms / 1000:.1f} s {side} this machine's. "
-                     "All times here are the servers'.")
+        found.append(f"Warning: the clock on {clock.address} is {off_ms / 1000:.1f} s {side} this machine's. All times "
+                     "refer to the server clocks.")
     return found
 
 

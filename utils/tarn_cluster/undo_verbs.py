@@ -37,7 +37,7 @@ from .undo_shards import Shards, check_fit, check_keeps_newer, clock_warnings, f
 
 # The options that a printed command repeats.
 REPEATED = ("match", "keys", "db", "shard")
-NEWER_WARNING = "Warning: writes after the damage are taken back, too. {} keeps them."
+NEWER_WARNING = "Warning: writes made after the unwanted change are also rolled back. Use {} to keep them."
 
 
 class UndoRun:
@@ -53,7 +53,7 @@ class UndoRun:
         self.shards.wait_for_joiners(self.say)
         self._warnings: List[str] = []  # about clocks
         if self.shards.is_single and self.shards.primaries[0].address != args.node:
-            self.say(f"{args.node} is a replica. This is about its primary, {self.shards.primaries[0].address}.")
+            self.say(f"{args.node} is a replica. Using its primary, {self.shards.primaries[0].address}.")
 
     def say(self, *lines: str) -> None:
         """Lines for the user."""
@@ -90,7 +90,8 @@ class UndoRun:
             for logs, history in found:
                 self.say(*history_lines(logs, history, self.console.is_terminal) if isinstance(history, History)
                          else [str(history)], "")
-            self.say(*self._warnings, f"It is {moment_text(now_ms)} now. diff --at and undo --to take any of these times.")
+            self.say(*self._warnings, f"The current time is {moment_text(now_ms)}. Pass any of these times to diff "
+                                      "--at or undo --to.")
         return 0 if all(isinstance(history, History) for _, history in found) else NOT_FINISHED
 
     def diff(self) -> int:
@@ -101,7 +102,7 @@ class UndoRun:
             return functions.diff_alone(self.args.json)
         compared = Pass("DIFF", self.jobs, self.shards, goal, choice)
         if not self.args.json:
-            self.say(f"Comparing {self._choice_text(choice)} with {_goal_text(goal)}.",
+            self.say(f"Comparing {self._choice_text(choice)} with the data as of {_goal_text(goal)}.",
                      *plan_lines(goal, compared.steps), *self._warnings)
         self._compare(compared)
         if self.args.json:
@@ -123,8 +124,8 @@ class UndoRun:
             return self._undo_functions(functions, goal)
         asks = self.args.dry_run or not self.args.yes
         first = Pass("DIFF" if asks else "APPLY", self.jobs, self.shards, goal, choice)
-        self.say(f"This takes {self._choice_text(choice)} back to {_goal_text(goal)}.",
-                 *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: this leaves"),
+        self.say(f"This restores {self._choice_text(choice)} to {_goal_text(goal)}.",
+                 *plan_lines(goal, first.steps), *self._warnings, *left_lines(first.left, "Warning: skipping"),
                  *functions.lines())
         if not asks:
             if not goal.keeps_newer:
@@ -150,7 +151,7 @@ class UndoRun:
 
     def _undo_functions(self, functions: Functions, goal: Goal) -> int:
         """The same for the libraries of functions alone."""
-        self.say(f"This takes the functions back to {_goal_text(goal)}. All keys stay as they are.",
+        self.say(f"This restores the function libraries to {_goal_text(goal)}. No keys are changed.",
                  *plan_lines(goal, functions.steps), *self._warnings, *functions.lines())
         if not functions.are_different or not agreed(self.args):
             return 0
@@ -165,11 +166,12 @@ class UndoRun:
                  *self._warnings)
         total = Amount(bytes=sum(source.nodes[0].data_bytes("used_memory_dataset") for source in job.sources))
         try:
-            seconds = watch(self.console, job, total, "This ends without a backup.")
+            seconds = watch(self.console, job, total, "Canceling the backup.")
         except Stopped:
-            raise Declined("interrupted: there is no backup") from None
-        self.say(f"{self.args.folder} has {size_text(job.done.bytes)} of {count_text(len(job.sources), 'shard')}, "
-                 f"fetched in {seconds:.1f} s. It shows the moment {moment_text(goal.time_ms)}.",
+            raise Declined("interrupted: no backup was created") from None
+        self.say(f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
+                 f"{self.args.folder} in {seconds:.1f} s. The backup contains the data as of "
+                 f"{moment_text(goal.time_ms)}.",
                  *transaction_lines(job.transactions))
         return 0
 
@@ -187,11 +189,12 @@ class UndoRun:
         cluster = self.shards.cluster
         first_whole = None if self.shards.is_single else cluster.spread_databases
         if self.args.db and not self.shards.is_single and first_whole is None:
-            raise NodeError("a cluster of this version has only database 0")
+            raise NodeError("this cluster runs a version that supports only database 0")
         if first_whole is not None and self.args.db is not None and self.args.db >= first_whole:
             slots &= {ANCHOR}
             if not slots:
-                raise NodeError(f"database {self.args.db} lies whole on another shard: that of slot {ANCHOR}")
+                raise NodeError(f"database {self.args.db} is unsharded and is stored on another shard, the owner of "
+                                f"slot {ANCHOR}")
         keys = None
         if self.args.keys:
             names = list(read_keys(self.args.keys))
@@ -213,13 +216,14 @@ class UndoRun:
         if self.args.until:
             goal.until_ms = self._read_time(self.args.until, nodes)
             if goal.until_ms < goal.time_ms:
-                raise NodeError(f"--until {moment_text(goal.until_ms)} is before the moment, {moment_text(goal.time_ms)}")
+                raise NodeError(f"--until {moment_text(goal.until_ms)} is before the recovery point, "
+                                f"{moment_text(goal.time_ms)}")
 
     def _read_goal(self, nodes: Sequence[Node], slots: FrozenSet[int] = frozenset(range(SLOTS))) -> Goal:
         """The moment, by the clocks and the logs of the concerned primaries."""
         if not nodes:
             whose = f"the shard of {self.args.shard}" if self.args.shard else "the cluster"
-            raise NodeError(f"{whose} has no slot" + (" of these keys" if self.args.keys else "s"))
+            raise NodeError(f"{whose} has no slot" + (" for these keys" if self.args.keys else "s"))
         check_fit(nodes)
         if not any(map(self.shards.logs_of, nodes)):
             raise NodeError(no_past_text(nodes[0]))
@@ -258,7 +262,7 @@ class UndoRun:
         if choice.database is not None:
             text += f" in database {choice.database}"
         if self.args.shard or self.shards.is_single:
-            text += f" of {self.shards.owners(choice.slots)[0].address}"
+            text += f" on {self.shards.owners(choice.slots)[0].address}"
         return text
 
     def _command_text(self, choice: Choice, *moment: str) -> str:
@@ -286,7 +290,7 @@ class UndoRun:
         return seconds
 
     def _compare(self, work: Pass) -> None:
-        self._watch(work, "The comparison is cancelled. Nothing was changed.")
+        self._watch(work, "The comparison was canceled. Nothing was changed.")
         if work.stop.is_set():
             raise KeyboardInterrupt
 
@@ -297,26 +301,27 @@ class UndoRun:
     def _show_consequences(self, compared: Pass, goal: Goal) -> None:
         """Tells what the undo will do to the keys that differ."""
         if compared.count("missing"):
-            self.say(f"This brings back {count_text(compared.count('missing'), 'missing key')}.")
+            self.say(f"This recreates {count_text(compared.count('missing'), 'missing key')}.")
         if compared.count("changed", "added"):
             text = (f"overwrites {count_text(compared.count('changed'), 'changed key')} and removes "
                     f"{count_text(compared.count('added'), 'added key')}")
             self.say(f"This {text}." if goal.keeps_newer else f"Warning: this {text}. Their newer values are lost.")
         if not goal.keeps_newer:
-            self.say("Writes to the chosen keys during the undo may be taken back, too.",
+            self.say("Writes to the selected keys during the undo may also be rolled back.",
                      NEWER_WARNING.format(_keep_options(goal)))
         elif compared.count("missing"):
-            self.say("A DEL of a key that was missing already has left no trace, so such a key comes back, too.")
+            self.say("Deleting a key that was already missing is not logged, so such keys are restored even if a "
+                     "client has deleted them since.")
 
     def _remarks(self, work: Pass) -> List[str]:
         """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
         is_short = self.console.is_terminal
         lines = [f"{text}: {count_text(work.count(kind), 'key')}." for kind, text in (
-            ("expired", "Expired since, and gone for good"),
-            ("no_room", "Not undone for lack of memory (raise maxmemory)")) if work.count(kind)]
+            ("expired", "Expired in the meantime, and not restored"),
+            ("no_room", "Not restored for lack of memory (raise maxmemory)")) if work.count(kind)]
         count, unknown = work.unknown_keys()
         if count:
-            lines += [f"Not there, neither then nor now: {count_text(count, 'named key')}.",
+            lines += [f"Not found at the recovery point or now: {count_text(count, 'named key')}.",
                       *name_lines([key_text(key) for key in unknown], count, is_short)]
         return lines + kept_lines(work, is_short) + transaction_lines(work.transactions)
 
@@ -324,7 +329,8 @@ class UndoRun:
         """Writes the old libraries back, and tells how to get the present ones again. False: a shard has failed."""
         began = moment_text(fence_ms(self.jobs, self.shards.owners(self._shard_slots())))
         words = ["undo", "--to", began, "--only-functions", *(["--shard", self.args.shard] if self.args.shard else [])]
-        self.say(f"To get the present functions again: {suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
+        self.say("To return to the current function libraries: "
+                 f"{suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
         return functions.apply()
 
     def _apply(self, work: Pass, goal: Goal, choice: Choice, functions: Functions) -> int:
@@ -337,19 +343,19 @@ class UndoRun:
             self.say(f"To take this undo back: {self._command_text(choice, '--to', moment_text(began_ms), *keeping)}")
         say_way_back()
         lacks_functions = functions.are_different and not self._apply_functions(functions)
-        seconds = self._watch(work, "The jobs are being cancelled.")
+        seconds = self._watch(work, "Canceling the undo jobs.")
         if work.count(*KINDS):
             self.say(*tally_lines(work.tallies, self.args.yes))
         if work.count(*DIFFERENT):
-            self.say(f"{count_text(work.count('missing'), 'key')} brought back, {work.count('changed'):,} overwritten "
-                     f"and {work.count('added'):,} removed in {seconds:.1f} s.")
+            self.say(f"{count_text(work.count('missing'), 'key')} recreated, {work.count('changed'):,} overwritten and "
+                     f"{work.count('added'):,} removed in {seconds:.1f} s.")
         if not work.is_counted:
-            self.say("These numbers lack what a node did just before its connection was lost.")
+            self.say("These counts may be too low, because the connection to a node was lost during the undo.")
         self.say(*self._remarks(work), *left_lines(work.left, "Not undone:"))
         is_half = lacks_functions or work.stop.is_set() or work.count("no_room") > 0 \
             or any(not reason.startswith((NO_SOURCE, NO_MARKS)) for reason in work.left.values())
         if is_half:
-            self.say(f"The undo is half done. To finish it: {self._command_text(choice, *_moment_options(goal))}")
+            self.say(f"The undo is incomplete. To finish it: {self._command_text(choice, *_moment_options(goal))}")
         if is_half or work.count(*DIFFERENT) or not work.is_counted or functions.are_different:
             say_way_back()
         else:
@@ -363,7 +369,7 @@ def _resolve(when: When, now_ms: int) -> int:
     except ValueError as error:
         raise NodeError(str(error)) from None
     if time_ms > now_ms:
-        raise NodeError(f"{moment_text(time_ms)} is in the future: the servers' time is {moment_text(now_ms)}")
+        raise NodeError(f"{moment_text(time_ms)} is in the future: the server time is {moment_text(now_ms)}")
     return time_ms
 
 

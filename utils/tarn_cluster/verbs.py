@@ -152,13 +152,13 @@ class Run:
     def _operations(self, cluster: Cluster) -> List[float]:
         """The microseconds of processor time that each slot takes in a second, measured now."""
         if cluster.spent_usec:
-            self.say(f"Measuring the load of slots for {LOAD_SECONDS} s.")
+            self.say(f"Measuring per-slot load for {LOAD_SECONDS} s.")
         load = self._read_load(cluster, LOAD_SECONDS if cluster.spent_usec else 0)[1]
         unknown = [str(node.address) for node in cluster.nodes.values()
                    if any(load[slot] is None for slot in node.slots)]
         if unknown:
-            raise NodeError(f"the load of slots is unknown at {', '.join(unknown)}: CLUSTER SLOT-STATS does not "
-                            "have cpu-usec there")
+            raise NodeError(f"per-slot load is not available from {', '.join(unknown)}: CLUSTER SLOT-STATS does not "
+                            "report cpu-usec")
         return [(part or 0) * 1e6 for part in load]
 
     def drain(self) -> int:
@@ -175,24 +175,24 @@ class Run:
     def create(self) -> int:
         """Makes a cluster of new nodes."""
         if len(set(self.args.address)) < len(self.args.address):
-            raise NodeError("an address is named twice")
+            raise NodeError("the same address is listed twice")
         nodes = {node.place: node for node in new_nodes(self.args.address, self.access)}
         if len(nodes) <= self.args.replicas:
-            raise NodeError(f"{count_text(self.args.replicas, 'replica')} for each primary: at least "
-                            f"{self.args.replicas + 1} nodes are needed, not {len(nodes)}")
+            raise NodeError(f"a cluster with {count_text(self.args.replicas, 'replica')} per primary needs at least "
+                            f"{self.args.replicas + 1} nodes, but got {len(nodes)}")
         if len({node.row.id for node in nodes.values()}) < len(nodes):
-            raise NodeError("two of these addresses are of the same node")
+            raise NodeError("two of these addresses belong to the same node")
         shards = shards_of(list(nodes), self.args.replicas)
         for i, shard in enumerate(shards):
             first, last = (plan.SLOTS * j // len(shards) for j in (i, i + 1))
             self.say(f"{_place_text(shard[0])}: slots {first}-{last - 1}"
                      + "".join(f"\n    replica {_place_text(place)}" for place in shard[1:]))
             if self.args.zones and len({place.zone for place in shard}) < len(shard):
-                raise NodeError("two copies of this shard would be in one zone; a node's option "
-                                "availability-zone names its zone")
+                raise NodeError("two nodes of this shard would be in the same zone; check the availability-zone option "
+                                "of each node")
         new = [[nodes[place] for place in shard] for shard in shards]
         if is_begun(new):
-            self.say("An interrupted run began to join these nodes.")
+            self.say("Resuming an interrupted attempt to create a cluster from these nodes.")
         if not agreed(self.args):
             return 0
         create(new)
@@ -209,7 +209,7 @@ class Run:
         cluster = self._read_to_move()
         joiners = [self._joiner(cluster, address) for address in (self.args.address, *self.args.with_replica)]
         if len({joiner.node.id for joiner in joiners}) < len(joiners):
-            raise NodeError("two of these addresses are of the same node")
+            raise NodeError("two of these addresses belong to the same node")
         cluster.nodes.update({joiner.node.id: joiner.node for joiner in joiners})
         return self._add_replica(cluster, joiners[0]) if self.args.as_replica_of else self._add_shard(cluster, *joiners)
 
@@ -224,14 +224,14 @@ class Run:
         """The replicas follow before the first slot arrives, because a write-quorum needs them from then on."""
         member = primary.node
         if member.primary_id:
-            raise NodeError(f"{member.address} is a replica already")
+            raise NodeError(f"{member.address} is already a replica")
         if primary.is_new:
             self.say(f"{member.address} joins the cluster.")
         for replica in replicas:
             self._plan_replica(cluster, replica.node, member)
         moves = plan.fill(cluster.holders({}), member.id, cluster.keys)
         if not moves and not primary.is_new:
-            self.say(f"{member.address} has its share already.")
+            self.say(f"{member.address} already has its share of the slots.")
             if not self.args.copy_config and not replicas:
                 return 0
         if not self._agreed_on(cluster, moves):
@@ -260,14 +260,14 @@ class Run:
         if node.is_loading:
             raise NodeError(f"{node.address} is loading its data: wait for it, or stop it")
         if node.failed and node.slots:
-            raise NodeError(f"{node.address} has failed and owns slots. If it is gone for good: "
+            raise NodeError(f"{node.address} has failed and owns slots. If it is permanently lost, run: "
                             + cluster.suggest("replace", node.address, "HOST:PORT"))
         self.say(f"{node.address} leaves the cluster" + (", and its data is deleted." if not node.failed
                                                           else "."))
         for line in quorums.removal_warnings(cluster, node):
             self.say(line)
         if node.slots and node.number("tarn_undo_reach_seconds") or node.number(FORMER_COUNT):
-            self.say("An undo can then no longer reach the past that only this node has.")
+            self.say("History that only this node retains will no longer be available for point-in-time recovery.")
         if node.slots or any(move.source == node.id for move in self._begun):
             code = self._drain(cluster, node)
             if code is None or self.read_nodes().nodes[node.id].slots:
@@ -285,29 +285,29 @@ class Run:
         cluster = self._read_to_move()
         old = cluster.find(self.args.name)
         if old.is_loading:
-            raise NodeError(f"{old.address} is not gone: it is loading its data")
+            raise NodeError(f"cannot replace {old.address}: it is running and loading its data")
         if not old.problem:
-            raise NodeError(f"{old.address} answers: add the new node, then remove this one")
+            raise NodeError(f"{old.address} is still running: add the new node, then remove this one")
         if not old.flags & {"fail", "fail?"}:
-            raise NodeError(f"{old.problem.rstrip('.')}. But the other nodes reach it, so it still has its data. "
-                            "If it is gone for good, wait until they notice")
+            raise NodeError(f"{old.problem.rstrip('.')}. However, the other nodes can still reach it. If it is "
+                            "permanently lost, wait until they mark it as failed")
         copies = [str(node.address) for node in cluster.nodes.values()
                   if node.primary_id == old.id and not node.failed]
         if old.slots and copies:
-            raise NodeError(f"{old.address} has replicas: {', '.join(copies)}. One of them takes over; if not, "
-                            "send it CLUSTER FAILOVER TAKEOVER")
+            raise NodeError(f"{old.address} has replicas: {', '.join(copies)}. One of them should take over; if none "
+                            "does, send CLUSTER FAILOVER TAKEOVER to one")
         joiner = self._joiner(cluster, self.args.address)
         member = joiner.node
         if member.slots or member.primary_id:
-            raise NodeError(f"{member.address} has a place in this cluster already")
+            raise NodeError(f"{member.address} is already a primary or replica in this cluster")
         primary_id = "" if old.slots else old.primary_id or shard_for(cluster, member.place)
         # A slot that was on its way from the lost node has keys where it went.
         owners = [(node, sorted(set(node.importing) & set(old.slots)))
                   for node in cluster.nodes.values() if not node.failed]
         rest = sorted(set(old.slots) - {slot for _, slots in owners for slot in slots})
         if old.slots:
-            self.say(f"{member.address} takes over {count_text(len(rest), 'slot')} of {old.address}. They are empty: "
-                     "nobody else has their keys.")
+            self.say(f"{member.address} takes over {count_text(len(rest), 'slot')} of {old.address}. The slots will be "
+                     "empty, because no other node has their keys.")
         else:
             self.say(f"{member.address} becomes a replica of {cluster.nodes[primary_id].address}.")
         if not agreed(self.args):
@@ -330,7 +330,7 @@ class Run:
         for step in steps:
             self.say(f"{step.text}.")
         if not steps and not self._begun:
-            self.say("There is nothing to heal. To list what needs a person: " + cluster.suggest("check"))
+            self.say("There is nothing to heal. To list problems that need manual recovery: " + cluster.suggest("check"))
             return 0
         if not self._agreed_on(cluster, []):
             return 0
@@ -351,13 +351,14 @@ class Run:
         total = Amount(bytes=sum(source.nodes[-1].data_bytes("used_memory_dataset") for source in job.sources))
         self.say(f"About {size_text(total.bytes)} in memory; the files may be smaller.")
         try:
-            seconds = watch(self.console, job, total, "This ends without a backup.")
+            seconds = watch(self.console, job, total, "Canceling the backup.")
         except Stopped as stopped:
             raise Declined(f"{stopped}") from None
         for note in job.notes:
             self.say(note)
-        self.say(f"{self.args.folder} has {size_text(job.done.bytes)} of {count_text(len(job.sources), 'shard')}, "
-                 f"fetched in {seconds:.1f} s. Each file shows its shard at one moment; the moments differ.")
+        self.say(f"Saved {size_text(job.done.bytes)} from {count_text(len(job.sources), 'shard')} to "
+                 f"{self.args.folder} in {seconds:.1f} s. Each file is a consistent snapshot of one shard, taken at a "
+                 "different time.")
         return 0
 
     def restore(self) -> int:
@@ -369,23 +370,24 @@ class Run:
         job, shards = self._prepare_restore(cluster, shards, wishes)
         total = Amount(0, sum(shard.keys for shard in shards), sum(shard.size_bytes for shard in shards))
         echo_seconds = _echo_seconds(cluster, cluster.owners[0])
-        self.say(f"{count_text(len(shards), 'file')} of {when}: "
+        self.say(f"{count_text(len(shards), 'file')} from {when}: "
                  + plan_text(total, echo_seconds, is_atomic=isinstance(job, BatchRestore)))
-        self.say(f"The cluster has {count_text(sum(cluster.keys), 'key')}. Those that are in the backup, too, "
-                 + ("are overwritten." if self.args.replace else "stay as they are; --replace overwrites them."))
+        self.say(f"The cluster has {count_text(sum(cluster.keys), 'key')}. Keys that are also in the backup "
+                 + ("are overwritten." if self.args.replace else "keep their current values; use --replace to "
+                    "overwrite them."))
         if not agreed(self.args):
             return 0
-        seconds = watch(self.console, job, total, "This ends after the keys under way.")
+        seconds = watch(self.console, job, total, "Stopping after the current batch of keys.")
         self.say(f"{count_text(job.restored, 'key')} restored in {seconds:.1f} s.")
         for note in (*job.notes, *loss_warnings(cluster)):
             self.say(note)
         if job.kept_count:
-            self.say(f"{count_text(job.kept_count, 'key')} in the cluster already, and kept:")
+            self.say(f"Kept {count_text(job.kept_count, 'key')} that already existed in the cluster:")
             shown = sorted(job.kept)[:wishes.kept_names_max]
             for database, key in shown:
                 self.say("    " + printable(key) + (f" (db {database})" if database else ""))
             if len(shown) < job.kept_count:
-                self.say(f"    and {job.kept_count - len(shown):,} more; a restore with --list-kept names all")
+                self.say(f"    and {job.kept_count - len(shown):,} more; use --list-kept to list all")
         return NOT_FINISHED if job.stop.is_set() else 0
 
     def _prepare_restore(self, cluster: Cluster, shards: List[Shard], wishes: Wishes) -> Tuple[Restore, List[Shard]]:
@@ -395,7 +397,7 @@ class Run:
         if not self.args.server and all(node.is_tarn for node in cluster.nodes.values() if node.slots):
             try:
                 if not tool:
-                    raise NodeError("tarn-snapshot is not installed here")
+                    raise NodeError("tarn-snapshot is not installed on this machine")
                 shards = [shard if shard.version.startswith("Tarn") else
                           shard._replace(keys=count_keys(tool, shard.path)) for shard in shards]
                 return BatchRestore(cluster, shards, tool, wishes), shards
@@ -422,8 +424,7 @@ class Run:
     def _primary(self, cluster: Cluster, name: str) -> Node:
         node = cluster.find(name)
         if node.primary_id:
-            raise NodeError(f"{node.address} is a replica of {cluster.nodes[node.primary_id].address}: "
-                            "name the primary")
+            raise NodeError(f"{node.address} is a replica: specify its primary, {cluster.nodes[node.primary_id].address}")
         if node.failed:
             raise NodeError(node.problem or f"{node.address} has failed")
         return node
@@ -435,16 +436,16 @@ class Run:
             raise NodeError(f"there is no other primary to take the slots of {node.address}")
         away = [slot for slot in node.importing if cluster.owners[slot] not in ("", node.id)]
         if away:
-            raise NodeError(f"{node.address} has keys of slots that a lost node was giving to it: "
-                            f"{slot_ranges(away)}. First start that node again, or replace it")
+            raise NodeError(f"{node.address} has keys of slots that it was importing from a failed node: "
+                            f"{slot_ranges(away)}. Restart or replace the failed node first")
         copies = [copy.id for copy in cluster.nodes.values() if copy.primary_id == node.id]
         if copies:
-            self.say("Its replicas go to the shards that need them most.")
+            self.say("The node's replicas are reassigned to the shards that need them most.")
         if node.slots and node.number("tarn_undo_reach_seconds") > 0 and FORMER_COUNT not in node.info:
-            self.say("Its slots lose their past when it has left: do any undo first.")
+            self.say("The history of these slots is lost when the node leaves its shard: run any undo first.")
         moves = plan.drain(holders, node.id, cluster.keys)
         if not moves and not self._begun and not copies:
-            self.say("No slot has to move.")
+            self.say("No slots need to be migrated.")
             return 0
         if not self._agreed_on(cluster, moves):
             return None
@@ -464,22 +465,22 @@ class Run:
 
     def _move(self, cluster: Cluster, moves: Sequence[plan.Move]) -> int:
         if not moves and not self._begun:
-            self.say("No slot has to move.")
+            self.say("No slots need to be migrated.")
             return 0
         return self._carry_out(cluster, moves) if self._agreed_on(cluster, moves) else 0
 
     def _agreed_on(self, cluster: Cluster, moves: Sequence[plan.Move]) -> bool:
         """Shows which slots move and how, and asks."""
         if self._running:
-            self.say("The nodes are moving some of these slots already; this run waits for them first.")
+            self.say("Some of these slots are already being migrated; those migrations will finish first.")
         if self._half_moved:
-            self.say("An interrupted run began to move some of these slots; they move first.")
+            self.say("An interrupted run left some of these slots partially migrated; they are migrated first.")
         why_not = self._why_not_atomic(cluster)
         anchored = cluster.anchored
         takes_whole = anchored is not None and any(plan.ANCHOR in move.slots for move in moves)
         if takes_whole and why_not:
-            raise NodeError(f"slot {plan.ANCHOR} has whole databases with keys, which only an atomic move can carry. "
-                            f"These slots would move key by key: {why_not}")
+            raise NodeError(f"slot {plan.ANCHOR} holds unsharded databases with keys, which require atomic slot "
+                            f"migration. These slots would move key by key: {why_not}")
         every = [*self._begun, *moves]
         if every:
             self._sizes = read_bytes(cluster, [slot for move in every for slot in move.slots])
@@ -488,16 +489,16 @@ class Run:
                 _echo_seconds(cluster, name) for name in {move.source for move in every}),
                 not why_not and not self._half_moved))
         if anchored is not None and takes_whole:
-            self.say(f"The whole databases go with slot {plan.ANCHOR}: "
+            self.say(f"The unsharded databases move with slot {plan.ANCHOR}: "
                      f"{count_text(sum(anchored.whole_keys.values()), 'key')}.")
         if moves:
             self.say(f"The slots move key by key: {why_not}." if why_not else "The slots move atomically.")
         for line in quorums.move_warnings(cluster, moves):
-            self.say(line + (" --with-replica HOST:PORT adds a replica first." if self.args.verb == "add" else ""))
+            self.say(line + (" Use --with-replica HOST:PORT to add a replica first." if self.args.verb == "add" else ""))
         return agreed(self.args)
 
     def _why_not_atomic(self, cluster: Cluster) -> str:
-        return "--key-by-key says so" if self.args.key_by_key else why_not_atomic(cluster, self._half_moved)
+        return "--key-by-key was specified" if self.args.key_by_key else why_not_atomic(cluster, self._half_moved)
 
     def _carry_out(self, cluster: Cluster, moves: Sequence[plan.Move]) -> int:
         """Finishes the moves that were begun, each in its own way, and then makes these."""
@@ -517,8 +518,8 @@ class Run:
         mover: Union[AtomicMover, Mover] = (AtomicMover(cluster, moves, self._sizes, self.say) if is_atomic else
                                             Mover(cluster, moves, self._sizes))
         total = amount_of(moves, cluster.keys, self._sizes)
-        seconds = watch(self.console, mover, total, "The moves that this run has started are cancelled."
-                        if is_atomic else "This ends after the slots under way.")
+        seconds = watch(self.console, mover, total, "Canceling the slot migrations that this command started."
+                        if is_atomic else "Stopping after the slots that are currently being migrated.")
         self.say(f"{mover.done.slots:,} of {count_text(total.slots, 'slot')} and {count_text(mover.done.keys, 'key')} "
                  f"moved in {seconds:.1f} s.")
         if mover.left:

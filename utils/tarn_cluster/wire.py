@@ -59,7 +59,7 @@ class Wire:
         for words, reply in zip(commands, replies):
             if isinstance(reply, Refusal):
                 name = words[0].decode() if isinstance(words[0], bytes) else words[0]
-                raise RefusedError(f"{self.address} refuses {name}: {str(reply).partition(', with args')[0]}")
+                raise RefusedError(f"{self.address} rejected {name}: {str(reply).partition(', with args')[0]}")
         return replies
 
     def ask_each(self, commands: Sequence[Command]) -> List[Any]:
@@ -114,7 +114,7 @@ class Wire:
         while line == b"\n":
             line = self._stream.readline()
         if not line.endswith(b"\r\n"):
-            raise ValueError("the connection ended")
+            raise ValueError("the connection was closed")
         self.read_bytes += len(line)
         return line[:-2]
 
@@ -133,6 +133,6 @@ class Wire:
             return [self._read() for _ in range(number)]
         text = self._stream.read(number)
         if self._stream.read(2) != b"\r\n":
-            raise ValueError("the connection ended")
+            raise ValueError("the connection was closed")
         self.read_bytes += number + 2
         return text
