@@ -75,8 +75,8 @@ class EntrypointTest(unittest.TestCase):
 
     def test_a_password_that_is_missing_refuses_the_start(self) -> None:
         for reason, env in (
-                (b"names no file", {"TARN_PASSWORD_FILE": str(self.folder / "absent")}),
-                (b"names no file", {"TARN_PASSWORD_FILE": str(self.folder)}),
+                (b"is not a file", {"TARN_PASSWORD_FILE": str(self.folder / "absent")}),
+                (b"is not a file", {"TARN_PASSWORD_FILE": str(self.folder)}),
                 (b"empty file", {"TARN_PASSWORD_FILE": self.file("empty", b"\r\n")}),
                 (b"UTF-8", {"TARN_PASSWORD_FILE": self.file("wide", "secret".encode("utf-16"))}),
                 (b"is empty", {"TARN_PASSWORD": ""}),

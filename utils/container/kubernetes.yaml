@@ -1,7 +1,7 @@
-# A cluster of Tarn in Kubernetes: three primaries with a replica each. docs/containers.md has the
-# steps. It needs the secret "tarn", and your own image in both lines "image:".
+# A Tarn cluster on Kubernetes: three primaries with one replica each. Before applying this file,
+# create the Secret "tarn" and set both "image:" lines to your image. See docs/containers.md.
 
-# Gives each pod the name tarn-N.tarn, which stays when its address changes.
+# Headless Service that gives each pod the stable DNS name tarn-N.tarn.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ metadata:
   labels: {app: tarn}
 spec:
   clusterIP: None
-  # A node is ready only in a cluster, so the Job and the other nodes must find it before that.
+  # Pods become ready only after joining the cluster, so their names must resolve before then.
   publishNotReadyAddresses: true
   selector: {app: tarn}
   ports:
@@ -19,7 +19,7 @@ spec:
     - {name: bus, port: 16379}
     - {name: metrics, port: 9121}
 ---
-# One address for programs that know only a single Redis server. Each ready pod serves every key.
+# A single address for clients that are not cluster-aware. Any ready pod can serve any key.
 apiVersion: v1
 kind: Service
 metadata:
@@ -37,9 +37,9 @@ metadata:
 spec:
   serviceName: tarn
   replicas: 6
-  # A cluster that starts needs most of its voters at once.
+  # Start all pods together, because the cluster needs a majority of its voters to become ready.
   podManagementPolicy: Parallel
-  # Time for clients to find a restarted node, before an update stops the next one.
+  # Give clients time to reconnect to a restarted node before a rolling update stops the next one.
   minReadySeconds: 10
   selector:
     matchLabels: {app: tarn}
@@ -47,10 +47,10 @@ spec:
     metadata:
       labels: {app: tarn}
     spec:
-      # A primary first hands over, then writes its last snapshot.
+      # Allow time for a planned failover and the final snapshot.
       terminationGracePeriodSeconds: 120
       automountServiceAccountToken: false
-      # Variables such as TARN_PORT would otherwise describe the services of the namespace.
+      # Prevent Kubernetes from injecting Service variables such as TARN_PORT.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -78,12 +78,12 @@ spec:
             - $(POD).tarn.$(NAMESPACE).svc.cluster.local
             - --cluster-preferred-endpoint-type
             - hostname
-            # Copies of a shard are placed in different zones. Here each machine counts as one.
+            # The nodes of a shard are spread across zones. Here, each Kubernetes node is a zone.
             - --availability-zone
             - $(MACHINE)
             - --metrics-port
             - "9121"
-            # A part of the container's memory limit. The rest is room for buffers.
+            # A share of the container's memory limit. The remainder is headroom for buffers.
             - --maxmemory
             - 70%
           env:
@@ -98,13 +98,13 @@ spec:
             - {name: sentinel, containerPort: 26379}
             - {name: bus, containerPort: 16379}
             - {name: metrics, containerPort: 9121}
-          # A replica is ready once it is in the in-sync set. A drain or an update waits for that.
+          # A replica is ready once it is in sync. Node drains and rolling updates wait for this.
           readinessProbe:
             httpGet: {path: /health/ready, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3
-          # A node is alive while it loads its data, so a long start is not taken for a failure.
+          # This probe succeeds while data is loading, so a slow startup does not cause a restart.
           livenessProbe:
             httpGet: {path: /health/alive, port: metrics}
             timeoutSeconds: 5
@@ -139,7 +139,7 @@ spec:
   selector:
     matchLabels: {app: tarn}
 ---
-# Joins the pods once they all answer. A cluster that has its replicas already is left alone.
+# Creates the cluster once all pods respond. Does nothing if the cluster already has its replicas.
 apiVersion: batch/v1
 kind: Job
 metadata:
