@@ -75,7 +75,7 @@ class Fetching(unittest.TestCase):
                                (b"$EOF:%s\r\n%s%s" % (MARK, FILE, MARK[:39]), "closed before"),
                                (b"$EOF:short\r\n", "unexpected reply"), (b"$x\r\n", "invalid"),
                                (b"$5\r\nredis", "not an RDB file"), (b"$0\r\n", "not an RDB file"),
-                               (b"-NOMASTERLINK Can't SYNC\r\n", "NOMASTERLINK"), (b"\n", "ended")):
+                               (b"-NOMASTERLINK Can't SYNC\r\n", "NOMASTERLINK"), (b"\n", "closed")):
             with self.assertRaisesRegex(NodeError, "127.0.0.1:.*" + reason, msg=answer[:20]):
                 fetched(FakeNode(answer))
 
@@ -91,7 +91,7 @@ class Fetching(unittest.TestCase):
             nodes = cluster(WHOLE)
             del nodes.nodes[C]
             nodes.nodes[A].address, nodes.nodes[B].address = first.address, second.address
-            with self.assertRaisesRegex(NodeError, f"{second.address} .*closed before"):
+            with self.assertRaisesRegex(NodeError, f"{second.address}: .*closed before"):
                 Backup(nodes, os.path.join(top, "new")).run()
             self.assertEqual(os.listdir(top), [])
 

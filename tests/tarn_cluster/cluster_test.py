@@ -321,7 +321,7 @@ class Tool(unittest.TestCase):
         self.tool("create", first, "--yes")
         self.nodes.insert(0, self.nodes.pop())
         self.nodes[0].ask("CLUSTER", "ADDSLOTS", 1)
-        self.assertIn("has 1 slot already", self.tool("add", second, "--yes", status=69))
+        self.assertIn("already owns 1 slot", self.tool("add", second, "--yes", status=69))
         self.assertIn("does not answer", self.tool("status", "--node", "127.0.0.1:1", status=69))
         self.assertIn("matches no node", self.tool("drain", "nobody", status=69))
         reader, writer = os.pipe()

@@ -80,7 +80,7 @@ class Input(unittest.TestCase):
             self.assertEqual(parse_keys(content), keys, content)
         for content, reason in ((b"", "no key"), (b"\xef\xbb\xbf\r\n \n", "no key"), (b'a\n"b', "line 2 .*quote"),
                                 (b'"a" "b"', "not a single"), (b"a \n", 'whitespace.*"a "'), (b"abc\0def", "NUL byte"),
-                                (b"\xff\xfea", "UTF-16.*damaged")):
+                                (b"\xff\xfea", "UTF-16.*not valid")):
             with self.assertRaisesRegex(ValueError, reason, msg=content):
                 parse_keys(content)
         dice = random.Random(1)
@@ -145,7 +145,7 @@ class Input(unittest.TestCase):
                           [Minute(NOW_MS + i * MINUTE_MS, 1, 8888 if i == 9 else 0, 0, 0) for i in range(60)])
         lines = history_lines([node(1)], history, True)
         self.assertLess(len(lines), 25)
-        for text in ("7,777", "8,888", moment_text(history.notes[-1].before_ms), "100 notes and 60 minutes"):
+        for text in ("7,777", "8,888", moment_text(history.notes[-1].before_ms), "100 bulk changes and 60 minutes"):
             self.assertIn(text, "\n".join(lines))
         self.assertGreater(len(history_lines([node(1)], history, False)), 160)
 

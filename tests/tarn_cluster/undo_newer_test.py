@@ -75,7 +75,7 @@ class KeepNewer(Operations):
         self.assertEqual((node.ask("EXISTS", "back", "set"), node.ask("GET", "fresh")), (0, b"3"))
         said = self.tool("undo", *KEEPING, "--yes", "--keys", "-", typed=b'back\nset\ntypo\nsame\n"\\x1b"')
         self.assertEqual(node.ask("EXISTS", "back", "set"), 2)
-        self.assertIn('neither then nor now: 2 named keys.\n    "\\x1b"\n    typo\n', said)
+        self.assertIn('at the recovery point or now: 2 named keys.\n    "\\x1b"\n    typo\n', said)
 
     def test_expiry_and_eviction_make_no_key_newer(self) -> None:
         node = self.start("--enable-debug-command", "yes")
@@ -153,7 +153,7 @@ class KeepNewer(Operations):
         self.assertIn("1 kept key is not restored", self.tool("diff", *KEEPING, "--keys", "-", typed=early))
         self.tool("undo", *KEEPING, "--yes")
         self.assertEqual(self.data(), {**DATA, early: b"newer", late: b"newer"})
-        self.assertIn("of 2 shards", self.tool("backup", os.path.join(self.folder, "backup"), "--at", then))
+        self.assertIn("from 2 shards", self.tool("backup", os.path.join(self.folder, "backup"), "--at", then))
 
         folders = os.path.join(drained.server.directory, "undo", "former-*")
         self.assertEqual(len(glob.glob(folders)), 1)

@@ -169,7 +169,7 @@ def check_keeps_newer(nodes: Sequence[Node]) -> None:
 def no_past_text(node: Node) -> str:
     """The sentence about a node that can rebuild no moment at all."""
     return f"{node.address} has no history for point-in-time recovery" + (
-        ", which requires appendonly yes" if node.info.get("aof_enabled") == "0" else "")
+        ", which needs appendonly yes" if node.info.get("aof_enabled") == "0" else "")
 
 
 class Clock(NamedTuple):
