@@ -59,7 +59,7 @@
     ROW(LATENCY,         "the events of LATENCY")                                                  \
     ROW(LOOKUP,          "which lookup or attempt to connect is still wanted, and its result")     \
     ROW(TLS_SWAPPING,    "the TLS contexts that new connections get")                              \
-    ROW(FOLDER_LOCK,     "the lock file of a folder")                                              \
+    ROW(FOLDER_LOCK,     "the lock file of a directory")                                           \
     ROW(MEMORY_DISK,     "the names and sizes of the files of a disk in memory")
 /* clang-format on */
 
