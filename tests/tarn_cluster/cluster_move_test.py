@@ -348,7 +348,7 @@ class Faults(TwoClusters):
             (redis, ("HMSET", "hash", "a", 2), "'hash' has a different content"),
             (redis, ("HMSET", "large-hash", 1200, 0), "'large-hash' has a different content"),
             (redis, ("PEXPIREAT", "set", FAR_MS), "'set' has a different expiry"),
-            (redis, ("UNLINK", "scores"), "'scores' is missing"), (redis, ("HMSET", "more", 1, 1), "10 keys .* not 9"),
+            (redis, ("UNLINK", "scores"), "'scores' is missing"), (redis, ("HMSET", "more", 1, 1), "10 keys .* the source has 9"),
             (tarn, ("HEXPIRE", "hash", 999, "FIELDS", 1, "a"), "rejected the hash 'hash'")]
         for node, words, text in faults:
             with self.assertRaisesRegex(NodeError, text):

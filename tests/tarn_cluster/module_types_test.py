@@ -117,7 +117,7 @@ class ModuleTypes(Tools):
             tarn.ask("ACL", "SETUSER", "default", rule)
             done = subprocess.run([os.path.join(TOP, "utils", "move-from-redis"), "127.0.0.1", str(redis.address.port),
                                    "--tarn", str(tarn), "--back", "--yes"], capture_output=True, text=True, check=False)
-            self.assertRegex(done.stderr, r'2 keys of the type ReJSON-RL \(JSON\).*\n.*1 key of the type MBbloom--.*'
+            self.assertRegex(done.stderr, r'2 keys of type ReJSON-RL \(JSON\).*\n.*1 key of type MBbloom--.*'
                                           '"filter" in database 3')
             self.assertEqual((done.returncode, redis.info("role")), (69, "master"))
 
@@ -137,7 +137,7 @@ class ModuleTypes(Tools):
             self.assertEqual(read_fingerprints(valkey, [b"seeded"], True), read_fingerprints(wire, [b"seeded"], True))
 
     def test_a_refusal_names_the_command_as_text(self) -> None:
-        with closing(Wire(self.start().address, Access())) as wire, self.assertRaisesRegex(NodeError, "refuses DUMP:"):
+        with closing(Wire(self.start().address, Access())) as wire, self.assertRaisesRegex(NodeError, "rejected DUMP:"):
             wire.ask(b"DUMP")
 
     def test_clients_find_both_modules_and_no_search(self) -> None:

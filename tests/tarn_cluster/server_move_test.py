@@ -134,7 +134,7 @@ class ServerMoveTest(unittest.TestCase):
         self.tarn.ask("SET", "old", "x")
         output, code = self.move()
         self.assertEqual(code, 1, output)
-        self.assertIn("1 key of %s will be DELETED" % str(self.tarn.address), output)
+        self.assertIn("1 key on %s will be DELETED" % str(self.tarn.address), output)
         self.assertEqual(self.tarn.ask("GET", "old"), b"x")
 
     def test_a_copy_that_fails_leaves_both_as_they_were(self):
