@@ -360,7 +360,7 @@ START_TEST(a_check_refuses_what_a_start_refuses) {
         {{{"--logfile", "/"}}, "logfile: '/' cannot be created or written: Is a directory"},
         {{{"--unixsocket", "none/x"}},
          "unixsocket: 'none/x' cannot be created or written: No such"},
-        {{{"--unixsocket", "/etc/passwd"}}, "unixsocket: '/etc/passwd' cannot be made"},
+        {{{"--unixsocket", "/etc/passwd"}}, "unixsocket: '/etc/passwd' cannot be created"},
         {{{"--bind", "192.0.2.1"}}, "bind: cannot listen on '192.0.2.1'"},
         {{{"--port", "0"}}, "leave nothing to listen on"},
         {{{"--port", "60000"}, {"--cluster-enabled", "yes"}}, "port: 60000 is too high"},
@@ -394,7 +394,7 @@ START_TEST(a_check_refuses_what_a_start_refuses) {
     ck_assert_int_eq(mkdir(log, 0700), 0);
     file_write(log, "production.log", "of an application\n");
     end = process_run("--dir", folder, "--check-config", NULL);
-    process_expect(&end, EX_CONFIG, "the folder log holds \"production.log\"");
+    process_expect(&end, EX_CONFIG, "the directory log contains \"production.log\"");
     file_remove(log, "production.log");
     ck_assert_int_eq(rmdir(log), 0);
     ck_assert_int_eq(rmdir(folder), 0);

@@ -392,7 +392,7 @@ START_TEST(a_log_that_is_not_wanted_any_more_is_loaded_and_put_away) {
              server.folder, server.folder);
     ck_assert_int_eq(system(command), 0);
     server_expect_refusal(&server, 70, "--appendonly no", NULL);
-    server_expect_log(&server, "rename the folder log");
+    server_expect_log(&server, "rename the directory log");
     server_remove_folder(server.folder);
 }
 END_TEST

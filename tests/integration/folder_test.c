@@ -103,7 +103,7 @@ START_TEST(a_log_in_the_folder_of_an_application_is_refused_and_loads_on_its_own
     for (size_t i = 0; i < UNIT_COUNT(both); i++) {
         struct process_end end = process_run("--port", "0", "--unixsocket", "socket", "--dir",
                                              server.folder, "--appendonly", both[i], NULL);
-        process_expect(&end, EX_CANTCREAT, "the folder log holds \"development.log\"");
+        process_expect(&end, EX_CANTCREAT, "the directory log contains \"development.log\"");
         expect_text(server.folder, "log/development.log", "GET /\n");
     }
     run(server.folder, "rm log/development.log");
@@ -150,7 +150,7 @@ START_TEST(a_folder_log_old_that_is_no_log_s_is_neither_replaced_nor_removed) {
     server_end(&server);
     struct process_end end = process_run("--port", "0", "--unixsocket", "socket", "--dir",
                                          server.folder, "--appendonly", "no", NULL);
-    process_expect(&end, EX_CANTCREAT, "the folder log.old holds \"production.log\"");
+    process_expect(&end, EX_CANTCREAT, "the directory log.old contains \"production.log\"");
     server_restart(&server, server_worker_options[_i], NULL);
     ask(&server, "1", "GET key");
     expect_text(server.folder, "log.old/production.log", "GET /\n");

@@ -62,7 +62,7 @@ START_TEST(later_options_and_values_can_be_set_and_read) {
     expect_setting(client, (const char *const[]){"cluster-databases", "16"});
     EXPECT_PART(client, "must be one of the following", "CONFIG SET log-format xml");
     server_expect_log(&server, "'databases' is lowered to the maximum");
-    ck_assert_uint_eq(server_log_count(&server, "'repl-diskless-load' has no meaning"), 1);
+    ck_assert_uint_eq(server_log_count(&server, "'repl-diskless-load' is accepted for"), 1);
     redisFree(client);
     server_stop(&server);
 }

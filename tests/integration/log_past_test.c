@@ -124,7 +124,7 @@ START_TEST(what_cannot_be_done_is_refused_and_changes_nothing) {
     expect_shell(&fixture, "ls -lR dump.* log undo > aside", 0, "");
     expect_shell(&fixture, "$log cut . --to '1d ago'", EX_DATAERR,
                  "the earliest recoverable point in time");
-    expect_shell(&fixture, "$log cut . --to noon", EX_USAGE, "\"noon\" is no time");
+    expect_shell(&fixture, "$log cut . --to noon", EX_USAGE, "\"noon\" is not a valid time");
     expect_shell(&fixture, "$log cut . 0 --to $first", EX_USAGE, "usage");
     expect_shell(&fixture, "$log cut . --to", EX_USAGE, "usage");
     expect_shell(&fixture, "$log export . dump.rdb", EX_CANTCREAT, "already exists");
@@ -219,7 +219,7 @@ START_TEST(a_cut_at_a_position_replaces_the_snapshot_of_any_dbfilename) {
                  "$log cut . $($log dump . | grep -m 1 -B 1 database_flush | "
                  "sed -n 's/^frame position=\\([0-9]*\\).*/\\1/p') && "
                  "rm a.snapshot z.snapshot && mv cache.snapshot dump.snapshot",
-                 EX_OK, "and cache.rdb is gone");
+                 EX_OK, "and cache.rdb was removed");
     start(&fixture);
     expect_second(&fixture);
     fixture_close(&fixture);

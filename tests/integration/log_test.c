@@ -400,7 +400,7 @@ START_TEST(a_cut_after_a_crash_keeps_the_tail_in_its_copy_and_not_in_the_log) {
                          "test -e s/log/tail || { rm -r s; echo 2; exit; }; cp out said; "
                          "$bin/tarn-log verify s/log >> said 2>&1; truncate -s 8192 s/log/tail; "
                          "$bin/tarn-log verify s/log >> said 2>&1; %s kill -9 $pid; wait; "
-                         "cat said out | grep -c 'missing or damaged'; rm -r s said",
+                         "cat said out | grep -c 'missing or corrupt'; rm -r s said",
                          start),
                      0);
     ck_assert_str_eq(fixture->output, "2\n");

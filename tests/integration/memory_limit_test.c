@@ -78,7 +78,7 @@ START_TEST(config_set_takes_a_percentage_or_bytes_all_or_nothing) {
 
     EXPECT(client, "+OK", "CONFIG SET maxmemory 200mb");
     set_mib(&container, LIMIT, 210);
-    server_expect_log(&container.server, "210 MiB, and maxmemory leaves no room");
+    server_expect_log(&container.server, "210 MiB, and maxmemory is too high");
     ck_assert_int_eq(info(client, "maxmemory"), 200 * MIB);
     container_stop(&container);
 }
