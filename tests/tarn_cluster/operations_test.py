@@ -33,7 +33,7 @@ class Operations(unittest.TestCase):
     def test_each_cause_of_waits_has_a_row(self) -> None:
         """In the order of the server's table."""
         self.assertEqual(quoted_under("Why is a client slow?"),
-                         re.findall(r'\] = \{"(\w+)"', read("src/core/execute/wait_causes.c")))
+                         re.findall(r'\] =\s+\{"(\w+)"', read("src/core/execute/wait_causes.c")))
 
     def test_each_alert_has_a_row(self) -> None:
         """And no row is left of an alert that is gone."""
