@@ -39,7 +39,7 @@ static void finish(struct copy *copy, int source, int target) {
     struct stat status;
     if (check(copy, fstat(source, &status) == 0)) {
         check(copy, fchown(target, status.st_uid, status.st_gid) == 0 || geteuid() != 0);
-        fchmod(target, status.st_mode & ACCESSPERMS);
+        fchmod(target, status.st_mode & (S_IRWXU | S_IRWXG | S_IRWXO));
         errno = S_ISDIR(status.st_mode) ? file_sync_open_directory(target)
                                         : (fsync(target) == 0 ? 0 : errno);
         check(copy, errno == 0);

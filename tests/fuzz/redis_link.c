@@ -138,7 +138,7 @@ static enum redis_feed_file source_file(void *context, uint64_t *position, uint6
 static bool source_file_read(void *context, uint64_t offset, size_t most, struct buffer *out) {
     (void)context;
     ASSERT(offset + most <= 3);
-    buffer_append(out, "RDB" + offset, most);
+    buffer_append(out, &"RDB"[offset], most);
     return true;
 }
 

@@ -37,7 +37,7 @@ static void fill(const struct redis *redis) {
     static const char *const after[] = {
         "INCRBYFLOAT float 1.5",
         "HINCRBYFLOAT h x 0.25",
-        "GETEX a PXAT " NO_EXPIRY,
+        ("GETEX a PXAT " NO_EXPIRY),
         "MULTI",
         "SET b 2",
         "SELECT 3",

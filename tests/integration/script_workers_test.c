@@ -480,8 +480,8 @@ static const char *const transfers[] = {
     /* It has written before it wants a key that it does not name. */
     "redis.call('DECRBY', KEYS[1], 3) return redis.call('INCRBY', ARGV[1], 3)",
     /* It only reads before. */
-    "local value = redis.call('GET', KEYS[1]) or 0 redis.call('GET', ARGV[1]) "
-    "redis.call('SET', KEYS[1], value - 1) return redis.call('INCRBY', ARGV[1], 1)",
+    ("local value = redis.call('GET', KEYS[1]) or 0 redis.call('GET', ARGV[1]) "
+     "redis.call('SET', KEYS[1], value - 1) return redis.call('INCRBY', ARGV[1], 1)"),
     /* It stays on its worker. */
     "redis.call('INCRBY', KEYS[1], 2) return redis.call('DECRBY', KEYS[1], 2)",
 };

@@ -18,7 +18,8 @@
 #ifndef TARN_TESTS_UNIT_UNIT_H
 #define TARN_TESTS_UNIT_UNIT_H
 
-#include <check.h>
+#include "tests/unit/assertions.h"
+
 #include <glob.h>
 #include <stdint.h>
 #include <stdio.h>

@@ -43,8 +43,7 @@ static void *allocate(void *context, void *block, size_t old_bytes, size_t new_b
 
 static int panic(lua_State *lua) {
     (void)lua;
-    ASSERT(!"an error of Lua outside of interpreter_run()");
-    return 0;
+    assertion_failed(__FILE__, __LINE__, "an error of Lua outside of interpreter_run()");
 }
 
 /* Notes where the error was raised: in a function of Lua, or in one of C that it called. */

@@ -26,7 +26,10 @@ void mutex_init(struct mutex *mutex, enum mutex_rank rank) {
 void mutex_init_spinning(struct mutex *mutex, enum mutex_rank rank) {
     pthread_mutexattr_t attributes;
     int failed = pthread_mutexattr_init(&attributes);
+#ifdef __GLIBC__
+    /* Adaptive mutexes are a glibc extension. Other C libraries use their default type. */
     failed |= pthread_mutexattr_settype(&attributes, PTHREAD_MUTEX_ADAPTIVE_NP);
+#endif
     failed |= pthread_mutex_init(&mutex->pthread, &attributes);
     ASSERT(failed == 0);
     pthread_mutexattr_destroy(&attributes);

@@ -459,9 +459,11 @@ struct network_result network_write(int fd, const void *bytes, size_t length) {
 
 struct network_result network_write_parts(int fd, const struct iovec *parts, size_t count) {
     ASSERT(count > 0);
+    /* msg_iovlen is a size_t in glibc and an int in musl. This type converts to both. */
+    const uint16_t parts_count = (uint16_t)(count < IOV_MAX ? count : IOV_MAX);
     /* The kernel only reads the parts, though the structure's type does not say so. */
     struct msghdr message = {.msg_iov = (struct iovec *)(uintptr_t)parts,
-                             .msg_iovlen = count < IOV_MAX ? count : IOV_MAX};
+                             .msg_iovlen = parts_count};
     ssize_t sent;
     do {
         sent = sendmsg(fd, &message, MSG_NOSIGNAL);

@@ -6,7 +6,6 @@
 #include "base/build_commit.h"
 #include "base/logger.h"
 
-#include <execinfo.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
@@ -16,6 +15,11 @@
 #include <time.h>
 #include <ucontext.h>
 #include <unistd.h>
+
+/* musl has no backtrace(). */
+#ifdef __GLIBC__
+#include <execinfo.h>
+#endif
 
 #define CRASH_FRAMES_MAX 64
 
@@ -186,6 +190,14 @@ static void report_cause(struct report *report, const siginfo_t *info, const uco
     report_text(report, "\n\n--- BACKTRACE\n");
 }
 
+#ifdef __GLIBC__
+
+/* The first call of backtrace() loads a library, which is not safe in a signal handler. */
+static void prepare_backtrace(void) {
+    void *frame;
+    backtrace(&frame, 1);
+}
+
 /* The C library writes a backtrace to descriptors only, the logger may write elsewhere: a pipe,
  * which holds all of it, leads from one to the other. */
 static void report_backtrace(void) {
@@ -206,6 +218,17 @@ static void report_backtrace(void) {
     }
     close(ends[0]);
 }
+
+#else
+
+static void prepare_backtrace(void) {
+}
+
+static void report_backtrace(void) {
+    logger_write_raw("This C library does not support backtraces. Use a core dump instead.\n");
+}
+
+#endif
 
 /* Ends as if there had been no handler. A fault happens again as soon as the handler returns, and
  * abort() goes on by itself; what another process sent must be sent again, and to a process with
@@ -243,9 +266,7 @@ static void crash_arrived(int number, siginfo_t *info, void *context) {
 
 void signals_report_crashes(const char *version) {
     crash.version = version;
-    /* The first backtrace of a process loads a library, which a handler must not. */
-    void *frame;
-    backtrace(&frame, 1);
+    prepare_backtrace();
     struct sigaction action = {.sa_sigaction = crash_arrived, .sa_flags = SA_SIGINFO};
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < COUNT_OF(crash_signals); i++) {

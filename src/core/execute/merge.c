@@ -139,7 +139,7 @@ static enum merge_kind kind_of(const struct effect_record *record) {
 
 static void add_effect(struct merge *merge, const struct tail_effect *effect, uint64_t token) {
     const struct merge_item item = {
-        .token = token, .position = effect->position, .kind = kind_of(effect->record)};
+        .token = token, .position = effect->position, .kind = (uint16_t)kind_of(effect->record)};
     merge_parts_add(&merge->parts, &item, effect->bytes);
 }
 

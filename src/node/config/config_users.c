@@ -189,7 +189,7 @@ int config_users_save(const struct config *config, const struct users *users) {
     struct buffer text = BUFFER_EMPTY;
     users_describe(users, &text);
     struct stat status;
-    mode_t mode = stat(path, &status) == 0 ? status.st_mode & ALLPERMS : NEW_FILE_MODE;
+    mode_t mode = stat(path, &status) == 0 ? status.st_mode & ~(mode_t)S_IFMT : NEW_FILE_MODE;
     int error =
         text.length > USERS_FILE_BYTES_MAX ? EFBIG : file_replace(path, buffer_span(&text), mode);
     buffer_free(&text);

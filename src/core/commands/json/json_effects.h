@@ -12,7 +12,7 @@ _Static_assert(EFFECT_JSON_REMOVE - EFFECT_JSON_PUT == JSON_EDIT_REMOVE,
                "effects are in the order of edits");
 
 static inline struct effect json_effect_of(const struct json_edit *edit) {
-    return (struct effect){.kind = (enum effect_kind)(EFFECT_JSON_PUT + edit->kind),
+    return (struct effect){.kind = (enum effect_kind)(EFFECT_JSON_PUT + (int)edit->kind),
                            .field = edit->location,
                            .value = edit->value,
                            .number = (int64_t)edit->number,

@@ -118,7 +118,7 @@ static struct span mark_of(const struct entry *entry, char text[STREAM_ID_TEXT_B
 static bool write_view(struct call *call, struct place *place, struct buffer *out) {
     const struct entry *entry = place_entry(place);
     const enum carriage_view view =
-        call->args[2].length == 1 ? call->args[2].bytes[0] : CARRIAGE_STUB;
+        call->args[2].length == 1 ? (enum carriage_view)call->args[2].bytes[0] : CARRIAGE_STUB;
     const enum value_type type = value_type_of(entry);
     uint64_t limit = 0;
     uint64_t count = 0;

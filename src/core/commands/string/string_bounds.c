@@ -45,7 +45,7 @@ static const struct {
     {"exat", SET_EXAT, EXPIRY_OPTIONS},
     {"pxat", SET_PXAT, EXPIRY_OPTIONS},
     {"persist", SET_PERSIST, EXPIRY_OPTIONS | BOUND_ENX},
-    {"enx", BOUND_ENX, BOUND_ENX | SET_PERSIST},
+    {"enx", BOUND_ENX, BOUND_ENX | (unsigned)SET_PERSIST},
 };
 
 static unsigned option_at(const struct call *call, uint32_t i, unsigned given) {

@@ -199,7 +199,8 @@ static void *read_rest(void *context) {
     transport_watch(transport, loop, LOOP_READ, note_events, &events);
     for (int wanted = '1'; wanted <= '9' + 1; wanted++) {
         char byte = 0;
-        for (events = 0; events == 0;) {
+        events = 0;
+        while (events == 0) {
             loop_run(loop, LOOP_WAIT_FOREVER);
         }
         ck_assert_int_eq(transport_read(transport, &byte, 1).status,

@@ -232,7 +232,7 @@ START_TEST(no_item_is_forgotten_and_false_positives_have_the_asked_rate) {
         expect(rows[i].creation, NULL);
         count_ones("BF.ADD", 0, ADDED);
         ck_assert_int_eq(count_ones("BF.EXISTS", 0, ADDED), ADDED);
-        const double rate = (double)count_ones("BF.EXISTS", ADDED, ASKED) / ASKED;
+        const double rate = (double)count_ones("BF.EXISTS", ADDED, ASKED) / (double)ASKED;
         printf("%s: false positives %g\n", rows[i].creation, rate);
         ck_assert_double_eq_tol(rate, rows[i].rate, rows[i].rate / 4);
     }
@@ -350,7 +350,7 @@ static void run_exported(const char *at) {
 
 START_TEST(exported_commands_make_the_same_filter_under_other_defaults) {
     static const char *const creations[] = {"BF.ADD k a", "BF.INSERT k TIGHTENING 0.3",
-                                            "BF.INSERT k NONSCALING SEED " SEED};
+                                            ("BF.INSERT k NONSCALING SEED " SEED)};
     for (size_t i = 0; i < UNIT_COUNT(creations); i++) {
         struct buffer commands = BUFFER_EMPTY;
         open_harness();

@@ -39,7 +39,7 @@ static enum redis_feed_file source_file(void *context, uint64_t *position, uint6
 
 static bool source_file_read(void *context, uint64_t offset, size_t most, struct buffer *out) {
     struct fixture *fixture = context;
-    buffer_append(out, FILE_TEXT + offset, most < 7 ? most : 7);
+    buffer_append(out, &FILE_TEXT[offset], most < 7 ? most : 7);
     return !fixture->is_unreadable;
 }
 
@@ -184,7 +184,7 @@ START_TEST(replica_that_was_there_goes_on_at_its_byte) {
     ck_assert(fill(&fixture, 0));
     char text[200];
     snprintf(text, sizeof(text), "+CONTINUE %s\r\n%s" DEL_A, redis_stream_id(fixture.stream),
-             DEL_A + 5);
+             &DEL_A[5]);
     expect(&fixture, text);
     ck_assert(say(&fixture, "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$3\r\n705\r\n"));
     ck_assert_uint_eq(fixture.asked, 1);
