@@ -81,7 +81,12 @@ static bool limit_session(const X509_STORE_CTX *check) {
     const SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
     SSL_SESSION *session = SSL_get_session(ssl);
     const int64_t expiry = expiry_of(X509_STORE_CTX_get0_chain(check));
-    const int64_t seconds_left = expiry - 1 - SSL_SESSION_get_time(session);
+#if OPENSSL_VERSION_PREREQ(3, 4)
+    const int64_t started = SSL_SESSION_get_time_ex(session);
+#else
+    const int64_t started = SSL_SESSION_get_time(session);
+#endif
+    const int64_t seconds_left = expiry - 1 - started;
     if (seconds_left < SSL_SESSION_get_timeout(session)) {
         SSL_SESSION_set_timeout(session, seconds_left > 0 ? (long)seconds_left : 0);
     }
