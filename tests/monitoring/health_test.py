@@ -178,7 +178,7 @@ class Health(unittest.TestCase):
         primary.process.terminate()
         primary.expect(503, 200, "shutting down")
         order(primary.port, "SHUTDOWN", "ABORT")
-        primary.expect(200, 200, "serves")
+        primary.expect(200, 200, "is serving")
         with contextlib.closing(Connection(primary.port)) as client:
             client.send(b"DEBUG SLEEP 1000\r\n")
             primary.expect(503, 200, "blocking a worker")
