@@ -285,7 +285,7 @@ class Run:
         cluster = self._read_to_move()
         old = cluster.find(self.args.name)
         if old.is_loading:
-            raise NodeError(f"cannot replace {old.address}: it is running and loading its data")
+            raise NodeError(f"cannot replace {old.address}: it is loading its data")
         if not old.problem:
             raise NodeError(f"{old.address} is still running: add the new node, then remove this one")
         if not old.flags & {"fail", "fail?"}:
