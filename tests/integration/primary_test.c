@@ -570,7 +570,7 @@ START_TEST(handshake_is_refused_unless_it_is_as_it_should_be) {
            "REPLCONF tarn-link 2-1 00112233445566778899aabbccddeeff");
     EXPECT(client, "+OK", "MULTI");
     EXPECT(client, "+QUEUED", "REPLCONF tarn-link 1 00112233445566778899aabbccddeeff");
-    EXPECT(client, "[-ERR REPLCONF tarn-link must be the last request]", "EXEC");
+    EXPECT(client, "[-ERR REPLCONF tarn-link must be the last request in a pipeline]", "EXEC");
     EXPECT(client, "-ERR syntax error", "REPLCONF listening-port");
     EXPECT(client, "-ERR value is not an integer or out of range", "REPLCONF listening-port x");
     EXPECT(client, "-ERR Unrecognized REPLCONF option: other", "REPLCONF other 1");

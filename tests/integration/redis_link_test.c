@@ -626,7 +626,7 @@ START_TEST(command_with_an_option_that_is_not_known_here_ends_the_link) {
     append_command(stream, length, "SET c 1");
     say(client, "REPLICAOF 127.0.0.1 %d", port);
     int fd = answer_as_redis(listener, stream);
-    server_expect_log(&server, "command \"SET\" of key \"b\" in database 0: ERR syntax error");
+    server_expect_log(&server, "command \"SET\" on key \"b\" in database 0: ERR syntax error");
     EXPECT(client, "[1 nil nil]", "MGET a b c");
     EXPECT_PART(client, "master_link_status:down", "INFO replication");
     close(fd);

@@ -103,7 +103,7 @@ END_TEST
 START_TEST(each_limit_makes_the_window_shorter_and_the_log_says_so_once) {
     static const char *const limits[][2] = {
         {"--undo-window-size 3mb", "shortened: undo-window-size has been reached"},
-        {"--log-size-max 8mb", "cut short: half of log-size-max is in use"},
+        {"--log-size-max 8mb", "shortened: half of log-size-max is in use"},
     };
     for (size_t i = 0; i < UNIT_COUNT(limits); i++) {
         struct server server = server_start(SMALL, limits[i][0], NULL);

@@ -135,7 +135,7 @@ static void put_in_sync(struct member *member, uint16_t node, enum map_change_ki
     put_change(member, &change, changes);
     char text[MAP_ID_TEXT_BYTES];
     member_say(member, MEMBER_NOTICE, "Replica %s %s the in-sync set%s.",
-               map_id_format(text, change.node), flag ? "is joining" : "is leaving",
+               map_id_format(text, change.node), flag ? "joins" : "leaves",
                flag || is_gone(member, who) ? "" : reasons[member_disk_of(who)]);
 }
 

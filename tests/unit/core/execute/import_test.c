@@ -360,7 +360,7 @@ START_TEST(import_has_the_server_run_scripts_in_their_turn) {
     plan.scripts = (struct import_scripts){.context = &fixture, .run = note_script};
     ck_assert_int_eq(import_aof(&plan, "appendonly.aof", &fixture.result, &fixture.report),
                      IMPORT_REFUSED);
-    expect_report(&fixture, "command \"EVALSHA\" of key \"z\" in database 3: NOSCRIPT");
+    expect_report(&fixture, "command \"EVALSHA\" on key \"z\" in database 3: NOSCRIPT");
     fixture.harness.database = 3;
     expect(&fixture, "GET notes", "$3\r\nxyz\r\n");
     expect(&fixture, "GET a", "$1\r\n2\r\n");
@@ -383,9 +383,9 @@ START_TEST(import_refuses_commands_that_it_cannot_run) {
         {SPAN_LITERAL("*2\r\n$6\r\nSELECT\r\n$2\r\n16\r\n" SET_A),
          "database index is out of range"},
         {SPAN_LITERAL("*4\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n$3\r\nNEW\r\n"),
-         "command \"SET\" of key \"a\" in database 0: ERR syntax error (AOF file "},
+         "command \"SET\" on key \"a\" in database 0: ERR syntax error (AOF file "},
         {SPAN_LITERAL("*4\r\n$7\r\nRESTORE\r\n$1\r\na\r\n$1\r\n0\r\n$1\r\nx\r\n"),
-         "command \"RESTORE\" of key \"a\" in database 0: ERR DUMP payload version or checksum"},
+         "command \"RESTORE\" on key \"a\" in database 0: ERR DUMP payload version or checksum"},
         {SPAN_LITERAL("*3\r\n$4\r\nEVAL\r\n$8\r\nreturn 1\r\n$1\r\n0\r\n"),
          "only a server can run scripts"},
     };

@@ -207,7 +207,7 @@ START_TEST(a_difference_is_looked_at_key_by_key_before_it_is_judged) {
     ck_assert_uint_eq(fixture.verdict.slot, 7);
     ck_assert(fixture.verdict.keys_are_known);
     ck_assert_uint_eq(fixture.verdict.keys, 1);
-    ck_assert_str_eq(fixture.named.bytes, "\"{a}x\" of database 0");
+    ck_assert_str_eq(fixture.named.bytes, "\"{a}x\" in database 0");
     ck_assert(!next(&fixture, 0, 9000, &request));
     buffer_free(&rows);
     close_fixture(&fixture);
@@ -276,7 +276,7 @@ START_TEST(keys_that_only_one_side_has_are_named_so) {
     digest_rounds_report(fixture.rounds, one, &digest);
     ck_assert_uint_eq(fixture.verdict.keys, 2);
     ck_assert_str_eq(fixture.named.bytes,
-                     "\"{a}x\" of database 0 (not on the replica), \"{a}y\" of "
+                     "\"{a}x\" in database 0 (not on the replica), \"{a}y\" in "
                      "database 0 (only on the replica)");
     buffer_free(&rows);
     close_fixture(&fixture);

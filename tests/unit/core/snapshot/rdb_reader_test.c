@@ -224,7 +224,8 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
          "RDB file \"test.rdb\" at byte 9: expected an opcode or a value type, found 08 01 6b 01 "
          "78 ff "},
         {"REDIS0010", SPAN_LITERAL("\xf7\x81\x00\x10\x83\x10\x51\x87\x20\x92\x02\x01\x02\x03\x00"),
-         RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 9: data of the module \"ABCDEFGHI\""},
+         RDB_READ_REFUSED,
+         "RDB file \"test.rdb\" at byte 9: found data of the module \"ABCDEFGHI\""},
         {"REDIS0010", SPAN_LITERAL("\xf6"), RDB_READ_REFUSED,
          "RDB file \"test.rdb\" at byte 9: functions in the format of a Redis 7.0 release "
          "candidate"},

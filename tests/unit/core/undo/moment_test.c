@@ -222,7 +222,7 @@ START_TEST(a_position_must_begin_a_group_of_that_time) {
         }
     }
     expect_none(node, (struct moment_wish){.time_ms = SECOND(3), .position = second}, MOMENT_FAILED,
-                "is of 2023-11-14T22:13:22.000Z, not of 2023-11-14T22:13:23.000Z");
+                "was made at 2023-11-14T22:13:22.000Z, not at 2023-11-14T22:13:23.000Z");
     written_node_free(node);
 }
 END_TEST

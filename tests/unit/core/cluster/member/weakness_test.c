@@ -186,9 +186,10 @@ START_TEST(disks_that_keep_nothing_are_named) {
     nodes[1].disk = MEMBER_DISK_FAILS;
     expect(&view,
            "The disk is full, or the append-only log has reached log-size-max (10.0.0.1:6379): ");
-    ck_assert_ptr_nonnull(strstr(text.bytes, " | The disk fails (10.0.0.2:6379): "));
+    ck_assert_ptr_nonnull(
+        strstr(text.bytes, " | The disk fails with I/O errors (10.0.0.2:6379): "));
     nodes[0].is_away = true; /* nobody knows */
-    expect(&view, "The disk fails (10.0.0.2:6379): ");
+    expect(&view, "The disk fails with I/O errors (10.0.0.2:6379): ");
 }
 END_TEST
 
