@@ -7,6 +7,8 @@
 #include "core/store/value.h"
 #include "tests/unit/core/store/slot_bytes.h"
 
+#include <stdlib.h>
+
 #define DATABASES 16
 #define LINE_BYTES_MAX 4096
 
