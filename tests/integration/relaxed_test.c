@@ -146,7 +146,7 @@ START_TEST(a_relaxed_client_uses_all_shards_at_once) {
     node_expect_soon(front, "state=down", "INFO forwarding");
     node_expect_soon(front, "+OK", "CONFIG SET cluster-forward-timeout 100");
     send_at_once(client, "SET c 1\r\nSET b 1\r\nMSET b 2 c 2\r\nGET b\r\n");
-    const char *const replies[] = {"CLUSTERDOWN The request", "+OK", "CLUSTERDOWN A part", "2"};
+    const char *const replies[] = {"CLUSTERDOWN The request", "+OK", "CLUSTERDOWN Part", "2"};
     for (size_t i = 0; i < UNIT_COUNT(replies); i++) {
         expect_next(client, replies[i]);
     }
