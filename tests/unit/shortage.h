@@ -28,7 +28,7 @@ static inline void shortage_set(rlim_t bytes) {
     ck_assert_int_eq(setrlimit(RLIMIT_AS, &limit), 0);
 }
 
-/* Returns false, and marks the test as skipped, if the allocator needs the address space. */
+/* Returns false, and marks the test as skipped, if the address space cannot be limited. */
 static inline bool shortage_begin(size_t room_bytes) {
 #ifdef TARN_SANITIZED
     (void)room_bytes;
@@ -41,6 +41,12 @@ static inline bool shortage_begin(size_t room_bytes) {
     ck_assert_int_eq(fscanf(file, "%lu", &pages), 1);
     fclose(file);
     shortage_set((rlim_t)pages * (rlim_t)sysconf(_SC_PAGESIZE) + room_bytes);
+    struct rlimit limit;
+    ck_assert_int_eq(getrlimit(RLIMIT_AS, &limit), 0);
+    if (limit.rlim_cur == RLIM_INFINITY) {
+        unit_skip("this system ignores RLIMIT_AS, as qemu-user does");
+        return false;
+    }
     return true;
 #endif
 }
