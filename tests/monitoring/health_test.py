@@ -90,9 +90,9 @@ class Health(unittest.TestCase):
     def form_shard(self, nodes: List[Node]) -> None:
         """Makes a cluster of one shard, and checks each condition on the way."""
         first = nodes[0]
-        first.expect(503, 503, "does not belong to a cluster")
+        first.expect(503, 503, "no cluster")
         order(first.port, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-        first.expect(200, 200, "is serving requests")
+        first.expect(200, 200, "primary that serves")
         for node in nodes[1:]:
             order(first.port, "CLUSTER", "MEET", "127.0.0.1", node.port)
             node.expect(200, 503, "without slots")
@@ -149,7 +149,7 @@ class Health(unittest.TestCase):
 
         for voter in voters:
             voter.process.send_signal(signal.SIGSTOP)
-        replica.expect(503, 503, "cannot reach the cluster leader")
+        replica.expect(503, 503, "hears no leader")
 
     def test_haproxy_closes_the_connections_to_a_former_primary(self) -> None:
         first, second, third = nodes = self.start_nodes(3)
@@ -176,9 +176,9 @@ class Health(unittest.TestCase):
         order(primary.port, "CONFIG", "SET", "shutdown-timeout", 1000)
         order(primary.port, "SET", "key", "that the replica lacks")
         primary.process.terminate()
-        primary.expect(503, 200, "shutting down")
+        primary.expect(503, 200, "shuts down")
         order(primary.port, "SHUTDOWN", "ABORT")
-        primary.expect(200, 200, "is serving")
+        primary.expect(200, 200, "serves")
         with contextlib.closing(Connection(primary.port)) as client:
             client.send(b"DEBUG SLEEP 1000\r\n")
-            primary.expect(503, 200, "blocking a worker")
+            primary.expect(503, 200, "holds a worker")

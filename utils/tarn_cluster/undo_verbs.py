@@ -329,7 +329,7 @@ class UndoRun:
         """Writes the old libraries back, and tells how to get the present ones again. False: a shard has failed."""
         began = moment_text(fence_ms(self.jobs, self.shards.owners(self._shard_slots())))
         words = ["undo", "--to", began, "--only-functions", *(["--shard", self.args.shard] if self.args.shard else [])]
-        self.say("To return to the current function libraries: "
+        self.say("To get the present functions again: "
                  f"{suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
         return functions.apply()
 

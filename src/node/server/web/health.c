@@ -18,19 +18,19 @@ enum condition {
     STUCK,
 };
 
+/* Probes may match the released response bodies, so do not reword them. */
 static const char *const sentences[] = {
-    [LOADING] = "The node is loading its data.",
+    [LOADING] = "The node loads its data.",
     [UNLINKED] = "The node is a replica without a link to its primary.",
     [CATCHING_UP] = "The node is a replica that is not in the in-sync set.",
-    [WITHOUT_LEADER] = "The node is a replica that cannot reach the cluster leader.",
+    [WITHOUT_LEADER] = "The node is a replica that hears no leader of the cluster.",
     [REPLICA] = "The node is a replica in sync.",
-    [WITHOUT_CLUSTER] = "The node does not belong to a cluster with assigned slots.",
-    [WITHOUT_LEASE] =
-        "The node is a primary without a lease from the cluster, so it cannot serve requests.",
+    [WITHOUT_CLUSTER] = "The node is in no cluster that has slots.",
+    [WITHOUT_LEASE] = "The node is a primary without a lease.",
     [WITHOUT_SLOTS] = "The node is a primary without slots.",
-    [PRIMARY] = "The node is a primary and is serving requests.",
-    [STOPPING] = "The node is shutting down.",
-    [STUCK] = "A long-running command or script is blocking a worker.",
+    [PRIMARY] = "The node is a primary that serves.",
+    [STOPPING] = "The node shuts down.",
+    [STUCK] = "A long command or script holds a worker.",
 };
 
 /* The condition of a replica whose map shows it in sync. Without a leader that map may be out of
@@ -77,7 +77,7 @@ static enum condition condition_of(const struct server *server) {
 }
 
 void health_serve_alive(struct web_request *request) {
-    web_answer_sentence(request, HTTP_OK, "The node is running.");
+    web_answer_sentence(request, HTTP_OK, "The node runs.");
 }
 
 void health_serve_ready(struct web_request *request) {
