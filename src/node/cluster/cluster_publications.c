@@ -170,8 +170,7 @@ static void tell_lost(struct cluster_publications *publications) {
     if (atomic_load(&publications->lost) != 0 && now_ms - publications->told_ms >= TELL_MS) {
         publications->told_ms = now_ms;
         log_warning("Cluster bus: %llu messages of PUBLISH were too large or too frequent to "
-                    "forward, so subscribers on other nodes missed them. Use SPUBLISH, or raise "
-                    "cluster-link-sendbuf-limit.",
+                    "forward, so some subscribers missed them. Publish smaller or fewer messages.",
                     (unsigned long long)atomic_exchange(&publications->lost, 0));
     }
 }

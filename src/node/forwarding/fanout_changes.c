@@ -105,11 +105,12 @@ static void end_change(struct fanout *fanout) {
     struct buffer text = BUFFER_EMPTY;
     const uint32_t missed = list_missed(fanout, &text);
     if (missed > 0) {
-        reply_error_format(fanout_reply(fanout),
-                           "ERR The command has run on %u of %u %s. It did not reach %.*s",
-                           fanout->questions_count - missed, fanout->questions_count,
-                           fanout->questions[0].is_for_shard ? "primaries" : "nodes",
-                           (int)text.length, text.bytes);
+        reply_error_format(
+            fanout_reply(fanout),
+            "ERR The command has run on %u of %u %s. It was not acknowledged by %.*s",
+            fanout->questions_count - missed, fanout->questions_count,
+            fanout->questions[0].is_for_shard ? "primaries" : "nodes", (int)text.length,
+            text.bytes);
         buffer_free(&text);
         fanout_end(fanout);
         return;
@@ -221,7 +222,7 @@ static void script_load_step(struct fanout *fanout) {
     }
     struct buffer text = BUFFER_EMPTY;
     if (list_missed(fanout, &text) > 0) {
-        log_notice("SCRIPT LOAD did not reach %.*s", (int)text.length, text.bytes);
+        log_notice("SCRIPT LOAD was not acknowledged by %.*s", (int)text.length, text.bytes);
     }
     buffer_free(&text);
     fanout_end_with(fanout, &fanout->questions[0]);

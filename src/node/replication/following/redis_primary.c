@@ -105,8 +105,8 @@ static void import_end(struct redis_primary *redis) {
     const struct import_result *result = &redis->importer.result;
     worker->executor.changes += result->keys + result->commands;
     if (result->failed_commands > 0 && redis->failed_commands++ == 0) {
-        log_warning("A command replicated from the primary failed on this node, so their data may "
-                    "differ: %s",
+        log_warning("A command replicated from the primary failed on this node, so its data "
+                    "differs from the primary's: %s",
                     result->failure);
     }
     importer_log_left_out(result->left_out & ~redis->left_out);
