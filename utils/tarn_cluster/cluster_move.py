@@ -274,8 +274,8 @@ class ClusterMove:
         for step in (self.copier.end, lambda: self.target.set_stage(Stage.COPYING)):
             with contextlib.suppress(NodeError):
                 step()
-        self.say(f"Clients must keep using the cluster of {self.source.address}. The other cluster has an incomplete "
-                 "copy and rejects writes. Run this command again to start over.")
+        self.say(f"Clients must keep using the source cluster ({self.source.address}). The target cluster has an "
+                 "incomplete copy and rejects writes. Run this command again to start over.")
 
     # ---- afterwards ----
 

@@ -97,9 +97,9 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
         end = moment_text(goal.until_ms) if goal.until_ms else f"the {goal.command}"
         lines.append(f"Keys that clients wrote after {end} are kept.")
         if lacks_note and not goal.until_ms:
-            lines.append(f"Warning: on shards that did not run this {goal.command}, all writes count as newer and are "
-                         "kept. If those shards were also affected, use --until TIME to specify when the unwanted "
-                         "change ended.")
+            lines.append("Warning: --keep-newer keeps all client writes on shards that did not run this "
+                         f"{goal.command}. If those shards were also affected, use --until TIME to specify when the "
+                         "unwanted change ended.")
     elif lacks_note:
         lines.append(f"Warning: shards that did not run this {goal.command} are also rolled back. Use --shard NODE to "
                      "select a single shard.")

@@ -811,9 +811,9 @@ static const struct option rows[] = {
         .default_text = "100",
         .help = "Takes a snapshot and trims the append-only log when the log has grown by this "
                 "percentage of the last snapshot's uncompressed size. 0 disables these snapshots. "
-                "Under heavy write load, the snapshot is postponed for ten times the duration of "
-                "the previous one, but only until the log has grown by four times the threshold or "
-                "by 1gb, whichever is more.",
+                "To avoid continuous snapshots, the server waits ten times as long as the last "
+                "snapshot took. It stops waiting once log growth reaches both 1gb and four times "
+                "this percentage.",
     },
     {
         .name = "auto-aof-rewrite-min-size",

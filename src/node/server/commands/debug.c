@@ -209,8 +209,7 @@ static void record_command(struct session *session) {
         reply_usage_error(session);
     } else if (node->keyspace->pins == NULL || node_is_led(node) ||
                node_has_flag(node, NODE_IS_LOADING)) {
-        reply_error(session->reply,
-                    "ERR Transaction records can be changed only on a cluster primary");
+        reply_error(session->reply, "ERR DEBUG RECORD can make changes only on a cluster primary");
     } else {
         struct call call = call_of(session);
         call_emit_record(&call, (uint16_t)slot, session->args[3],
