@@ -97,14 +97,20 @@ class Forwarding(undo_test.Tools):
         self.assertEqual(self.troubles(access), [])
 
     def test_check_names_a_transaction_whose_decider_is_silent(self) -> None:
-        node = self.start(*undo_test.IN_CLUSTER, "--enable-debug-command", "yes")
-        self.tool("create", node, "--replicas", 0, "--yes")
-        # A part of the year 1970 for slot 7. Its decider is of a map that this node has not seen yet.
-        name = b"p" + b"?" * 20 + struct.pack("<QQH", 2 ** 40, 1, 7)
-        node.ask("DEBUG", "RECORD", 7, name, struct.pack("<QIHH", 1, 0, 1, 7))
+        options = (*undo_test.IN_CLUSTER, "--enable-debug-command", "yes", "--cluster-require-full-coverage", "no")
+        self.tool("create", self.start(*options), self.start(*options), "--replicas", 0, "--yes")
+        # The only voter must survive, or the remaining node stops serving.
+        self.nodes.sort(key=lambda member: member.info("tarn_cluster_is_voter") != "1")
+        node, decider = self.nodes[0], self.nodes[1]
+        slot = own_row(node).slots[0]
+        name = (b"p" + bytes.fromhex(decider.text("CLUSTER", "MYSHARDID")) +
+                struct.pack("<QQH", 1, 1, own_row(decider).slots[0]))
+        decider.server.kill()
+        # A part that was prepared in 1970, and that only the dead shard can resolve.
+        node.ask("DEBUG", "RECORD", slot, name, struct.pack("<QIHH", 1, 0, 1, slot))
         wait_until("the part is reported", self.troubles)
         self.assertRegex("\n".join(self.troubles()), f"^a transaction over shards has pinned slots of {node} for ")
-        node.ask("DEBUG", "RECORD", 7, name)
+        node.ask("DEBUG", "RECORD", slot, name)
         wait_until("the part is no longer reported", lambda: not self.troubles())
 
     def test_utils_run_opens_the_ports_that_it_prints(self) -> None:
