@@ -110,7 +110,7 @@ class ClusterMove:
         is_whole = sample is None or all(node.keys <= sample for node in self.source.primaries)
         text = "\n  ".join([
             f"The cluster of {new} will replace the cluster of {old}:", *self.copier.plan_lines(),
-            f"It copies and verifies {count_text(keys, 'key')} ({memory}) while clients are still served.",
+            f"The migration copies and verifies {count_text(keys, 'key')} ({memory}) while clients are still served.",
             *([] if is_whole else [f"Verification counts all keys and compares {sample:,} per shard: see --sample."]),
             f"Writes are paused for at most {self.choices.pause_ms} ms while all shards switch over.",
             f"Then the old cluster {self._end_text()}."])

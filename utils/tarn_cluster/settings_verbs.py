@@ -104,7 +104,7 @@ class SettingsRun:
         rules = [">" + _ask(f"New password for {shown(name)}") if rule == "-" else rule for rule in given]
         setting = setting_of(self.nodes, USER, name)
         self._show_setting(setting)
-        self.say(f"{shown(name)} gets these rules: {' '.join(map(rule_text, rules))}")
+        self.say(f"{shown(name)} will be updated with these ACL rules: {' '.join(map(rule_text, rules))}")
         if len(setting.variants) > 1 and "reset" not in rules:
             self.say("Each node adds these rules to the user's existing rules, so the user may still differ between "
                      "nodes. Start with the rule `reset` to replace all rules.")

@@ -157,7 +157,7 @@ class Pass:
         except NodeError as error:
             unknown, failures = set(slots), [error]
         down = [node.address for node in self._shards.cluster.nodes.values() if node.failed]
-        reason = f"{NO_MARKS}. A node that is down may have it: {named(down)}" if down else NO_MARKS
+        reason = f"{NO_MARKS}. The missing part may be on a failed node: {named(down)}" if down else NO_MARKS
         self.left.update(dict.fromkeys(unknown, str(failures[0]) if failures else reason))
         if not all(map(_is_final, failures)):
             again |= unknown

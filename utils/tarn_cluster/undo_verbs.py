@@ -310,8 +310,8 @@ class UndoRun:
             self.say("Writes to the selected keys during the undo may also be rolled back.",
                      NEWER_WARNING.format(_keep_options(goal)))
         elif compared.count("missing"):
-            self.say("Deleting a key that was already missing is not logged, so such keys are restored even if a "
-                     "client has deleted them since.")
+            self.say("Missing keys are restored even if a client deleted them again after the unwanted change, "
+                     "because deleting a nonexistent key is not logged.")
 
     def _remarks(self, work: Pass) -> List[str]:
         """Sentences about keys that stay as they are, and about transactions that the moment may cut."""
@@ -329,7 +329,7 @@ class UndoRun:
         """Writes the old libraries back, and tells how to get the present ones again. False: a shard has failed."""
         began = moment_text(fence_ms(self.jobs, self.shards.owners(self._shard_slots())))
         words = ["undo", "--to", began, "--only-functions", *(["--shard", self.args.shard] if self.args.shard else [])]
-        self.say("To get the present functions again: "
+        self.say("To revert this change to the function libraries: "
                  f"{suggest(self.args.node, self.jobs.access, 'tarn-cluster', *words)}")
         return functions.apply()
 

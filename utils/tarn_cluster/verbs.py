@@ -166,7 +166,7 @@ class Run:
         cluster = self._read_to_move()
         node = cluster.find(self.args.name)
         if node.primary_id:
-            self.say(f"{node.address} is a replica: it has no slots.")
+            self.say(f"{node.address} is a replica: it has no slots. There is nothing to drain.")
             return 0
         return self._drain(cluster, self._primary(cluster, self.args.name)) or 0
 
@@ -442,7 +442,8 @@ class Run:
         if copies:
             self.say("The node's replicas are reassigned to the shards that need them most.")
         if node.slots and node.number("tarn_undo_reach_seconds") > 0 and FORMER_COUNT not in node.info:
-            self.say("The history of these slots is lost when the node leaves its shard: run any undo first.")
+            self.say("The point-in-time recovery history of these slots is lost when the node leaves its shard. "
+                     "If you need it, run tarn-cluster undo first.")
         moves = plan.drain(holders, node.id, cluster.keys)
         if not moves and not self._begun and not copies:
             self.say("No slots need to be migrated.")

@@ -23,9 +23,9 @@ static const struct {
     [WAIT_FOR_STORE] = {"store", "Slow commands from other clients held the lock on the requested "
                                  "keys. SLOWLOG GET shows them."},
     [WAIT_FOR_LOADING] = {"loading", "The node was loading its data at startup."},
-    [WAIT_FOR_CLUSTER] = {"cluster",
-                          "The node had to renew its lease with the cluster's voters. Check the "
-                          "network, and tarn_cluster_weakness in INFO cluster."},
+    [WAIT_FOR_CLUSTER] = {"cluster", "The node had to confirm its role with the cluster's voting "
+                                     "nodes (lease renewal). Check the "
+                                     "network, and tarn_cluster_weakness in INFO cluster."},
     [WAIT_FOR_TRANSACTION] = {"transaction", "The keys were locked by cross-shard transactions. "
                                              "CLUSTER TRANSACTIONS lists the open transactions."},
     [WAIT_FOR_COLD] = {"cold", "Values had to be read from tiered storage (cold-dir). Raise "

@@ -261,7 +261,8 @@ static const struct option rows[] = {
         .default_text = "100",
         .help =
             "Time in seconds during which a stream detects duplicates of a message added with XADD "
-            "IDMP. A stream adopts this default at its first such message; XCFGSET overrides it.",
+            "IDMP. Each stream keeps the value in effect at its first XADD IDMP, unless XCFGSET "
+            "overrides it.",
     },
     {
         .name = "stream-idmp-maxsize",
@@ -331,8 +332,8 @@ static const struct option rows[] = {
         .custom = &rate_option,
         .offset = offsetof(struct store_options, bloom_tightening),
         .default_text = "0.5",
-        .help = "Default TIGHTENING ratio (the error rate of each sub-filter relative to the "
-                "previous one) of Bloom filters created by BF.INSERT with SEED.",
+        .help = "Default TIGHTENING ratio for Bloom filters created by BF.INSERT with SEED. Each "
+                "new sub-filter's error rate is the previous rate multiplied by this ratio.",
     },
     {
         .name = "bf.bloom-memory-usage-limit",

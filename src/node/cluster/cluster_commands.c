@@ -468,7 +468,8 @@ static const struct command cluster_subcommands[] = {
     {CHANGE("set-config-epoch", 3, "config-epoch", "3.0.0", "Sets a new node's epoch."),
      .flags = CHANGE_FLAGS, .session = change_command, .complexity = "O(1)"},
     {CHANGE("set-databases", 3, "count", "7.2.4",
-            "Sets the number of sharded databases. One shard must own all slots."),
+            "Sets how many databases are distributed across shards (cluster-databases). Allowed "
+            "only while one shard owns all slots."),
      .flags = CHANGE_FLAGS, .features = FEATURES_ONE_SERVER, .session = change_command,
      .complexity = BY_SLOTS},
     {CHANGE("setslot", -4, "slot <IMPORTING node-id|MIGRATING node-id|NODE node-id|STABLE>",

@@ -151,8 +151,9 @@ static const struct option rows[] = {
         "Time in milliseconds after which an unreachable node is marked as failed. Values are "
         "clamped to the range 200 to 60000. An unreachable primary is replaced after a quarter of "
         "this time. A primary that is busy with one command is replaced after the full time, but "
-        "not before 30 seconds. The option also sets the heartbeat interval, so lower it on all "
-        "nodes within a tenth of the previous value, for example with tarn-cluster config. "
+        "not before 30 seconds. The option also sets the heartbeat interval. When lowering it, "
+        "update all nodes together (within a tenth of the old timeout), for example with "
+        "tarn-cluster config. "
         "Otherwise, nodes that still use a much higher value can be marked as failed."),
     {ROW("cluster-voters", voters, 0, "0",
          "Number of nodes that vote on failovers and other changes to the cluster topology: 3, 5 "
@@ -276,8 +277,8 @@ static const struct option rows[] = {
          "Stops serving all keys while any slot has no working primary."),
     {ROW("cluster-replica-no-failover", replica_no_failover, 0, "no",
          "Prevents automatic promotion of this replica. CLUSTER FAILOVER can still promote it, and "
-         "it still counts toward write-quorum. While it may be the only replica with some "
-         "acknowledged writes, no other replica is promoted."),
+         "it still counts toward write-quorum. If this replica might have acknowledged writes that "
+         "the other replicas lack, they are not promoted either."),
      .alias = "cluster-slave-no-failover", .type = OPTION_BOOL},
     {ROW("cluster-replica-reads", replica_reads, 0, "stale",
          "Sets the consistency of READONLY reads on replicas. With stale, a replica may return "
@@ -296,7 +297,8 @@ static const struct option rows[] = {
      .type = OPTION_INTEGER, .min = 1, .max = INT32_MAX, .settle = settle_databases},
     BOOL("cluster-allow-cross-slot", allow_cross_slot, 0, "no",
          "Allows commands, transactions and scripts to use keys in different slots of the same "
-         "shard. Such a request fails again after one of its slots migrates to another shard."),
+         "shard. Such a request stops working if a slot migration puts its keys on different "
+         "shards."),
 };
 
 const struct option_table cluster_option_table = {

@@ -632,8 +632,9 @@ static const struct option rows[] = {
         .settle = settle_shutdown,
         .default_text = "default",
         .help = "SHUTDOWN modifiers to apply on SIGTERM. With safe, a cluster primary keeps "
-                "running if no replica has taken over its slots. failover has no effect, because a "
-                "primary always attempts a planned failover unless now is given.",
+                "running if no replica has taken over its slots. The failover modifier has no "
+                "effect, because a primary always attempts a planned failover unless the now "
+                "modifier is given.",
     },
     {.name = NULL, .help = "Server log"},
     {
@@ -799,8 +800,8 @@ static const struct option rows[] = {
         .type = OPTION_BOOL,
         .offset = offsetof(struct server_options, aof_load_truncated),
         .default_text = "yes",
-        .help = "Discards an incomplete write at the end of the append-only log at startup, as a "
-                "crash can leave one. With no, the server refuses to start instead.",
+        .help = "At startup, discards an incomplete write that a crash left at the end of the "
+                "append-only log. With no, the server refuses to start instead.",
     },
     {
         .name = "auto-aof-rewrite-percentage",
@@ -874,7 +875,8 @@ static const struct option rows[] = {
         .help =
             "Retention period for point-in-time recovery (undo). The server keeps the snapshots "
             "and append-only log needed to restore any point in this period. Requires appendonly "
-            "yes. 0 retains nothing extra. CONFIG GET shows the value in seconds.",
+            "yes. With 0, no files are kept solely for this purpose. CONFIG GET shows the value in "
+            "seconds.",
     },
     {
         .name = "undo-window-size",

@@ -206,12 +206,14 @@ static void advise(struct server *server, const struct cold_space *space) {
     setup->has_told_no_maxmemory = options->store.maxmemory == 0;
     if (options->server.save.count > 0 && !setup->has_told_save) {
         setup->has_told_save = true;
-        log_notice("%s", options->server.save_is_suspended
-                             ? "The default save rules do not apply with cold-size-max. The "
-                               "append-only log has every write. BGSAVE still writes an RDB file."
-                             : "Each save reads all values in tiered storage and writes them "
-                               "twice. The append-only log has every write, so set save \"\" "
-                               "unless your backups need the RDB file.");
+        log_notice(
+            "%s",
+            options->server.save_is_suspended
+                ? "The default save rules do not apply with cold-size-max. The "
+                  "append-only log has every write. BGSAVE still writes an RDB file."
+                : "Each save reads all values in tiered storage and writes them twice (snapshot "
+                  "and RDB file). The append-only log has every write, so set save \"\" "
+                  "unless your backups need the RDB file.");
     }
     const uint64_t size_max = cold_figure(&space->size_max);
     if (cold_space_limit(space) < size_max && setup->told_size_max != size_max) {

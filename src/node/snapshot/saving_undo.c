@@ -406,8 +406,9 @@ static bool past_open(struct saving *saving, int64_t former_id, struct saving_pa
     }
     const int error = open_folders(saving, former_id, past);
     if (error == -ENOENT && former_id != 0) {
-        buffer_append_string(report,
-                             "This node has no archived append-only log with that FORMER id. ");
+        buffer_append_string(
+            report,
+            "This node has no archived append-only log with the ID given in the FORMER option. ");
         return false;
     }
     if (error != 0) {

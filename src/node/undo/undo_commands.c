@@ -204,7 +204,8 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS,
         .session = diff_command,
         .complexity = REBUILDING,
-        .summary = "Starts a job that counts the keys whose values differ from a point in time.",
+        .summary = "Starts a job that counts the keys whose current values differ from their "
+                   "values at a point in time.",
         .syntax = COMPARISON_SYNTAX,
     },
     {
@@ -214,8 +215,8 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS,
         .session = export_command,
         .complexity = REBUILDING,
-        .summary =
-            "Starts a job that exports a point in time as a snapshot or RDB file, for UNDO READ.",
+        .summary = "Starts a job that exports the data as of a point in time to a snapshot or RDB "
+                   "file. Download the file with UNDO READ.",
         .syntax = MOMENT_SYNTAX " [SLOTS ranges] [RDB] [FORMER id]",
     },
     {
@@ -223,8 +224,8 @@ static const struct command subcommands[] = {
         .name = "find",
         .arity = -4,
         .session = find_command,
-        .summary =
-            "Starts a job that locates a point in time and the slots that the shard owned then.",
+        .summary = "Starts a job that finds a point in time in the append-only log, and reports "
+                   "which slots this shard owned at that time.",
         .syntax = MOMENT_SYNTAX " [FUNCTIONS] [FORMER id]",
     },
     {COMMAND_HELP, UNDO_ROW, .session = session_help},
@@ -235,7 +236,8 @@ static const struct command subcommands[] = {
         .flags = UNDO_FLAGS | COMMAND_STALE,
         .session = history_command,
         .complexity = "O(1). The background job is O(N) where N is the number of log records read.",
-        .summary = "Starts a job that lists large changes, per-minute totals and changes to keys.",
+        .summary = "Starts a job that lists the write history: bulk changes such as FLUSHALL, "
+                   "per-minute totals and changes to individual keys.",
         .syntax =
             "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
             "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id]",
@@ -248,7 +250,8 @@ static const struct command subcommands[] = {
         .session = marks_command,
         .complexity = "O(1). The background job is O(N) where N is the number of log records since "
                       "the requested point in time.",
-        .summary = "Starts a job that lists the keys written since a point in time, for UNDO READ.",
+        .summary = "Starts a job that lists the keys written since a point in time. Download the "
+                   "list with UNDO READ.",
         .syntax = CHOICE_SYNTAX " [FORMER id]",
     },
     {
@@ -274,8 +277,8 @@ static const struct command subcommands[] = {
         .name = "write",
         .arity = 4,
         .session = write_command,
-        .summary = "Uploads the next snapshot chunk to a SUPPLIED job. Returns 0 if it must be "
-                   "sent again.",
+        .summary = "Uploads the next snapshot chunk to a recovery job started with the SUPPLIED "
+                   "option. Returns 0 if the chunk must be sent again.",
         .syntax = "id piece",
     },
     {0},

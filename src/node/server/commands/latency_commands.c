@@ -215,7 +215,7 @@ static void doctor_command(struct session *session) {
         buffer_append_string(&text, "Latency is not monitored. To record events above a threshold, "
                                     "use CONFIG SET latency-monitor-threshold <milliseconds>.\n");
     } else {
-        buffer_format(&text, "Nothing has taken %lld ms or longer.\n",
+        buffer_format(&text, "No monitored event has taken %lld ms or longer.\n",
                       (long long)node->options->latency_monitor_threshold);
     }
     for (uint32_t i = 0; latency_read_at(session_latency(session), i, &event); i++) {

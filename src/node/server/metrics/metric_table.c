@@ -415,9 +415,11 @@ const struct metric metric_table[] = {
                "Writes are rejected because the disk is full or log-size-max is reached."}},
     {GAUGE("tarn_disk_log_bytes", "Disk space used by the WAL."), .field = "tarn_disk_log_bytes",
      PANEL("WAL size on disk", "bytes")},
-    {GAUGE("tarn_disk_old_log_bytes", "Disk space used by log.old/."),
+    {GAUGE("tarn_disk_old_log_bytes",
+           "Disk space used by log.old/, which holds the node's previous append-only log."),
      .field = "tarn_disk_old_log_bytes"},
-    {GAUGE("tarn_disk_divergence_bytes", "Disk space used by divergence/."),
+    {GAUGE("tarn_disk_divergence_bytes",
+           "Disk space used by divergence/, which holds writes that a new primary never received."),
      .field = "tarn_disk_divergence_bytes"},
     {GAUGE("tarn_disk_max_bytes", "Combined limit for the WAL, log.old/, divergence/ and undo/, "
                                   "from log-size-max. 0 means no limit."),
@@ -455,7 +457,8 @@ const struct metric metric_table[] = {
     {SECTION("Replication")},
     {GAUGE("redis_connected_slaves", "Replicas that are connected."), .field = "connected_slaves",
      PANEL("Replicas", "short")},
-    {GAUGE("redis_master_repl_offset", "The end of the WAL. On a replica: the applied offset."),
+    {GAUGE("redis_master_repl_offset", "Replication offset: the end of the append-only log on a "
+                                       "primary, or the last applied offset on a replica."),
      .field = "master_repl_offset"},
     {GAUGE("redis_connected_slave_offset_bytes",
            "Replication offset that each replica has applied."),
@@ -486,7 +489,8 @@ const struct metric metric_table[] = {
      OF_PRIMARY, .field = "master_last_io_seconds_ago"},
     {GAUGE("redis_slave_repl_offset", "On a replica: the current replication offset."), OF_PRIMARY,
      .field = "slave_repl_offset"},
-    {GAUGE("redis_slave_info", "On a replica: always 1."),
+    {GAUGE("redis_slave_info", "Always 1 on a replica. The labels show its primary and whether the "
+                               "replica is read-only."),
      .labels = {{"master_host", NULL}, {"master_port", NULL}, {"read_only", "slave_read_only"}}},
     {GAUGE("tarn_primary_lag_seconds",
            "On a replica: replication lag, with millisecond resolution."),
@@ -512,8 +516,8 @@ const struct metric metric_table[] = {
      .alert = {"TarnQuorumTimeouts", "increase(tarn_quorum_timeouts_total[5m]) > 0", "0m", CRITICAL,
                "Replicas are not acknowledging writes in time."},
      PANEL("Quorum timeouts", "ops")},
-    {COUNTER("tarn_divergences_total",
-             "Times this node had writes that the new primary for their slots never received."),
+    {COUNTER("tarn_divergences_total", "Times this node found, for example after a failover, that "
+                                       "it had writes that the new primary never received."),
      .field = "tarn_divergences",
      .alert = {"TarnDivergence",
                "increase(tarn_divergences_total[1h]) > 0 or (tarn_divergences_total > 0 and "
@@ -548,7 +552,7 @@ const struct metric metric_table[] = {
     {GAUGE("redis_cluster_known_nodes", "Number of nodes in the cluster."),
      .field = "cluster_known_nodes"},
     {GAUGE("redis_cluster_size", "Shards that own slots."), .field = "cluster_size"},
-    {GAUGE("redis_cluster_current_epoch", "The highest epoch of the cluster."),
+    {GAUGE("redis_cluster_current_epoch", "Highest configuration epoch in the cluster."),
      .field = "cluster_current_epoch"},
     {GAUGE("redis_cluster_my_epoch", "The epoch of this node's shard."),
      .field = "cluster_my_epoch"},
@@ -643,8 +647,8 @@ const struct metric metric_table[] = {
                CRITICAL,
                "Requests on the standalone port are failing because they cannot be forwarded to a "
                "shard."}},
-    {COUNTER("tarn_forward_closed_clients_total",
-             "Clients that were disconnected, since the outcome of a write was unknown."),
+    {COUNTER("tarn_forward_closed_clients_total", "Clients disconnected because the outcome of a "
+                                                  "write forwarded to another node was unknown."),
      .field = "tarn_forward_closed_clients"},
     {COUNTER("tarn_forward_transactions_total", "Atomic cross-shard requests."),
      .field = "tarn_forward_transactions"},
@@ -661,7 +665,7 @@ const struct metric metric_table[] = {
              "Requests rejected because they cannot run across shards."),
      .field = "tarn_forward_cross_shard_errors"},
     {COUNTER("tarn_forward_served_requests_total",
-             "Commands that this node has run for the clients of other nodes."),
+             "Commands that other nodes forwarded to this node for execution."),
      .field = "tarn_forward_served_requests"},
 };
 

@@ -315,7 +315,7 @@ const struct command pubsub_commands[] = {
         .group = "pubsub",
         .since = "2.8.0",
         .complexity = "Depends on subcommand.",
-        .summary = "Inspects Pub/Sub channels and subscriptions.",
+        .summary = "A container for Pub/Sub commands.",
         .syntax = "",
     },
     {

@@ -484,7 +484,7 @@ const struct command client_commands[] = {
         .group = "connection",
         .since = "2.4.0",
         .complexity = "Depends on subcommand.",
-        .summary = "Inspects and manages client connections.",
+        .summary = "A container for client connection commands.",
         .syntax = "",
     },
     {0},

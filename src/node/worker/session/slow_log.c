@@ -347,7 +347,7 @@ const struct command slow_log_commands[] = {
         .group = "server",
         .since = "2.2.12",
         .complexity = "Depends on subcommand.",
-        .summary = "Inspects the slow log.",
+        .summary = "A container for slow log commands.",
         .syntax = "",
     },
     {0},
