@@ -285,7 +285,8 @@ static int check_rdb(const struct server *server, struct persistence *persistenc
     if (is_first || persistence->rdb == RDB_KNOWN_YES) {
         int error = rdb_known_accept(&persistence->folder, name);
         if (error != 0) {
-            log_warning("Cannot write the ID file for %s: %s", name, strerror(-error));
+            log_warning("Cannot write %s.id, which is used to detect a replaced RDB file: %s", name,
+                        strerror(-error));
         }
         return 0;
     }
