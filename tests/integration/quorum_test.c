@@ -243,7 +243,7 @@ END_TEST
 
 #define NOT_CONFIRMED(readers)                                                                     \
     "-NOQUORUM " #readers " nodes did not verify in time that this server is still their "         \
-                          "primary, so the read could be stale"
+    "primary, so the read could be stale"
 
 START_TEST(reads_are_answered_once_so_many_have_confirmed_their_primary) {
     struct shard shard = shard_start(server_worker_options[_i]);
