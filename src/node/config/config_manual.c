@@ -1,5 +1,5 @@
-/* Texts made from the rows: what --help, --version, --print-config, --print-new-config,
- * --print-man and --print-options print. */
+/* Generates the output of --help, --version, --print-config, --print-new-config, --print-man and
+ * --print-options from the option tables. */
 #include "node/config/config_entries.h"
 
 #include "base/build_commit.h"

@@ -243,7 +243,8 @@ void serving_look_again(struct worker *worker) {
 
 /* ---- the way home ---- */
 
-/* Answers a served command at its home, after the invalidations that were sent before this post. */
+/* Gives a blocked client the reply that another worker has produced. Pending invalidations are
+ * delivered first, so that the reply cannot overtake them. */
 static void arrive(struct worker *worker, struct post *post) {
     notices_receive(worker);
     waiter_give(LIST_ENTRY(post, struct waiter, post));

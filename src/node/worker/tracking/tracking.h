@@ -51,7 +51,8 @@ static inline uint64_t tracking_reader(const struct connection *connection,
     return remote_step_of(connection).is_running ? tracker->author_id : tracker->id;
 }
 
-/* Whether invariant 4 applies to the client. As in Redis, BCAST and REDIRECT have no such order. */
+/* Whether the client must receive the invalidations of earlier writes before each reply. As in
+ * Redis, clients that use BCAST or REDIRECT have no such guarantee. */
 static inline bool tracking_is_ordered(const struct connection *connection) {
     const struct tracker *tracker = tracker_if_on(connection);
     return tracker != NULL && (tracker->modes & TRACKER_BCAST) == 0 && tracker->redirect_id == 0;
