@@ -1,5 +1,7 @@
 #include "tests/integration/cold.h"
 
+#include "tests/integration/injection.h"
+
 const char *cold_prefix(struct cold_keys keys) {
     return keys.prefix == NULL ? "key:" : keys.prefix;
 }
@@ -125,22 +127,7 @@ long long cold_files_bytes(const struct server *server) {
 }
 
 struct cold_disk *cold_disk_begin(void) {
-    FILE *file = tmpfile();
-    ck_assert_ptr_nonnull(file);
-    const int fd = dup(fileno(file));
-    (void)fclose(file);
-    ck_assert_int_eq(ftruncate(fd, sizeof(struct cold_disk)), 0);
-    struct cold_disk *disk = mmap(NULL, sizeof(*disk), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    ck_assert_ptr_ne(disk, MAP_FAILED);
-    char text[2048];
-    snprintf(text, sizeof(text), "%d", fd);
-    setenv(COLD_DISK_VARIABLE, text, 1);
-    const char *options = getenv("ASAN_OPTIONS");
-    snprintf(text, sizeof(text), "verify_asan_link_order=0:%s", options == NULL ? "" : options);
-    setenv("ASAN_OPTIONS", text, 1);
-    ck_assert_msg(access(COLD_DISK_LIBRARY, R_OK) == 0, COLD_DISK_LIBRARY " has not been built");
-    setenv("LD_PRELOAD", COLD_DISK_LIBRARY, 1);
-    return disk;
+    return injection_preload(COLD_DISK_LIBRARY, sizeof(struct cold_disk), COLD_DISK_VARIABLE);
 }
 
 void cold_disk_end(void) {
