@@ -58,6 +58,7 @@ enum bus_kind {
     BUS_MEMBER = 2,      /* a message of member_bus.h */
     BUS_PUBLICATION = 3, /* a message for subscribers, or a piece of one: the server's */
     BUS_PAGE = 4,        /* a message of node/server/page/page_message.h */
+    BUS_FORWARDING = 5,  /* a message of reachability.h; earlier versions skip it */
 };
 
 struct bus_link;

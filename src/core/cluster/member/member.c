@@ -713,6 +713,7 @@ bool member_peer_read(const struct member *member, const struct raft_id *id,
     bool is_told = node->census_ms > node->heard_ms || !node->is_heard;
     *peer = (struct member_peer){
         .is_linked = node->is_linked,
+        .is_dead = node->is_dead,
         .is_relayed = node->route.is_used,
         .is_suspected = member_is_suspected(member, node),
         .is_loading =

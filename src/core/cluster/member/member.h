@@ -219,6 +219,8 @@ bool member_receive(struct member *member, const struct raft_id *source, struct 
 
 /* Whether the link to the node is broken, and messages for it go through other nodes. */
 bool member_is_relayed(const struct member *member, const struct raft_id *target);
+/* Has the next heartbeat test the link to the node, and seek a path through relays. */
+void member_doubt_link(struct member *member, const struct raft_id *target);
 /* Sends a frame of this enum bus_kind to such a node. The frame may be lost, and may overtake
  * earlier ones when the route changes. */
 void member_relay(struct member *member, const struct raft_id *target, unsigned kind,
@@ -381,6 +383,7 @@ void member_features_behind(const struct member *member, uint16_t features, stru
 /* Of another node of the map, as far as this one knows. False: nothing is known. */
 struct member_peer {
     bool is_linked;
+    bool is_dead;      /* it refuses connections */
     bool is_relayed;   /* messages for it go through other nodes */
     bool is_suspected; /* it is silent, and the group has not decided yet */
     bool is_loading;

@@ -130,6 +130,14 @@ static void seek_begin(struct member *member, struct member_route *route) {
     member->routes.has_work = true;
 }
 
+void member_doubt_link(struct member *member, const struct raft_id *target) {
+    struct member_node *node = member_node_find(member, target);
+    if (node != NULL) {
+        node->route.has_own_doubt = true;
+        seek_begin(member, &node->route);
+    }
+}
+
 /* ---- probes that this node sends ---- */
 
 static bool is_small(const struct member *member) {
