@@ -35,6 +35,7 @@
     ROW(LOADING,         "how many workers still load, and the first failure")                     \
     ROW(PUBLICATIONS,    "published messages that wait to go to other nodes")                      \
     ROW(LINK_ROWS,       "the rows of CLUSTER LINKS")                                              \
+    ROW(CONNECTIVITY,    "the health of forwarding links, and their messages on the bus")          \
     ROW(FAILOVER,        "the state of the FAILOVER command")                                      \
     ROW(REPLICATOR_CALL, "whether one call on the replicator's thread has returned")               \
     ROW(APPLYING,        "the slots in which a replica could not apply a frame")                   \

@@ -19,6 +19,7 @@
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
+#include "node/forwarding/connectivity.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/moves/moves.h"
 #include "node/replication/following/replica.h"
@@ -677,6 +678,7 @@ static struct cluster_seat *seat_new(struct server *server) {
     seat->publication.visit = (struct visit){.run = publication_run, .context = seat};
     seat->face.read_leases = read_leases_new(&server->node, &seat->face.clock);
     seat->face.sentinel_password = &server->options->cluster.sentinel_requirepass;
+    seat->face.connectivity = connectivity_new();
     seat->role = cluster_role_new(seat);
     return seat;
 }
@@ -743,6 +745,7 @@ fail_after_new:
     cluster_publications_free(seat->publications);
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);
+    connectivity_free(seat->face.connectivity);
     mutex_destroy(&seat->mutex);
     memory_free(seat);
     return code;
@@ -841,6 +844,7 @@ void cluster_close(struct server *server) {
     cluster_publications_free(seat->publications);
     cluster_role_free(seat->role);
     read_leases_free(seat->face.read_leases);
+    connectivity_free(seat->face.connectivity);
     cluster_questions_free(seat);
     cluster_answers_free(seat);
     map_return(seat->sentinel_told.map);

@@ -7,10 +7,12 @@
 #include "base/random.h"
 #include "core/cluster/member/weakness.h"
 #include "node/cluster/cluster_balance.h"
+#include "node/cluster/cluster_connectivity.h"
 #include "node/cluster/cluster_databases.h"
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/config/parts.h"
+#include "node/forwarding/connectivity.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -44,6 +46,8 @@ struct cluster_member {
     struct raft_id self;
     struct cluster_links *links;
     struct cluster_balance *balance;
+    struct cluster_connectivity connectivity;
+    bool has_ports;                /* the member must announce other ports */
     struct member_target *targets; /* room for all that there can be */
     bool has_targets;              /* others than the links know */
     bool announces_address;
@@ -82,6 +86,8 @@ static void outlet_relayed(void *context, const struct raft_id *source, unsigned
     }
     if (kind == BUS_PUBLICATION) {
         cluster_publications_receive_relayed(seat->publications, source, body);
+    } else if (kind == BUS_FORWARDING) {
+        connectivity_receive(seat->face.connectivity, source, body, now_ms(part));
     } else if (kind == BUS_PAGE && seat->receive_page != NULL) {
         seat->receive_page(seat->server, source, body);
     }
@@ -235,6 +241,11 @@ static bool link_receive(void *context, const struct raft_id *id, unsigned kind,
     case BUS_PAGE:
         page_receive(part, id, body);
         return true;
+    case BUS_FORWARDING:
+        if (map_find(member_map(part->member), id->bytes) != MAP_NOBODY) {
+            connectivity_receive(part->seat->face.connectivity, id, body, now_ms(part));
+        }
+        return true;
     default:
         part->unknown_messages++;
         return true;
@@ -278,6 +289,12 @@ static void address_check(struct cluster_member *part) {
 
 /* ---- after an event ---- */
 
+/* Decides again whether this node can serve the clients of its standalone port. */
+static void judge_connectivity(struct cluster_member *part) {
+    part->has_ports |= cluster_connectivity_step(&part->connectivity, part->seat, part->member);
+}
+
+/* Gives the workers the member's topology, and the state that follows from it. */
 static void publish(struct cluster_member *part) {
     struct member_status status;
     member_status_read(part->member, &status);
@@ -290,15 +307,19 @@ static void publish(struct cluster_member *part) {
     if (part->own_ip[0] == '\0') {
         address_check(part);
     }
+    judge_connectivity(part);
     cluster_publish(part->seat, member_map(part->member), status.id.bytes);
 }
 
+/* Tells the member how the local replication stands. At least once per heartbeat. */
 static void report(struct cluster_member *part) {
     struct member_replication state;
     part->has_news = false;
     part->reported_ms = now_ms(part);
     cluster_role_read(part->seat, &state);
     member_replication_set(part->member, &state, part->reported_ms);
+    part->connectivity.workers_ms = state.workers_ms;
+    judge_connectivity(part);
 }
 
 static void timer_is_due(void *context) {
@@ -476,6 +497,11 @@ void cluster_member_step(struct cluster_member *part) {
     databases_step(part);
     cluster_balance_step(part->balance, part->member, now_ms(part));
     publications_step(part);
+    if (part->has_ports) {
+        part->has_ports = false;
+        cluster_connectivity_announce(&part->connectivity, part->seat, part->member);
+    }
+    cluster_connectivity_flush(part->seat, part->member, part->links);
     cluster_links_flush(part->links, now_ms(part));
     settle(part); /* a link may have ended */
     timer_arm(part);
@@ -496,7 +522,8 @@ void cluster_member_configure(struct cluster_member *part,
                               const struct cluster_settings *settings) {
     part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
     part->announces_address = settings->facts.ip[0] != '\0';
-    member_set_settings(part->member, &settings->member, now_ms(part));
+    part->connectivity.settings = settings->member;
+    cluster_connectivity_announce(&part->connectivity, part->seat, part->member);
     member_set_facts(part->member, &settings->facts, now_ms(part));
     cluster_links_configure(part->links, &settings->links);
     settle(part);
@@ -581,6 +608,7 @@ static struct cluster_member *part_new(struct cluster_seat *seat,
                                        const struct cluster_settings *settings) {
     struct cluster_member *part = memory_alloc_zeroed(sizeof(*part));
     part->seat = seat;
+    part->connectivity.settings = settings->member;
     part->heartbeat_ms = member_timing_of(settings->member.node_timeout_ms).heartbeat_ms;
     part->announces_address = settings->facts.ip[0] != '\0';
     /* Until the group's log says more. */

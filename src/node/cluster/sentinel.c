@@ -4,6 +4,7 @@
 #include "base/io/network.h"
 #include "core/cluster/map/sentinel_events.h"
 #include "node/config/parts.h"
+#include "node/forwarding/connectivity.h"
 #include "node/forwarding/outlet.h"
 #include "node/worker/pubsub/pubsub.h"
 
@@ -22,10 +23,12 @@ static bool is_cut_off(const struct cluster *face) {
 static struct sentinel_view view_of(const struct cluster_seat *seat, bool is_tls) {
     ASSERT_HELD(&seat->mutex);
     const struct options *options = seat->server->options;
+    struct map_ports ports = cluster_announced_ports(options);
+    connectivity_filter_ports(seat->face.connectivity, &ports);
     return (struct sentinel_view){
         .cluster = cluster_view(&seat->face, NULL, is_tls),
         .name = options->cluster.sentinel_name,
-        .own_ports = cluster_announced_ports(options),
+        .own_ports = ports,
         .own_host = "",
         .is_cut_off = is_cut_off(&seat->face),
         .now_ms = clock_wall_ms(),

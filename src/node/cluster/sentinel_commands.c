@@ -3,6 +3,7 @@
 #include "base/numbers.h"
 #include "node/cluster/sentinel.h"
 #include "node/config/parts.h"
+#include "node/forwarding/dismissal.h"
 #include "node/worker/access/sentinel_face.h"
 
 #define NO_SUCH_PRIMARY "ERR No such master with that name"
@@ -15,10 +16,22 @@ static bool is_known_name(const struct sentinel_view *view, const struct session
            sentinel_view_named(view) != MAP_NOBODY;
 }
 
-/* The same, with the error for an unknown name. */
+/* Closes the connection without a reply if the client must ask another node about this cluster.
+ * Several libraries take nil or an error as final, and try the next Sentinel only if the connection
+ * fails. Returns whether the client is sent away. */
+static bool send_away(const struct sentinel_view *view, struct session *session) {
+    if (!span_equal(session->args[2], span_of_string(view->name)) ||
+        !dismissal_closes_sentinel(session_node(session)->cluster)) {
+        return false;
+    }
+    session->connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+    return true;
+}
+
+/* As is_known_name(), with the error for an unknown name. A removed node sends the client away. */
 static bool check_name(const struct sentinel_view *view, struct session *session) {
     const bool is_known = is_known_name(view, session);
-    if (!is_known) {
+    if (!is_known && !send_away(view, session)) {
         reply_error(session->reply, NO_SUCH_PRIMARY);
     }
     return is_known;
@@ -37,11 +50,14 @@ static bool check_knowledge(const struct sentinel_view *view, struct session *se
 
 /* ---- questions: each gets the session as its context ---- */
 
-/* GET-MASTER-ADDR-BY-NAME. A node that is cut off answers nil: every client then asks the next
- * Sentinel, which not all do after an error. */
+/* GET-MASTER-ADDR-BY-NAME. Until a node without a leader sends its clients away, it names the last
+ * primary that it knew. That node forwards requests if it has been replaced. */
 static void answer_address(const struct sentinel_view *view, void *context) {
-    const struct session *session = context;
-    if (!is_known_name(view, session) || view->is_cut_off) {
+    struct session *session = context;
+    if (send_away(view, session)) {
+        return;
+    }
+    if (!is_known_name(view, session)) {
         reply_null_array(session->reply);
         return;
     }

@@ -80,6 +80,10 @@ struct server {
     atomic_int_least64_t shutdown_wait_ends_us; /* by clock_monotonic_us(), while it waits */
     atomic_uint_least64_t shutdowns_asked;
     atomic_uint_least64_t shutdowns_refused; /* all up to this one */
+
+    /* For the health checks, which cannot read options: see health_cron(). */
+    atomic_uint write_quorum;
+    atomic_bool lacks_min_replicas;
 };
 
 static inline struct server *session_server(const struct session *session) {

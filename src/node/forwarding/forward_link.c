@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "node/forwarding/inlet.h"
+#include "node/forwarding/link_watch.h"
 #include "node/forwarding/outlet.h"
 
 #include <stdio.h>
@@ -19,6 +20,7 @@ static struct forward_link *link_new(struct forwarding *forwarding, bool is_dial
     link->forwarding = forwarding;
     link->is_dialled = is_dialled;
     link->heard_ms = forwarding->worker->steady_ms;
+    link->spoke_ms = link->heard_ms;
     mux_init(&link->mux, is_dialled ? &inlet_functions : &outlet_functions, &link->unsent);
     if (is_dialled) {
         struct worker *worker = forwarding->worker;
@@ -97,6 +99,11 @@ static void end(struct forward_link *link, const char *reason) {
     fail(link, reason, span_of("", 0));
 }
 
+void forward_link_end(struct forward_link *link, const char *reason) {
+    ASSERT(link->is_dialled);
+    end(link, reason);
+}
+
 void forward_links_free(struct forwarding *forwarding) {
     while (!list_is_empty(&forwarding->links)) {
         link_free(LIST_ENTRY(forwarding->links.next, struct forward_link, link));
@@ -154,6 +161,7 @@ static void come_up(struct forward_link *link) {
     link->state = LINK_UP;
     link->was_up = true;
     link->trouble[0] = '\0';
+    link->unanswered_ms = 0;
     buffer_append_span(&link->stream.out, buffer_span(&link->unsent));
     buffer_free(&link->unsent);
     link->mux.out = &link->stream.out;
@@ -336,7 +344,10 @@ static void read_socket(struct forward_link *link) {
     link->figures.received_bytes += result.bytes;
     if (link->state == LINK_GREETING) {
         take_greeting(link, span_of(input, result.bytes));
-    } else if (!mux_receive(&link->mux, span_of(input, result.bytes))) {
+        return;
+    }
+    link->unanswered_ms = 0;
+    if (!mux_receive(&link->mux, span_of(input, result.bytes))) {
         end(link, DAMAGED_FRAME);
     }
 }
@@ -366,6 +377,9 @@ static void write_socket(struct forward_link *link) {
         return;
     }
     link->figures.sent_bytes += stream->sent_bytes - sent_before;
+    if (stream->sent_bytes != sent_before) {
+        link->spoke_ms = link->forwarding->worker->steady_ms;
+    }
     /* A queue that never runs empty would keep all that it has sent. */
     if (stream->sent >= MUX_QUEUE_BYTES) {
         buffer_consume(&stream->out, stream->sent);
@@ -409,9 +423,15 @@ static bool has_rights(const struct forward_link *link) {
 void forward_links_cron(struct forwarding *forwarding) {
     const struct worker *worker = forwarding->worker;
     const int64_t timeout_ms = worker->node->options->cluster_forward_timeout;
+    const int64_t share_ms = link_watch_timeout_ms(forwarding) / FORWARD_LINK_PINGS_PER_TIMEOUT;
+    const int64_t ping_ms = share_ms < FORWARD_LINK_PING_MS ? share_ms : FORWARD_LINK_PING_MS;
+    link_watch_cron(forwarding);
     for (struct list *at = forwarding->links.next; at != &forwarding->links;) {
         struct forward_link *link = LIST_ENTRY(at, struct forward_link, link);
-        const int64_t silent_ms = worker->steady_ms - link->heard_ms;
+        /* An end that only receives pings too: the peer's ping may be stuck behind a large
+         * value. */
+        const int64_t silent_ms =
+            worker->steady_ms - (link->spoke_ms < link->heard_ms ? link->spoke_ms : link->heard_ms);
         at = at->next;
         if (link->twin != NULL || link->state == LINK_DOWN) {
             continue;
@@ -423,7 +443,7 @@ void forward_links_cron(struct forwarding *forwarding) {
             end(link, "the connection's ACL user no longer has the required permissions");
         } else if (awaits_pong && worker->steady_ms - asked_ms > timeout_ms) {
             end(link, "the node is not responding");
-        } else if (!awaits_pong && silent_ms >= FORWARD_LINK_PING_MS) {
+        } else if (!awaits_pong && silent_ms >= ping_ms) {
             link->pinged_ms = worker->steady_ms;
             mux_ping(&link->mux);
         }

@@ -7,8 +7,9 @@
  *  1. Tunnels may be used at once. Their frames wait until the link is up. If it never is, no
  *     request has run.
  *  2. A link ends when its socket fails, when the map calls its node failed, or when the peer is
- *     asked for a sign of life and is silent for cluster-forward-timeout. Each end asks after a
- *     second of silence.
+ *     asked for a sign of life and is silent for cluster-forward-timeout. link_watch.h may end it
+ *     sooner. Each end pings when it has not heard or sent anything for a fifth of the node
+ *     timeout.
  *  3. A worker reaches its own node by a pair of links without a socket. So every request that
  *     cannot simply run here takes the same way, whoever owns its keys.
  *  4. A tunnel acts as any user. So the owner accepts a link only from a peer that has proved
@@ -29,7 +30,8 @@
 #define FORWARD_LINK_READ_BYTES ((size_t)256 * 1024) /* in one tick */
 #define FORWARD_LINK_REST_MS 20                      /* between two dials */
 #define FORWARD_LINK_DENIED_MS 250 /* between two dials if the node has refused the link */
-#define FORWARD_LINK_PING_MS 1000
+#define FORWARD_LINK_PING_MS 1000  /* at most */
+#define FORWARD_LINK_PINGS_PER_TIMEOUT 5
 #define FORWARD_LINK_TROUBLE_BYTES 256
 
 enum forward_link_state { LINK_DOWN, LINK_CONNECTING, LINK_GREETING, LINK_UP };
@@ -56,6 +58,8 @@ struct forward_link {
     struct forward_link *twin; /* the other end of a link to this node itself, or NULL */
     int64_t heard_ms;          /* steady_ms of the peer's last bytes, or of the dial */
     int64_t pinged_ms;         /* likewise, of this end's last question */
+    int64_t unanswered_ms;     /* for how long the link has not worked: link_watch.h */
+    int64_t spoke_ms;          /* steady_ms of this end's last bytes */
 
     /* Of an accepted link. */
     char *user; /* whose rights it has; NULL: the peer has proved the secret */
@@ -81,6 +85,8 @@ static inline struct forward_link *forward_link_of(const struct tunnel *tunnel) 
 /* The link to this node of the worker's map. It is dialled if it is down and may be. No tunnel can
  * be opened while it stays down. */
 struct forward_link *forward_link_to(struct forwarding *forwarding, uint16_t node);
+/* Ends a dialled link and its tunnels. The server log gets the reason. */
+void forward_link_end(struct forward_link *link, const char *reason);
 /* Appends the address of the link's node, as errors name it. */
 void forward_link_name(const struct forward_link *link, struct buffer *text);
 

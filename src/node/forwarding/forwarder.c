@@ -3,6 +3,7 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "node/forwarding/destination.h"
+#include "node/forwarding/dismissal.h"
 #include "node/forwarding/fanout.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/inlet.h"
@@ -147,7 +148,9 @@ enum remote_outcome forwarder_take(struct worker *worker, struct connection *con
     const struct destination destination = destination_of(worker, connection, request);
     const bool is_here = runs_here(worker, connection, request, &destination);
     const bool is_local =
-        is_here || destination.kind == DESTINATION_FRONT || request_is_queued(connection, request);
+        is_here ||
+        ((destination.kind == DESTINATION_FRONT || request_is_queued(connection, request)) &&
+         !dismissal_refuses(worker, request, &destination));
     request->is_for_node = false;
     if (connection->home != worker && (!is_local || connection->is_diverted)) {
         mail_send(worker, connection, connection->home->index);
@@ -233,8 +236,9 @@ void forwarder_explain(const struct forward_link *link, const char *subject, str
                       link->is_denied ? "ERR" : "CLUSTERDOWN", subject);
         forward_link_name(link, error);
         buffer_format(error, " cannot serve its keys: %s",
-                      link->state == LINK_DOWN && link->trouble[0] != '\0'
-                          ? link->trouble
+                      link->state != LINK_UP && link->trouble[0] != '\0' ? link->trouble
+                      : link_is_suspect(link)
+                          ? "the node is not responding"
                           : "the node has lost contact with the voters, is loading, or is "
                             "migrating the keys");
     }
@@ -250,7 +254,9 @@ bool forwarder_pause(struct connection *connection, struct forward_link *link) {
         .timeout_ms = worker->node->options->cluster_forward_timeout,
     });
     set_blocked(connection, NULL);
-    if (pause_ms == FLIGHT_GIVE_UP || (link != NULL && link->is_denied)) {
+    connection->forwarder->is_dismissed = dismissal_follows_failure(connection, link);
+    if (pause_ms == FLIGHT_GIVE_UP || connection->forwarder->is_dismissed ||
+        (link != NULL && link->is_denied)) {
         worker->forwarding->figures.timeouts++;
         return false;
     }
@@ -265,6 +271,7 @@ void forwarder_try_again(struct connection *connection, struct forward_link *lin
     if (!forwarder_pause(connection, link)) {
         struct buffer error = BUFFER_EMPTY;
         forwarder_explain(link, "The request", &error);
+        connection->flags |= connection->forwarder->is_dismissed ? CONNECTION_CLOSE_AFTER_REPLY : 0;
         forwarder_refuse(connection, error.bytes, false);
         buffer_free(&error);
     }
@@ -521,6 +528,11 @@ void forwarder_depart(struct connection *connection) {
     const struct map *map = worker->forwarding->map;
     const struct request *request = next_request(connection);
     const struct destination destination = destination_of(worker, connection, request);
+    if (dismissal_refuses(worker, request, &destination)) {
+        connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;
+        forwarder_refuse(connection, DISMISSAL_ERROR, false);
+        return;
+    }
     if (UNLIKELY(destination.kind == DESTINATION_FANOUT)) {
         fanout_start(connection, destination.fanout);
         return;
@@ -545,7 +557,8 @@ void forwarder_depart(struct connection *connection) {
     const bool asks = attempt->refusal == FLIGHT_ASK && importer != MAP_NOBODY;
     struct forward_link *link = forward_link_to(
         worker->forwarding, asks ? importer : map->shards[destination.shard].primary);
-    struct inlet *inlet = connection->closes ? NULL : inlet_to(connection, link);
+    struct inlet *inlet =
+        connection->closes || dismissal_gives_up(link) ? NULL : inlet_to(connection, link);
     if (UNLIKELY(inlet == NULL)) {
         forwarder_try_again(connection, link);
     } else if (UNLIKELY(is_exec(request)) && forwarded_exec_has_lost_watch(inlet)) {

@@ -51,6 +51,7 @@ struct forwarder {
     struct standing *standing; /* standing.h, or NULL */
     bool repeats_exec;         /* the front runs its part of an EXEC that the owner has run */
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
+    bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */
     struct written_shards written;
 };
 

@@ -56,6 +56,7 @@ struct forwarding {
     const struct command_entry *echo;
     struct command_entry carriage[CARRIAGE_COMMANDS]; /* likewise zeroed */
     struct scratch *scratch;
+    struct resolver_relay *resolver_relay; /* of worker 0, while it answers a question */
 
     struct list outlets;   /* that have input for their connection: outlet.h */
     struct reply requests; /* room in which a flight is put together */

@@ -1,5 +1,6 @@
 #include "node/server/remote_setup.h"
 
+#include "node/forwarding/dismissal.h"
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standing.h"
 #include "node/transactions/cross_shard.h"
@@ -14,6 +15,7 @@ static void notify(struct connection *connection, const struct remote_event *eve
         resolver_forget(connection);
         break;
     case REMOTE_SWEPT:
+        dismissal_sweep(connection);
         if (connection->forwarder != NULL) {
             forwarder_sweep(connection);
         }

@@ -12,6 +12,7 @@
 #include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
 #include "node/config/process.h"
+#include "node/forwarding/link_watch.h"
 #include "node/moves/migrate/migrate.h"
 #include "node/replication/failover.h"
 #include "node/replication/following/replica.h"
@@ -29,6 +30,7 @@
 #include "node/server/remote_setup.h"
 #include "node/server/server_users.h"
 #include "node/server/shutdown.h"
+#include "node/server/web/health.h"
 #include "node/server/web/web.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/write_pause.h"
@@ -72,8 +74,10 @@ void server_draw_id(char text[SERVER_ID_LENGTH + 1]) {
 /* The periodic work of worker 0 for the whole server. */
 static void cron(struct node *node) {
     if (node->cluster != NULL) {
+        link_watch_node_cron(node->workers[0]);
         resolver_cron(node->workers[0]);
     }
+    health_cron(node->server);
     struct saving *saving = atomic_load(&node->server->saving);
     if (saving != NULL) {
         saving_cron(saving);

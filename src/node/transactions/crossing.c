@@ -5,6 +5,7 @@
 #include "core/transactions/coordinator.h"
 #include "node/forwarding/forwarded_exec.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/link_watch.h"
 #include "node/transactions/awaiting.h"
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
@@ -166,6 +167,18 @@ static struct forward_link *link_of(const struct crossing *crossing, uint32_t in
                : forward_link_to(forwarding, forwarding->map->shards[shard].primary);
 }
 
+/* Returns the first part whose link does not answer, or the count of parts. Slots that were locked
+ * while waiting for such a link would stall the clients of healthy nodes. */
+static uint32_t first_unreachable(const struct crossing *crossing) {
+    for (uint32_t i = 0; i < crossing->plan.parts_count; i++) {
+        const struct forward_link *link = link_of(crossing, i);
+        if (link == NULL || link_is_suspect(link)) {
+            return i;
+        }
+    }
+    return crossing->plan.parts_count;
+}
+
 /* The inlet for a part's next step. All steps of a part take one tunnel. NULL: there is none. */
 static struct inlet *inlet_of(struct crossing *crossing, uint32_t index) {
     struct leg *leg = &crossing->legs[index];
@@ -205,7 +218,8 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
     struct inlet *inlet = inlet_of(crossing, index);
     leg->step = step;
     leg->replies = 0;
-    if (inlet == NULL || !flight_has_landed(&inlet->flight)) {
+    if (inlet == NULL || !flight_has_landed(&inlet->flight) ||
+        (crossing->coordinator.phase == COORDINATOR_PINNING && link_is_suspect(inlet->to))) {
         report(crossing, index, COORDINATOR_HAS_FAILED);
         return;
     }
@@ -528,6 +542,13 @@ static bool begin(struct connection *connection) {
         connection->transaction->has_lost_watch = true;
         release(connection);
         forwarder_go_on(connection);
+        return false;
+    }
+    const uint32_t unreachable = first_unreachable(crossing);
+    if (unreachable < plan->parts_count) {
+        struct forward_link *link = link_of(crossing, unreachable);
+        release(connection);
+        forwarder_try_again(connection, link);
         return false;
     }
     for (uint32_t i = 0; i < plan->parts_count; i++) {

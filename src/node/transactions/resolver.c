@@ -2,10 +2,13 @@
 
 #include "base/logger.h"
 #include "base/memory.h"
+#include "base/random.h"
 #include "core/transactions/resolution.h"
 #include "node/forwarding/forwarder.h"
+#include "node/forwarding/link_watch.h"
 #include "node/forwarding/tunnel_words.h"
 #include "node/transactions/participant.h"
+#include "node/transactions/resolver_relay.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/login.h"
 
@@ -17,7 +20,10 @@ struct resolver {
     uint32_t flights_count; /* under way */
     struct buffer listed;
     struct resolution round;
-    uint32_t *inlets; /* by question: the number of its inlet, or 0 */
+    uint32_t *inlets;  /* by question: the number of its inlet, or 0 */
+    uint64_t number;   /* identifies the round on the bus; 0: nothing has been sent there */
+    int64_t asked_ms;  /* steady_ms */
+    bool awaits_relay; /* an answer may still come over the bus */
 };
 
 /* ---- lifecycle ---- */
@@ -31,6 +37,7 @@ static void end_round(struct resolver *resolver) {
 }
 
 void resolver_forget(struct connection *connection) {
+    resolver_relay_forget(connection);
     struct forwarding *forwarding = connection->home->forwarding;
     if (forwarding != NULL && forwarding->resolver != NULL &&
         forwarding->resolver->connection == connection) {
@@ -40,9 +47,7 @@ void resolver_forget(struct connection *connection) {
     }
 }
 
-/* Makes the resolver, with a connection that may do everything. As a tunnel's, it is no client. */
-static void resolver_make(struct forwarding *forwarding) {
-    struct worker *worker = forwarding->worker;
+struct connection *resolver_connection_new(struct worker *worker) {
     struct connection *connection = connection_new(worker, &(struct transport){.fd = -1}, false);
     connection->face = FACE_TUNNEL;
     connection->name = memory_copy_string("resolver");
@@ -51,8 +56,13 @@ static void resolver_make(struct forwarding *forwarding) {
     login_as(connection, &user_superuser);
     list_push_back(&worker->connections, &connection->link);
     worker->connections_count++;
+    return connection;
+}
+
+/* Makes the resolver and its connection. */
+static void resolver_make(struct forwarding *forwarding) {
     forwarding->resolver = memory_alloc_zeroed(sizeof(*forwarding->resolver));
-    forwarding->resolver->connection = connection;
+    forwarding->resolver->connection = resolver_connection_new(forwarding->worker);
 }
 
 void resolver_wake(const struct node *node) {
@@ -62,9 +72,58 @@ void resolver_wake(const struct node *node) {
     }
 }
 
+/* Returns the link for a question if the shard's primary is alive, but the link does not answer. */
+static const struct forward_link *suspect_link(const struct resolver *resolver, size_t index) {
+    const struct forwarding *forwarding = resolver->connection->home->forwarding;
+    const struct map *map = forwarding->map;
+    const uint16_t shard =
+        map_find_shard(map, (const void *)resolver->round.questions[index].shard);
+    if (shard == MAP_NOBODY || map->nodes[map->shards[shard].primary].has_failed) {
+        return NULL;
+    }
+    const struct forward_link *link = forwarding->by_node[map->shards[shard].primary];
+    return link != NULL && link_is_suspect(link) ? link : NULL;
+}
+
+/* Stops waiting for the tunnel of a question. */
+static void abandon_flight(struct resolver *resolver, size_t index) {
+    const uint32_t number = resolver->inlets[index];
+    struct inlet *inlet = number == 0 ? NULL : inlet_find(resolver->connection, number);
+    if (inlet != NULL && !flight_has_landed(&inlet->flight)) {
+        inlet_free(inlet);
+        resolver->flights_count--;
+    }
+}
+
+/* Repeats over the bus the questions whose links do not answer. A question that stays unanswered is
+ * left to the next round, so that it does not hold up the parts of other shards. */
+static void bypass_links(struct resolver *resolver) {
+    const struct worker *worker = resolver->connection->home;
+    const int64_t timeout_ms = link_watch_timeout_ms(worker->forwarding);
+    const bool is_late = worker->steady_ms - resolver->asked_ms >= timeout_ms;
+    resolver_relay_collect(worker, resolver->number, &resolver->round);
+    resolver->awaits_relay = false;
+    for (size_t i = 0; i < resolver->round.questions_count; i++) {
+        const struct resolution_question *question = &resolver->round.questions[i];
+        const struct forward_link *link = suspect_link(resolver, i);
+        if (question->progress == RESOLUTION_KEPT ||
+            (link != NULL && is_late && link->unanswered_ms >= timeout_ms)) {
+            abandon_flight(resolver, i);
+        } else if (link != NULL) {
+            resolver->number = resolver->number != 0 ? resolver->number : random_seed_draw() | 1;
+            resolver_relay_ask(worker, resolver->number, question);
+            resolver->awaits_relay |= !is_late;
+        }
+    }
+}
+
 void resolver_cron(struct worker *worker) {
-    const struct resolver *resolver =
-        worker->forwarding == NULL ? NULL : worker->forwarding->resolver;
+    struct resolver *resolver = worker->forwarding == NULL ? NULL : worker->forwarding->resolver;
+    resolver_relay_serve(worker);
+    if (resolver != NULL && resolver->stage == STAGE_ASKING && !resolver->connection->closes) {
+        bypass_links(resolver);
+        loop_wake(worker->loop);
+    }
     if (atomic_load(&worker->node->keyspace->pins->records) != 0 && forwarding_is_fit(worker)) {
         forwarding_of(worker);
         resolver_wake(worker->node);
@@ -143,6 +202,7 @@ static void ask(struct resolver *resolver) {
     const struct map *map = resolver->connection->home->forwarding->map;
     const struct step_topology topology = participant_topology(map);
     struct resolution *round = &resolver->round;
+    resolver->asked_ms = resolver->connection->home->steady_ms;
     resolution_begin(round, buffer_span(&resolver->listed), &topology);
     resolver->inlets = memory_alloc_zeroed((round->questions_count + 1) * sizeof(uint32_t));
     for (size_t i = 0; i < round->questions_count; i++) {
@@ -150,6 +210,8 @@ static void ask(struct resolver *resolver) {
         const uint16_t shard = map_find_shard(map, id);
         ASSERT(shard != MAP_NOBODY);
         struct inlet *inlet = begin_flight(resolver, map->shards[shard].primary);
+        const struct forward_link *link = suspect_link(resolver, i);
+        resolver->awaits_relay |= link != NULL && link->unanswered_ms > 0;
         if (inlet != NULL) {
             resolver->inlets[i] = inlet->number;
             add_step(inlet, STEP_ASK, buffer_span(&round->questions[i].request),
@@ -227,7 +289,8 @@ void resolver_step(struct forwarding *forwarding) {
     if (resolver != NULL && resolver->connection->closes) {
         return;
     }
-    while (resolver != NULL && resolver->stage != STAGE_IDLE && resolver->flights_count == 0) {
+    while (resolver != NULL && resolver->stage != STAGE_IDLE && resolver->flights_count == 0 &&
+           !resolver->awaits_relay) {
         forward_links_follow_map(forwarding);
         advance(resolver);
     }

@@ -16,6 +16,8 @@ struct forwarding;
 struct node;
 struct worker;
 
+/* Makes a connection without a socket that may do everything. It does not count as a client. */
+struct connection *resolver_connection_new(struct worker *worker);
 /* Has a round begin soon. Any thread. */
 void resolver_wake(const struct node *node);
 /* Each housekeeping period of worker 0, in a cluster. */

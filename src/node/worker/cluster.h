@@ -17,6 +17,7 @@
 #include "node/worker/slots/slot_notices.h"
 #include "node/worker/worker.h"
 
+struct connectivity;
 struct read_leases;
 
 struct cluster {
@@ -50,7 +51,8 @@ struct cluster {
     atomic_uint_least64_t lease_number;
     atomic_uint_least64_t refuses_from_ms;
     struct slot_notices notices;
-    char *const *sentinel_password; /* the option sentinel-requirepass */
+    struct connectivity *connectivity; /* node/forwarding/connectivity.h */
+    char *const *sentinel_password;    /* the option sentinel-requirepass */
     /* For slots notes: notes.h. */
     struct slot_set noted;                /* what the next note is to say */
     uint32_t noted_databases;             /* likewise, of spread_databases */

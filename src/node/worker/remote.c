@@ -18,7 +18,8 @@ void remote_operation_end(struct connection *connection, const struct remote_ope
 
 void remote_notify(struct connection *connection, const struct remote_event *event) {
     ASSERT(event->kind < REMOTE_BLOCKED || connection->face == FACE_TUNNEL);
-    if (connection_sees_one_server(connection)) {
+    if (connection_sees_one_server(connection) ||
+        (connection->face == FACE_SENTINEL && event->kind == REMOTE_SWEPT)) {
         connection->home->node->remote->notify(connection, event);
     }
 }

@@ -5,8 +5,8 @@
  *   struct remote_client      the state that these layers publish in each connection
  *
  * Invariants
- *  1. The functions are called only for a connection that sees one server, or for a worker that has
- *     forwarding state. Without either, node.remote may be NULL.
+ *  1. The functions are called only for a connection of a cluster port other than the main one, or
+ *     for a worker that has forwarding state. Without either, node.remote may be NULL.
  *  2. A simple command on a local key makes no call: see remote_is_needless() in worker.c.
  *
  * Thread: the worker that has the connection, or the holder of the stop.
@@ -163,7 +163,8 @@ struct remote_functions {
 
 /* ---- for the worker ---- */
 
-/* Reports an event of a tunnel or a client of the standalone port. Ignores other connections. */
+/* Reports an event of a tunnel or a client of the standalone port, or REMOTE_SWEPT of a Sentinel
+ * client. Ignores other connections. */
 void remote_notify(struct connection *connection, const struct remote_event *event);
 /* Reports REMOTE_ANSWERED. A separate function keeps the event off the stack of dispatch. */
 void remote_notify_answer(struct connection *connection, struct reply_mark mark);

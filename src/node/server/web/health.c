@@ -1,8 +1,14 @@
 #include "node/server/web/health.h"
 
+#include "base/io/clock.h"
 #include "base/protocol/http.h"
 #include "node/cluster/cluster.h"
+#include "node/forwarding/connectivity.h"
 #include "node/server/web/web.h"
+#include "node/worker/admission.h"
+
+/* A replica that has been silent for this long does not count for the write quorum. */
+#define REPLICA_SILENT_MS 3000
 
 enum condition {
     LOADING,
@@ -14,6 +20,8 @@ enum condition {
     WITHOUT_LEASE,
     WITHOUT_SLOTS,
     PRIMARY,
+    WITHOUT_QUORUM,
+    WITHOUT_SHARD,
     STOPPING,
     STUCK,
 };
@@ -29,16 +37,20 @@ static const char *const sentences[] = {
     [WITHOUT_LEASE] = "The node is a primary without a lease.",
     [WITHOUT_SLOTS] = "The node is a primary without slots.",
     [PRIMARY] = "The node is a primary that serves.",
+    [WITHOUT_QUORUM] = "The node is a primary that serves. It lacks replicas for its write quorum.",
+    [WITHOUT_SHARD] = "The node cannot reach a shard that other nodes can serve.",
     [STOPPING] = "The node shuts down.",
     [STUCK] = "A long command or script holds a worker.",
 };
 
 /* The condition of a replica whose map shows it in sync. Without a leader that map may be out of
- * date, as after a restart, and nobody could promote the replica. */
+ * date, as after a restart, and nobody could promote the replica. But the loss of another shard
+ * does not count, even if that shard had most of the voters. */
 static enum condition condition_in_sync(struct cluster_seat *seat) {
     struct cluster_figures figures;
     cluster_figures_read(seat, &figures);
-    return figures.leader[0] != '\0' ? REPLICA : WITHOUT_LEADER;
+    const bool survives = connectivity_state(seat->face.connectivity) == ENTRY_SURVIVING;
+    return figures.leader[0] != '\0' || survives ? REPLICA : WITHOUT_LEADER;
 }
 
 /* The condition of a cluster's node that has its data, and its link if it follows another node. */
@@ -76,6 +88,31 @@ static enum condition condition_of(const struct server *server) {
     return is_led ? REPLICA : PRIMARY;
 }
 
+void health_cron(struct server *server) {
+    const struct node *node = &server->node;
+    const uint32_t own = (uint32_t)node->options->write_quorum;
+    const uint32_t agreed = node->cluster == NULL ? 0 : node->cluster->quorum;
+    atomic_store(&server->write_quorum, own > agreed ? own : agreed);
+    atomic_store(&server->lacks_min_replicas, !admission_has_replicas(node));
+}
+
+/* Whether a primary has too few replicas for write-quorum or min-replicas-to-write. */
+static bool lacks_quorum(const struct server *server) {
+    const struct quorum *quorum = &server->node.quorum;
+    const uint32_t needed = atomic_load(&server->write_quorum);
+    const int64_t since_ms = clock_monotonic_us() / US_PER_MS - REPLICA_SILENT_MS;
+    return atomic_load(&server->lacks_min_replicas) || quorum_reachable(quorum) + 1 < needed ||
+           quorum_heard_since(quorum, since_ms) + 1 < needed;
+}
+
+/* Sends the response. A missing quorum changes only the body: no other node could do better. */
+static void answer(struct web_request *request, bool is_healthy, enum condition condition) {
+    if (condition == PRIMARY && lacks_quorum(request->server)) {
+        condition = WITHOUT_QUORUM;
+    }
+    web_answer_sentence(request, is_healthy ? HTTP_OK : HTTP_UNAVAILABLE, sentences[condition]);
+}
+
 void health_serve_alive(struct web_request *request) {
     web_answer_sentence(request, HTTP_OK, "The node runs.");
 }
@@ -89,12 +126,20 @@ void health_serve_ready(struct web_request *request) {
     }
     const bool is_ready =
         condition == PRIMARY || condition == WITHOUT_SLOTS || condition == REPLICA;
-    web_answer_sentence(request, is_ready ? HTTP_OK : HTTP_UNAVAILABLE, sentences[condition]);
+    if (is_ready && request->server->seat != NULL) {
+        struct connectivity *connectivity = request->server->seat->face.connectivity;
+        atomic_store(&connectivity->is_monitored, true);
+        if (atomic_load(&connectivity->is_entry_node) &&
+            connectivity_state(connectivity) >= ENTRY_DEGRADED) {
+            answer(request, false, WITHOUT_SHARD);
+            return;
+        }
+    }
+    answer(request, is_ready, condition);
 }
 
 /* A primary that stops or is stuck still counts: a balancer has no other node for the writes. */
 void health_serve_primary(struct web_request *request) {
     const enum condition condition = condition_of(request->server);
-    web_answer_sentence(request, condition == PRIMARY ? HTTP_OK : HTTP_UNAVAILABLE,
-                        sentences[condition]);
+    answer(request, condition == PRIMARY, condition);
 }

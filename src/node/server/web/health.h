@@ -6,7 +6,8 @@
  *   /health/primary   the node is a primary that serves keys
  *
  *  1. The routes wait for no survey and no worker. The role is that of this moment.
- *  2. Only the node's own shard counts. Else one lost shard would take all nodes out of service.
+ *  2. Another shard counts only if other nodes reach it and this one does not. Otherwise one lost
+ *     shard would take all nodes out of service.
  *
  * Thread: the listener's.
  */
@@ -17,6 +18,9 @@
 
 /* A node is not ready while one of its workers has been silent for so long. */
 #define HEALTH_STUCK_MS 5000
+
+/* Publishes what the routes need to know of the options. Each housekeeping period of worker 0. */
+void health_cron(struct server *server);
 
 void health_serve_alive(struct web_request *request);
 void health_serve_ready(struct web_request *request);
