@@ -4,6 +4,7 @@
  * The first byte is how many elements a pack may have; the payload follows, without a footer. It is
  * read as one of Redis and as one of Valkey.
  */
+#include "core/store/payload/hash_template.h"
 #include "core/store/payload/value_codec.h"
 
 #include "base/assertion.h"
@@ -62,8 +63,14 @@ static void go_round(struct store_fixture *fixture) {
 static void find_extent(struct span payload, unsigned version) {
     struct value_extent extent;
     struct span body = span_of(payload.bytes + 1, payload.length - 1);
-    value_extent_begin(&extent, (uint8_t)payload.bytes[0], version);
-    for (size_t there = 0;; there = extent.needed) {
+    const uint8_t type = (uint8_t)payload.bytes[0];
+    if (rdb_type_has_template(type)) {
+        const struct hash_templates none = {.root = NULL};
+        ASSERT(hash_template_extent_begin(&none, type, body, &extent) == RDB_DONE);
+    } else {
+        value_extent_begin(&extent, type, version);
+    }
+    for (size_t there = extent.length;; there = extent.needed) {
         ASSERT(there <= body.length);
         enum rdb_status status = value_extent_find(&extent, span_of(body.bytes, there));
         ASSERT(status == RDB_DONE || status == RDB_INCOMPLETE);
@@ -103,7 +110,7 @@ static void read_payload(const uint8_t *bytes, size_t length, unsigned version) 
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length) {
     if (length > 0) {
-        read_payload(bytes, length, RDB_VERSION_8_8);
+        read_payload(bytes, length, RDB_VERSION_8_10);
         read_payload(bytes, length, RDB_VERSION_VALKEY);
     }
     return 0;

@@ -3,6 +3,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/numbers.h"
+#include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -169,6 +170,9 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
     store_charge(place.store, place.slot);
     switch (value_decode(place.store, key->payload, &content)) {
     case VALUE_DECODED:
+        if (content.is_rounded) {
+            json_import_warn_rounded(key->key, key->database);
+        }
         emit_key(importer, key, &place, &content);
         make_room(importer);
         return true;
@@ -180,8 +184,11 @@ static bool take_key(struct importer *importer, const struct rdb_key *key, struc
                           (struct refusal){IMPORT_FAILED, "not enough memory for the value"},
                           report);
     default:
-        return refuse_key(importer, key, (struct refusal){IMPORT_DAMAGED, "the value is corrupt"},
-                          report);
+        refuse_key(importer, key, (struct refusal){IMPORT_DAMAGED, ""}, report);
+        if (!json_import_explain(key->payload, report)) {
+            buffer_append_string(report, "the value is corrupt");
+        }
+        return false;
     }
 }
 
@@ -337,6 +344,12 @@ static bool is_unknown_form(const struct aof_command *command, struct span error
     return false;
 }
 
+/* Tells whether Redis 8 ran a JSON path that Tarn cannot parse, such as one with the functions and
+ * operators of Redis 8.10. */
+static bool is_unknown_path(const struct importer *importer, struct span error) {
+    return importer->dialect == DIALECT_REDIS && begins_with(error, "ERR JSON path error");
+}
+
 /* Takes the reply of a command that has run. False: the command is refused. */
 static bool take_reply(struct importer *importer, const struct aof_command *command,
                        struct buffer *report) {
@@ -344,7 +357,7 @@ static bool take_reply(struct importer *importer, const struct aof_command *comm
     bool is_taken = true;
     if (reply.length > 3 && reply.bytes[0] == '-') {
         struct span error = span_of(reply.bytes + 1, reply.length - 3);
-        if (is_unknown_form(command, error)) {
+        if (is_unknown_form(command, error) || is_unknown_path(importer, error)) {
             refuse_command(importer, command, "", report);
             buffer_append_span(report, error);
             is_taken = false;

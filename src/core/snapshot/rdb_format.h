@@ -6,6 +6,7 @@
  *
  *   FIRST BYTE  FOLLOWED BY          MEANING
  *   < 0xF0      key, body            a key and its value: see core/store/payload/value_codec.h
+ *   0xF2        ...                  Redis 8.10: see core/store/payload/hash_template.h
  *   0xF3        ...                  Redis 8.6: data of modules about the next key; Valkey 9: a
  *                                    slot that the server was still receiving: both refused
  *   0xF4        length, 3 times      a slot of a cluster, its keys, and those that expire
@@ -32,8 +33,11 @@
 #define RDB_HEADER_BYTES ((size_t)9)
 #define RDB_CHECKSUM_BYTES ((size_t)8)
 #define RDB_CHECKSUM_VERSION_MIN 5 /* earlier ones have none */
+/* Types count up from 0 and opcodes down from 255. An unknown byte from here on is an opcode. */
+#define RDB_OPCODE_MIN 0xe0
 
 enum rdb_opcode {
+    RDB_OPCODE_HASH_TEMPLATE = 0xf2,
     RDB_OPCODE_KEY_OR_IMPORT = 0xf3,
     RDB_OPCODE_SLOT = 0xf4,
     RDB_OPCODE_FUNCTIONS = 0xf5,

@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "core/snapshot/rdb_format.h"
 #include "core/snapshot/rdb_module.h"
+#include "core/store/payload/hash_template.h"
 
 /* Bytes that are copied and parsed at once. */
 #define PIECE_BYTES ((size_t)1024 * 1024)
@@ -12,7 +13,7 @@
 #define SHOWN_BYTES_MAX 8
 #define SHOWN_KEY_BYTES_MAX 64
 
-enum state { STATE_HEADER, STATE_ITEM, STATE_VALUE, STATE_CHECKSUM, STATE_END };
+enum state { STATE_HEADER, STATE_ITEM, STATE_VALUE, STATE_TEMPLATE, STATE_CHECKSUM, STATE_END };
 
 /* bytes[at..length) are not consumed yet; in STATE_VALUE the byte before them is the reader's own,
  * for the type, so that a payload is in one run. */
@@ -32,6 +33,7 @@ struct rdb_reader {
     uint8_t type;
     struct value_extent extent;
     struct buffer translated; /* the last value, if it had a later form */
+    struct hash_templates templates;
     struct rdb_key key;
     struct rdb_scratch key_text;
     struct rdb_scratch scratches[2];
@@ -56,6 +58,7 @@ struct rdb_reader *rdb_reader_new(const char *name, const struct rdb_observer *o
 void rdb_reader_free(struct rdb_reader *reader) {
     memory_free(reader->bytes);
     buffer_free(&reader->translated);
+    hash_templates_free(&reader->templates);
     rdb_scratch_free(&reader->key_text);
     rdb_scratch_free(&reader->scratches[0]);
     rdb_scratch_free(&reader->scratches[1]);
@@ -159,6 +162,7 @@ static bool is_version_read(const struct rdb_reader *reader, bool is_valkey) {
            is_valkey == (reader->version >= RDB_VERSION_VALKEY);
 }
 
+/* Reads the magic and the version, and refuses versions that Tarn does not know. */
 static enum rdb_read_status read_header(struct rdb_reader *reader) {
     const char *expected = "\"REDIS\" and a four-digit version";
     struct span left = unread(reader);
@@ -180,7 +184,7 @@ static enum rdb_read_status read_header(struct rdb_reader *reader) {
         report_place(reader);
         buffer_format(
             reader->report, "expected RDB version 1 to %d (Redis) or %d (Valkey), found %u (%s)",
-            RDB_VERSION_8_8, RDB_VERSION_VALKEY, reader->version, is_valkey ? "Valkey" : "Redis");
+            RDB_VERSION_8_10, RDB_VERSION_VALKEY, reader->version, is_valkey ? "Valkey" : "Redis");
         return RDB_READ_REFUSED;
     }
     reader->state = STATE_ITEM;
@@ -202,10 +206,52 @@ static enum rdb_read_status refuse_type(struct rdb_reader *reader, struct span k
     return RDB_READ_REFUSED;
 }
 
+/* Refuses a record that Tarn does not know. Its length is unknown too, so it cannot be skipped. */
+static enum rdb_read_status refuse_opcode(struct rdb_reader *reader) {
+    report_place(reader);
+    buffer_format(reader->report,
+                  "found a record with unknown RDB opcode %u (0x%02x), which this version does not "
+                  "support",
+                  reader->type, reader->type);
+    return RDB_READ_REFUSED;
+}
+
+/* Reports that the hash of the current key is inconsistent with its template. */
+static enum rdb_read_status damaged_template_hash(struct rdb_reader *reader) {
+    report_place(reader);
+    buffer_append_string(reader->report, "key \"");
+    report_text(reader, reader->key.key);
+    buffer_format(reader->report,
+                  "\" in database %u (RDB type %u) is corrupt or uses an undefined hash template",
+                  reader->key.database, reader->type);
+    return RDB_READ_DAMAGED;
+}
+
+/* Consumes the type byte and the key, and prepares to find the end of the value in `body`. */
+static enum rdb_read_status begin_value(struct rdb_reader *reader, struct span body) {
+    if (rdb_type_has_template(reader->type)) {
+        const enum rdb_status status =
+            hash_template_extent_begin(&reader->templates, reader->type, body, &reader->extent);
+        if (status == RDB_DAMAGED) {
+            return damaged_template_hash(reader);
+        }
+        if (status != RDB_DONE) {
+            return waits_or_failed(reader, status, "field names");
+        }
+    } else {
+        value_extent_begin(&reader->extent, reader->type, reader->version);
+    }
+    reader->state = STATE_VALUE;
+    return consume_to(reader, body);
+}
+
 /* A type byte and a key; the value follows. */
 static enum rdb_read_status read_key(struct rdb_reader *reader, struct span left) {
     if (rdb_type_name(reader->type, reader->version) == NULL) {
         return damaged(reader, "an opcode or a value type");
+    }
+    if (reader->type >= RDB_OPCODE_MIN) {
+        return refuse_opcode(reader);
     }
     struct span key;
     struct rdb_string string;
@@ -227,9 +273,7 @@ static enum rdb_read_status read_key(struct rdb_reader *reader, struct span left
         return refuse_type(reader, key, left);
     }
     reader->key.key = key;
-    value_extent_begin(&reader->extent, reader->type, reader->version);
-    reader->state = STATE_VALUE;
-    return consume_to(reader, left);
+    return begin_value(reader, left);
 }
 
 /* Gives the key's value a form that each log can have. */
@@ -238,13 +282,17 @@ static enum rdb_read_status translate(struct rdb_reader *reader) {
         buffer_free(&reader->translated);
     }
     buffer_clear(&reader->translated);
-    switch (value_translate(&reader->key.payload, reader->version, &reader->translated)) {
+    struct span *payload = &reader->key.payload;
+    const bool has_template = rdb_type_has_template(reader->type);
+    switch (has_template ? hash_template_translate(&reader->templates, payload, &reader->translated)
+                         : value_translate(payload, reader->version, &reader->translated)) {
     case VALUE_DECODED:
         return RDB_READ_DONE;
     case VALUE_NO_MEMORY:
         return no_memory(reader);
     default:
-        return damaged(reader, rdb_type_name(reader->type, reader->version));
+        return has_template ? damaged_template_hash(reader)
+                            : damaged(reader, rdb_type_name(reader->type, reader->version));
     }
 }
 
@@ -274,6 +322,31 @@ static enum rdb_read_status read_value(struct rdb_reader *reader) {
     reader->key.frequency = RDB_NO_ACCESS;
     reader->state = STATE_ITEM;
     return RDB_READ_DONE;
+}
+
+/* Consumes the opcode of a hash template, which exists only in the files of Redis 8.10. */
+static enum rdb_read_status begin_template(struct rdb_reader *reader) {
+    if (reader->version != RDB_VERSION_8_10) {
+        return damaged(reader, "an opcode or a value type");
+    }
+    reader->extent = (struct value_extent){.item = HASH_TEMPLATE_ITEMS};
+    reader->state = STATE_TEMPLATE;
+    return consume(reader, 1);
+}
+
+/* Stores a hash template for the keys that follow, once all of its bytes have arrived. */
+static enum rdb_read_status read_template(struct rdb_reader *reader) {
+    const struct span left = unread(reader);
+    enum rdb_status status = value_extent_find(&reader->extent, left);
+    if (status == RDB_DONE) {
+        status = hash_templates_add(&reader->templates, span_of(left.bytes, reader->extent.length));
+    }
+    if (status != RDB_DONE) {
+        reader->needed = reader->extent.needed;
+        return waits_or_failed(reader, status, "a hash template with a new ID and field names");
+    }
+    reader->state = STATE_ITEM;
+    return consume(reader, reader->extent.length);
 }
 
 static enum rdb_read_status read_checksum(struct rdb_reader *reader) {
@@ -446,6 +519,7 @@ static enum rdb_read_status read_end(struct rdb_reader *reader) {
     return consume(reader, 1);
 }
 
+/* Reads or begins the next record, according to its first byte. */
 static enum rdb_read_status read_item(struct rdb_reader *reader) {
     struct span left = unread(reader);
     unsigned opcode = (unsigned char)left.bytes[0];
@@ -489,6 +563,8 @@ static enum rdb_read_status read_item(struct rdb_reader *reader) {
         expected = "a database number";
         status = read_database(reader, &left);
         break;
+    case RDB_OPCODE_HASH_TEMPLATE:
+        return begin_template(reader);
     case RDB_OPCODE_MODULE:
         return read_module_record(reader, left);
     case RDB_OPCODE_FUNCTIONS_OLD:
@@ -507,12 +583,15 @@ static enum rdb_read_status read_item(struct rdb_reader *reader) {
 
 /* ---- feeding ---- */
 
+/* Reads what the current state expects. */
 static enum rdb_read_status step(struct rdb_reader *reader) {
     switch (reader->state) {
     case STATE_HEADER:
         return read_header(reader);
     case STATE_ITEM:
         return read_item(reader);
+    case STATE_TEMPLATE:
+        return read_template(reader);
     case STATE_VALUE:
         return read_value(reader);
     default:
@@ -578,6 +657,7 @@ enum rdb_read_status rdb_reader_end(struct rdb_reader *reader) {
     static const char *const expected[] = {
         [STATE_HEADER] = "\"REDIS\" and a four-digit version",
         [STATE_ITEM] = "a complete record or the EOF marker",
+        [STATE_TEMPLATE] = "a hash template",
         [STATE_CHECKSUM] = "a checksum",
     };
     report_place(reader);

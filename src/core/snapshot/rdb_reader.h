@@ -1,8 +1,10 @@
 /* RDB reader: takes an RDB file (rdb_format.h) in pieces of any size, from a file or a socket, and
  * gives its keys one after the other.
  *
- * Memory: a value and its key at most, and those grow as their bytes arrive, not by what they
- * announce. The bytes are hostile: all lengths are checked. A value is known to be whole, and has a
+ * Memory: the file's hash templates, and one value with its key. These grow as their bytes arrive,
+ * not by what they announce.
+ *
+ * The bytes are hostile: all lengths are checked. A value is known to be whole, and has a
  * form that value_decode() and each log know, whatever form the file has; what is inside it
  * value_decode() checks.
  *

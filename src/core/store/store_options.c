@@ -295,6 +295,17 @@ static const struct option rows[] = {
         .help = "Maximum number of entries in one internal node of a stream; 0 means no limit.",
     },
     {
+        .name = "json-path-work-limit",
+        .type = OPTION_INTEGER,
+        .min = 0,
+        .max = INT64_C(1000000000000000),
+        .offset = offsetof(struct store_options, json_path_work_limit),
+        .default_text = "4000000",
+        .help = "Base number of steps that one command may spend on evaluating JSON paths. Large "
+                "documents and long filters get more. Raise it if a path is rejected as too "
+                "expensive, but note that evaluation delays other commands. 0 means no limit.",
+    },
+    {
         .name = "bf-error-rate",
         .alias = "bf.bloom-fp-rate",
         .type = OPTION_CUSTOM,

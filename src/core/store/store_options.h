@@ -84,6 +84,7 @@ struct store_options {
     double bloom_error;
     double bloom_tightening;
     int64_t bloom_bytes_max;
+    int64_t json_path_work_limit; /* 0: no limit */
 };
 
 extern const struct option_table store_option_table;

@@ -18,13 +18,4 @@ bool json_is_contained(const struct json_value *value, const struct json_value *
 enum json_relation json_relate(const struct json_value *left, const struct json_value *right,
                                int64_t *work_left);
 
-/* The compiled regular expressions of one command. */
-struct json_patterns;
-
-/* Whether both values are strings, and the pattern matches somewhere in the subject. As in Redis,
- * an invalid pattern matches nothing. Allocates *patterns if that is NULL. */
-bool json_patterns_match(struct json_patterns **patterns, const struct json_value *subject,
-                         const struct json_value *pattern, int64_t *work_left);
-void json_patterns_free(struct json_patterns *patterns);
-
 #endif

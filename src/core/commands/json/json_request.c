@@ -8,12 +8,14 @@ void json_request_begin(struct json_request *request, struct call *call) {
     request->start = reply_mark_here(call->reply);
     request->has_document = false;
     request->has_failed = false;
+    request->is_rounded = false;
     request->format = JSON_FORMAT_STRING;
     request->style = (struct json_style){.level = 0};
     request->text_bytes = 0;
     json_path_init(&request->path);
     request->path.is_of_valkey = call->dialect == DIALECT_VALKEY;
-    json_selection_init(&request->selection, (call->command->flags & COMMAND_WRITE) != 0);
+    json_selection_init(&request->selection, (call->command->flags & COMMAND_WRITE) != 0,
+                        call->environment->options->json_path_work_limit);
 }
 
 void json_request_end(struct json_request *request) {
@@ -84,6 +86,7 @@ bool json_request_parse(struct json_request *request, struct span text, struct b
         buffer_free(&message);
         return false;
     }
+    request->is_rounded |= parsed.is_rounded;
     *depth = parsed.depth > *depth ? parsed.depth : *depth;
     request->selection.work_left += JSON_WORK_PER_BYTE * (int64_t)text.length;
     return true;

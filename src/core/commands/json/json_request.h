@@ -38,6 +38,7 @@ struct json_request {
     struct reply_mark start;
     bool has_document;
     bool has_failed;
+    bool is_rounded; /* json_request_parse() has rounded a number */
     enum json_format format;
     struct json_style style;
     size_t text_bytes; /* that the reply has been granted */

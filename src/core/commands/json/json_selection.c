@@ -1,5 +1,6 @@
 #include "core/commands/json/json_selection.h"
 
+#include "core/commands/json/json_patterns.h"
 #include "core/store/json/json_location.h"
 
 /* The work of finding one child in a tree. */
@@ -203,10 +204,11 @@ static void begin_operand(struct machine *machine, struct json_value value) {
     push(machine->selection, &(struct json_match){.value = value});
 }
 
+/* Tells whether two values satisfy a comparison operator. */
 static bool are_related(struct json_selection *selection, const struct json_value *left,
                         const struct json_value *right, unsigned relations) {
     if (relations == JSON_MATCHES) {
-        return json_patterns_match(&selection->patterns, left, right, &selection->work_left);
+        return json_patterns_match(selection, left, right);
     }
     return (relations == JSON_EQUAL || !json_is_container(left->kind)) &&
            (json_relate(left, right, &selection->work_left) & relations) != 0;
@@ -297,9 +299,25 @@ static void run_any(struct machine *machine) {
     }
 }
 
-void json_selection_init(struct json_selection *selection, bool keeps_locations) {
+/* Raises the steps per document byte from JSON_WORK_PER_BYTE to the length of the path, while the
+ * reserve lasts. */
+static void grant_linear_work(struct json_selection *selection, const struct json_path *path) {
+    if (path->text.length <= JSON_WORK_PER_BYTE) {
+        return;
+    }
+    const size_t per_byte = path->text.length - JSON_WORK_PER_BYTE;
+    const int64_t wanted = (int64_t)(selection->document_bytes * per_byte);
+    const int64_t granted = wanted < selection->reserve_left ? wanted : selection->reserve_left;
+    selection->reserve_left -= granted;
+    selection->work_left += granted;
+}
+
+void json_selection_init(struct json_selection *selection, bool keeps_locations,
+                         int64_t work_limit) {
     selection->keeps_locations = keeps_locations;
-    selection->work_left = JSON_WORK_PER_COMMAND;
+    selection->work_left = work_limit == 0 ? JSON_WORK_UNLIMITED : work_limit;
+    selection->reserve_left = selection->work_left * JSON_LINEAR_WORK_FACTOR;
+    selection->dfa_work_left = selection->reserve_left;
     selection->patterns = NULL;
     json_list_init(&selection->matches);
     json_list_init(&selection->links);
@@ -308,6 +326,8 @@ void json_selection_init(struct json_selection *selection, bool keeps_locations)
 void json_selection_open(struct json_selection *selection, const struct json_value *root) {
     const size_t bytes = root->tree != NULL ? json_text_bytes(root) : JSON_PACK_BYTES_MAX;
     selection->root = *root;
+    selection->document_bytes = bytes;
+    selection->dfa_work_left += JSON_DFA_WORK_PER_BYTE * (int64_t)bytes;
     selection->work_left += JSON_WORK_PER_BYTE * (int64_t)bytes;
     selection->matches_max =
         JSON_MATCHES_BASE + bytes < JSON_MATCHES_MAX ? JSON_MATCHES_BASE + bytes : JSON_MATCHES_MAX;
@@ -322,6 +342,7 @@ bool json_selection_run(struct json_selection *selection, const struct json_path
     if (path->is_static) {
         run_static(&machine);
     } else {
+        grant_linear_work(selection, path);
         run_any(&machine);
     }
     return selection->work_left >= 0;

@@ -3,6 +3,9 @@
  * A short path can ask for a huge job, such as $..*..*..*. So a command has a budget of work, and a
  * limit on the values that it holds at once. Both grow with the size of the document.
  *
+ * A long filter, such as a list of IDs, needs work in proportion to its length times the size of
+ * the document. The budget therefore grows to that product, from a bounded reserve.
+ *
  * Lifecycle: json_selection_init(); for each document json_selection_open(), then
  * json_selection_run() for each path; json_selection_free(). Matches are valid until the next run,
  * or until the document changes.
@@ -12,8 +15,11 @@
 
 #include "core/commands/json/json_compare.h"
 
-#define JSON_WORK_PER_COMMAND ((int64_t)4000000)
 #define JSON_WORK_PER_BYTE 32
+#define JSON_DFA_WORK_PER_BYTE 128
+/* The reserve and the DFA matcher's budget, as multiples of json-path-work-limit. */
+#define JSON_LINEAR_WORK_FACTOR 64
+#define JSON_WORK_UNLIMITED ((int64_t)1 << 54)
 /* A selection holds so many values, and one more for each byte of the document, up to the
  * maximum. */
 #define JSON_MATCHES_BASE ((size_t)100000)
@@ -28,14 +34,20 @@ struct json_match {
 struct json_selection {
     struct json_value root;
     bool keeps_locations;
-    int64_t work_left; /* negative: a limit was exceeded */
+    int64_t work_left;     /* negative: a limit was exceeded */
+    int64_t reserve_left;  /* steps that paths can still add to work_left */
+    int64_t dfa_work_left; /* see json_patterns.h */
+    size_t document_bytes;
     size_t matches_max;
-    struct json_patterns *patterns;
+    struct json_patterns *patterns; /* the command's compiled regular expressions, or NULL */
     struct json_list matches;
     struct json_list links;
 };
 
-void json_selection_init(struct json_selection *selection, bool keeps_locations);
+/* Sets up the budgets of one command. work_limit is json-path-work-limit; 0 means no limit. */
+void json_selection_init(struct json_selection *selection, bool keeps_locations,
+                         int64_t work_limit);
+/* Sets the document for the following runs, and raises the budgets according to its size. */
 void json_selection_open(struct json_selection *selection, const struct json_value *root);
 /* Returns false if the path exceeds a limit. */
 bool json_selection_run(struct json_selection *selection, const struct json_path *path);

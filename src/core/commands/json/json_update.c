@@ -3,6 +3,7 @@
 #include "core/commands/arguments.h"
 #include "core/commands/command.h"
 #include "core/commands/json/json_effects.h"
+#include "core/store/json/json_import.h"
 #include "core/store/json/json_parser.h"
 
 #include <stdlib.h>
@@ -26,6 +27,7 @@ void json_update_begin(struct json_update *update, struct call *call) {
     json_request_begin(&update->request, call);
     update->operand = (struct json_operand){.length = 0};
     update->growth_bytes = 0;
+    update->place.key = call->args[1];
     update->values = BUFFER_EMPTY;
     update->locations = BUFFER_EMPTY;
     json_list_init(&update->edits);
@@ -59,11 +61,22 @@ static void set_operand(struct json_update *update, struct json_operand operand)
     update->operand_text_bytes = 0;
 }
 
+/* Names the document in the server log if an imported command's operand was rounded. Redis 8 rounds
+ * in the same way, so its data does not differ. */
+static void warn_if_rounded(struct json_update *update) {
+    const struct call *call = update->request.call;
+    if (update->request.is_rounded && call->is_of_primary && call->dialect != DIALECT_REDIS) {
+        json_import_warn_rounded(update->place.key, call->database);
+    }
+    update->request.is_rounded = false;
+}
+
 bool json_update_parse(struct json_update *update, struct span text) {
     struct json_operand operand = {.offset = update->values.length};
     const bool is_valid =
         json_request_parse(&update->request, text, &update->values, &operand.depth);
     set_operand(update, operand);
+    warn_if_rounded(update);
     return is_valid;
 }
 
@@ -81,6 +94,7 @@ bool json_update_parse_elements(struct json_update *update, uint32_t first) {
     json_pack_close(&update->values, operand.offset, JSON_ARRAY);
     operand.depth++;
     set_operand(update, operand);
+    warn_if_rounded(update);
     return true;
 }
 

@@ -4,6 +4,7 @@
 #include "core/commands/keyspace/restoring.h"
 #include "core/commands/string/string.h"
 #include "core/commands/value_needs.h"
+#include "core/store/json/json_import.h"
 #include "core/store/payload/dump_footer.h"
 #include "core/store/payload/value_codec.h"
 #include "core/store/slot_memory.h"
@@ -139,6 +140,22 @@ static void refuse_type(struct call *call, struct span payload, unsigned version
     buffer_free(&type);
 }
 
+/* Replies that the payload is invalid. For a JSON document, the error names the key and the reason,
+ * because the source server may consider the document valid. */
+static void refuse_payload(struct call *call, struct span payload) {
+    struct buffer reason = BUFFER_EMPTY;
+    const struct span key = call->args[KEY];
+    if (json_import_explain(payload, &reason)) {
+        reply_error_format(
+            call->reply, "ERR Bad data format: key \"%.*s\": %.*s",
+            (int)(key.length < SHOWN_KEY_BYTES_MAX ? key.length : SHOWN_KEY_BYTES_MAX), key.bytes,
+            (int)reason.length, reason.bytes);
+    } else {
+        reply_error(call->reply, "ERR Bad data format");
+    }
+    buffer_free(&reason);
+}
+
 /* Decodes the payload: a part of it if the command may run again, else all. True: the value is
  * there. False: the reply says what is wrong with the bytes, or the restoring is unfinished. */
 static bool decode(struct call *call, const struct place *place, struct restoring *restored) {
@@ -166,7 +183,7 @@ static bool decode(struct call *call, const struct place *place, struct restorin
         refuse_type(call, restored->payload, restored->version);
         return false;
     default:
-        reply_error(call->reply, "ERR Bad data format");
+        refuse_payload(call, restored->payload);
         return false;
     }
 }
@@ -209,6 +226,9 @@ static void put_restored(struct call *call, struct place *place, struct restorin
         value_content_free(place->store, &restored->content);
         restore_expired(call, place);
         return;
+    }
+    if (restored->content.is_rounded) {
+        json_import_warn_rounded(place->key, call->database);
     }
     struct replacement types = {.before = arguments_type_at(place)};
     /* The event "new" comes even if REPLACE overwrites a key: Redis deletes the old key first. */

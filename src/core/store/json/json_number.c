@@ -191,7 +191,37 @@ static bool is_stored_form(const struct spelling *spelling) {
            !(is_below_one && span_starts_with(fraction, span_of_string("00000")));
 }
 
-const char *json_number_take(struct span *text, char **out) {
+/* Returns a number's text from its first nonzero digit to its last, without the exponent. */
+static struct span significant_part(struct span number) {
+    size_t start = 0;
+    size_t end = 0;
+    for (size_t i = 0; i < number.length && number.bytes[i] != 'e' && number.bytes[i] != 'E'; i++) {
+        if (number.bytes[i] >= '1' && number.bytes[i] <= '9') {
+            start = end == 0 ? i : start;
+            end = i + 1;
+        }
+    }
+    return span_of(number.bytes + start, end - start);
+}
+
+/* Tells whether a number and its stored form have the same decimal value. Their magnitudes are
+ * known to agree, so comparing the significant digits is enough. */
+static bool has_same_value(struct span given, struct span stored) {
+    if (span_equal(given, stored)) {
+        return true;
+    }
+    given = significant_part(given);
+    stored = significant_part(stored);
+    for (size_t i = 0; i < given.length; i++) {
+        take_byte(&stored, '.');
+        if (given.bytes[i] != '.' && !take_byte(&stored, given.bytes[i])) {
+            return false;
+        }
+    }
+    return stored.length == 0;
+}
+
+const char *json_number_take(struct span *text, char **out, bool *is_rounded) {
     struct spelling spelling = {.is_negative = false};
     struct span rest = *text;
     const bool is_valid = take_spelling(&rest, &spelling);
@@ -207,6 +237,7 @@ const char *json_number_take(struct span *text, char **out) {
         const struct json_number number = json_number_read(given);
         length = number.is_integer ? json_number_write(*out, &number)
                                    : write_real(*out, number.real, given);
+        *is_rounded = *is_rounded || !has_same_value(given, span_of(*out, length));
     }
     *out += length;
     return length == 0 ? "number out of range" : NULL;

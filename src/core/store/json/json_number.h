@@ -25,8 +25,8 @@ struct json_number {
 };
 
 /* Converts the number with which `text` begins, and removes the number. Advances *out. Returns an
- * error, or NULL. */
-const char *json_number_take(struct span *text, char **out);
+ * error, or NULL. Sets *is_rounded if the stored form has a different decimal value. */
+const char *json_number_take(struct span *text, char **out, bool *is_rounded);
 
 bool json_number_is_integer(struct span stored);
 struct json_number json_number_read(struct span stored);

@@ -23,6 +23,7 @@ struct parser {
     const char *error;
     size_t depth;
     size_t deepest;
+    bool is_rounded;
     struct open_container *open;
 };
 
@@ -106,11 +107,12 @@ static inline bool parse_string(struct parser *parser) {
     return true;
 }
 
+/* Appends the next number to the pack in its stored form. */
 static bool parse_number(struct parser *parser) {
     char *header = parser->pack.bytes + parser->pack.length;
     char *out = header + 1;
     struct span rest = rest_of(parser);
-    parser->error = json_number_take(&rest, &out);
+    parser->error = json_number_take(&rest, &out, &parser->is_rounded);
     parser->at = rest.bytes;
     *header = (char)(JSON_TAG_NUMBER + (out - header - 1));
     buffer_commit(&parser->pack, (size_t)(out - header));
@@ -246,8 +248,10 @@ struct json_parsed json_parse(struct span text, struct buffer *pack) {
     if (parser.error != NULL) {
         pack->length = start;
     }
-    return (struct json_parsed){
-        .error = parser.error, .offset = (size_t)(parser.at - text.bytes), .depth = parser.deepest};
+    return (struct json_parsed){.error = parser.error,
+                                .offset = (size_t)(parser.at - text.bytes),
+                                .depth = parser.deepest,
+                                .is_rounded = parser.is_rounded};
 }
 
 void json_parse_explain(struct span text, const struct json_parsed *parsed,

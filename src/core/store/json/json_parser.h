@@ -14,6 +14,7 @@ struct json_parsed {
     const char *error; /* NULL: the text is valid */
     size_t offset;     /* of the error in the text */
     size_t depth;      /* the deepest nesting of arrays and objects */
+    bool is_rounded;   /* a number had more digits than its stored form keeps */
 };
 
 /* Appends the pack of the text. After an error the buffer has its old length. */

@@ -56,6 +56,7 @@ static uint64_t encode(const struct entry *entry, uint64_t position, bool compre
     return position;
 }
 
+/* Parses the payload's text into a document, and notes whether that rounded any number. */
 static enum value_decode_status decode_text(struct decoding *decoding) {
     struct module_reader reader = {.left = decoding->left, .status = RDB_DONE};
     module_read_version(&reader);
@@ -65,7 +66,9 @@ static enum value_decode_status decode_text(struct decoding *decoding) {
     if (reader.status != RDB_DONE) {
         return value_decode_failure(reader.status);
     }
-    if (json_parse(text, &decoding->joined).error != NULL) {
+    const struct json_parsed parsed = json_parse(text, &decoding->joined);
+    decoding->is_rounded = parsed.is_rounded;
+    if (parsed.error != NULL) {
         return VALUE_DAMAGED;
     }
     json_edit_apply(

@@ -35,6 +35,7 @@ enum value_decode_status decoding_finish(struct decoding *decoding, struct value
     rdb_scratch_free(&decoding->scratches[1]);
     buffer_free(&decoding->joined);
     memory_free(decoding->own);
+    content->is_rounded = decoding->is_rounded;
     return builder_finish(&decoding->builder, decoding->status, content);
 }
 

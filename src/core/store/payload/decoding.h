@@ -25,6 +25,7 @@ struct decoding {
     struct span left; /* of the payload */
     enum value_decode_status status;
     bool wants_large; /* of value_decode_large() */
+    bool is_rounded;  /* for struct value_content */
     decoding_read *read;
     uint64_t count; /* how often `read` is still to be called */
     /* For `read` to use. The end of the decoding frees them. */

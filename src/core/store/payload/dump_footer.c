@@ -21,8 +21,10 @@ void dump_footer_append(struct buffer *payload, uint16_t version) {
 
 bool dump_footer_read(const char footer[DUMP_FOOTER_BYTES], uint64_t crc, unsigned *version) {
     *version = bytes_load_u16(footer);
+    const uint64_t checksum = bytes_load_u64(footer + VERSION_BYTES);
+    const bool is_omitted = checksum == 0 && *version == RDB_VERSION_8_10;
     return rdb_version_is_read(*version) &&
-           bytes_load_u64(footer + VERSION_BYTES) == crc64_add(crc, span_of(footer, VERSION_BYTES));
+           (is_omitted || checksum == crc64_add(crc, span_of(footer, VERSION_BYTES)));
 }
 
 bool dump_footer_take(struct span *dumped, unsigned *version) {

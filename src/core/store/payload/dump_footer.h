@@ -3,6 +3,9 @@
  *   OFFSET  SIZE  MEANING
  *   0       2     version of the RDB format, little endian: rdb_version_is_read()
  *   2       8     CRC-64 of the payload and the version, little endian
+ *
+ * In version 15, a checksum of zero is not verified. Redis 8.10 writes HIMPORT SET to its replicas
+ * and its AOF as RESTORE with such a footer.
  */
 #ifndef TARN_STORE_DUMP_FOOTER_H
 #define TARN_STORE_DUMP_FOOTER_H

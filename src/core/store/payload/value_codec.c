@@ -11,6 +11,7 @@
 #include "core/store/image/cut.h"
 #include "core/store/json/json_type.h"
 #include "core/store/list/list_codec.h"
+#include "core/store/payload/hash_template.h"
 #include "core/store/payload/json_translation.h"
 #include "core/store/payload/module_form.h"
 #include "core/store/payload/payload_translation.h"
@@ -101,10 +102,20 @@ static const struct rdb_type valkey_hash = {"Valkey hash with field expiration",
                                             VALUE_EXPIRING_HASH, "(ssd)",
                                             .translate = translate_valkey_hash};
 
+/* The layout of these hashes depends on their template, so hash_template.h reads them. */
+static const struct rdb_type template_hash = {"hash with a template", VALUE_HASH, .items = ""};
+static const struct rdb_type unknown_type = {"value of unknown RDB type", VALUE_STRING,
+                                             .items = NULL};
+
+/* Returns the row for a type byte. In the newest version of Redis, an unknown type may be valid, so
+ * it is reported as unsupported. Otherwise it indicates corruption, and its row has no name. */
 static const struct rdb_type *find_type(uint8_t type, unsigned version) {
     static const struct rdb_type none = {.name = NULL};
     if (version >= RDB_VERSION_VALKEY && type >= RDB_TYPE_VALKEY_HASH) {
         return type == RDB_TYPE_VALKEY_HASH ? &valkey_hash : &none;
+    }
+    if (version == RDB_VERSION_8_10 && type >= RDB_TYPES) {
+        return rdb_type_has_template(type) ? &template_hash : &unknown_type;
     }
     return type < RDB_TYPES ? &rdb_types[type] : &none;
 }
@@ -153,7 +164,7 @@ static const struct rdb_type *find_value_type(uint8_t type, unsigned version, st
 
 /* Returns the row for a payload. The row has no name if the type does not exist. */
 static const struct rdb_type *find_payload_type(struct span payload, unsigned version) {
-    return payload.length == 0 ? find_type(RDB_TYPES, version)
+    return payload.length == 0 ? find_type(RDB_TYPES, RDB_VERSION_7_0)
                                : find_value_type((uint8_t)payload.bytes[0], version,
                                                  span_of(payload.bytes + 1, payload.length - 1));
 }
@@ -165,7 +176,7 @@ bool rdb_value_is_read(uint8_t type, unsigned version, struct span body) {
 /* Tells whether we can read this RDB version. The numbers between Redis' newest and Valkey's are
  * reserved for later versions of Redis. */
 bool rdb_version_is_read(unsigned version) {
-    return version <= RDB_VERSION_8_8 || version == RDB_VERSION_VALKEY;
+    return version <= RDB_VERSION_8_10 || version == RDB_VERSION_VALKEY;
 }
 
 const char *rdb_type_name(uint8_t type, unsigned version) {
@@ -188,6 +199,9 @@ void rdb_module_name_append(struct span bytes, struct buffer *text) {
 
 void rdb_type_describe(uint8_t type, unsigned version, struct span body, struct buffer *text) {
     buffer_append_string(text, rdb_type_name(type, version));
+    if (find_type(type, version) == &unknown_type) {
+        buffer_format(text, " %u", type);
+    }
     struct buffer module = BUFFER_EMPTY;
     if (type == RDB_TYPE_MODULE) {
         rdb_module_name_append(body, &module);
@@ -463,6 +477,9 @@ enum value_decode_status value_translate(struct span *payload, unsigned version,
     const struct rdb_type *type = find_payload_type(*payload, version);
     if (type->name == NULL) {
         return VALUE_DAMAGED;
+    }
+    if (type == &template_hash) {
+        return hash_template_translate(&(struct hash_templates){.root = NULL}, payload, room);
     }
     if (type->translate == NULL) {
         return type->items == NULL ? VALUE_UNSUPPORTED : VALUE_DECODED;

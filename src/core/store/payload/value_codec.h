@@ -26,6 +26,7 @@
  *   22 to 25: hashes with fields that expire, see expiring_codec.h       24 for these
  *   26    stream      the same, from Redis 8.6 on                        no
  *   27    stream      the same, from Redis 8.8 on                        where 19 cannot hold it
+ *   29 to 32: hashes of Redis 8.10, see hash_template.h                  no
  *   22 of Valkey: see payload_translation.h                              no
  *
  * Each type byte is a row of the table in value_codec.c, which names the function that decodes it.
@@ -51,8 +52,9 @@
 #define RDB_VERSION_7_0 10
 #define RDB_VERSION_7_2 11
 #define RDB_VERSION_7_4 12
-/* The latest ones that are read: of Redis 8.8, and of Valkey 9.0 and 9.1. */
 #define RDB_VERSION_8_8 14
+/* The latest ones that are read: of Redis 8.10, and of Valkey 9.0 and 9.1. */
+#define RDB_VERSION_8_10 15
 #define RDB_VERSION_VALKEY 80
 #define RDB_TYPES 29
 
@@ -111,7 +113,7 @@ struct value_extent {
     size_t needed; /* INCOMPLETE: at least so many bytes are to be there */
 };
 
-/* The type is read. */
+/* The type must be readable. Hashes with a template use hash_template_extent_begin() instead. */
 void value_extent_begin(struct value_extent *extent, uint8_t type, unsigned version);
 /* bytes: the body's first ones, more than in the call before. DONE: length is that of the body.
  * What was seen is not looked at again. */
@@ -153,6 +155,7 @@ struct value_content {
     char *owned;          /* where bytes stand, if not in the payload; or NULL */
     uint64_t fixed;       /* the other kinds: a number or an address */
     bool wants_large;     /* of value_decode_large() */
+    bool is_rounded;      /* numbers of a JSON document lost digits */
 };
 
 #define VALUE_CONTENT_EMPTY ((struct value_content){.kind = ENTRY_KINDS})

@@ -89,6 +89,7 @@ static const struct store_options options_default = {
     .list_max_listpack_size = -2,
     .stream_idmp_duration = 100,
     .stream_idmp_maxsize = 100,
+    .json_path_work_limit = 4000000,
     .bloom_capacity = 100,
     .bloom_expansion = 2,
     .bloom_error = 0.01,

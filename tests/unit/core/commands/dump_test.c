@@ -292,7 +292,7 @@ END_TEST
 
 START_TEST(restore_refuses_what_has_no_right_footer) {
     open_harness();
-    struct buffer newer = footed(hello, RDB_VERSION_8_8 + 1);
+    struct buffer newer = footed(hello, RDB_VERSION_8_10 + 1);
     ck_assert_str_eq(restore_bytes("RESTORE key 0", buffer_span(&newer), ""), WRONG_FOOTER);
     struct buffer older = footed(hello, 6);
     ck_assert_str_eq(restore_bytes("RESTORE key 0", buffer_span(&older), ""), "+OK\r\n");

@@ -335,7 +335,8 @@ START_TEST(short_commands_cannot_ask_for_huge_jobs) {
     expect_repeated("JSON.SET k $ |[|'|a|!'|]|", 100, "+OK");
     expect("JSON.GET k $..*..*..*..*..*", TOO_MUCH);
     expect("JSON.DEL k $..[?($..[?($..[?($..x)])])]", TOO_MUCH);
-    expect("JSON.GET k $..[?(@=~'(a+)+$')]", TOO_MUCH);
+    expect("JSON.GET k $..[?(@=~'(a+)+$')]", "[]");
+    expect("JSON.GET k $..[?(@=~'(a+)+\\\\1$')]", TOO_MUCH);
     expect_repeated("JSON.GET k INDENT |x|", 200000,
                     "-ERR JSON reply is larger than the limit of 1 GiB");
     expect_repeated("JSON.GET k $.|a|", JSON_PATH_BYTES_MAX,
@@ -352,7 +353,27 @@ START_TEST(short_commands_cannot_ask_for_huge_jobs) {
 }
 END_TEST
 
+START_TEST(the_work_limit_grows_with_the_filter_and_is_configurable) {
+    struct buffer line = BUFFER_EMPTY;
+    buffer_append_string(&line, "JSON.GET k $[?(@.id==1");
+    for (int id = 2; id <= 200; id++) {
+        buffer_format(&line, "||@.id==%d", id);
+    }
+    buffer_append(&line, ")].id", sizeof(")].id"));
+    expect_repeated("JSON.SET k $ [|{'id':0},|{'id':200}]", 500, "+OK");
+    harness.options.json_path_work_limit = 100000; /* The filter needs about ten times as much. */
+    expect(line.bytes, "[200]");
+    harness.options.json_path_work_limit = 1000;
+    expect(line.bytes, TOO_MUCH);
+    harness.options.json_path_work_limit = 0;
+    expect(line.bytes, "[200]");
+    buffer_free(&line);
+}
+END_TEST
+
 START_TEST(large_jobs_below_the_limits_are_done) {
+    expect("JSON.SET k $ ['user1','user']", "+OK");
+    expect_repeated("JSON.GET k $[?(@=~'^user(|0123456789|)?1$')]", 1000, "['user1']");
     expect_repeated("JSON.SET k $ {|'a':1,'b':2,|'a':3}", 100000, "+OK");
     expect("JSON.GET k", "{'a':3,'b':2}");
     expect_repeated("JSON.SET k $ [|0,1,|2]", 60000, "+OK");
@@ -397,6 +418,7 @@ int main(void) {
         a_command_sends_one_event,
         no_command_nests_beyond_the_limit,
         short_commands_cannot_ask_for_huge_jobs,
+        the_work_limit_grows_with_the_filter_and_is_configurable,
         large_jobs_below_the_limits_are_done,
         random_doubles_keep_their_value,
     };

@@ -186,16 +186,16 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
         enum rdb_read_status status;
         const char *report;
     } files[] = {
-        {"REDIS0015", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
-         "found 15 (Redis)"},
+        {"REDIS0016", SPAN_LITERAL(""), RDB_READ_REFUSED,
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 15 (Redis) or 80 (Valkey), "
+         "found 16 (Redis)"},
         {"REDIS0080", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 15 (Redis) or 80 (Valkey), "
          "found 80 (Redis)"},
         {"REDIS0000", SPAN_LITERAL(""), RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 0: "},
         {"VALKEY011", SPAN_LITERAL(""), RDB_READ_REFUSED, "RDB file \"test.rdb\" at byte 0: "},
         {"VALKEY081", SPAN_LITERAL(""), RDB_READ_REFUSED,
-         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 14 (Redis) or 80 (Valkey), "
+         "RDB file \"test.rdb\" at byte 0: expected RDB version 1 to 15 (Redis) or 80 (Valkey), "
          "found 81 (Valkey)"},
         {"VALKEx080", SPAN_LITERAL(""), RDB_READ_DAMAGED,
          "RDB file \"test.rdb\" at byte 0: expected \"REDIS\""},
@@ -205,6 +205,20 @@ START_TEST(rdb_reader_names_what_it_cannot_take) {
         {"REDIS0014", SPAN_LITERAL("\x07\x01w\x81\xbd\xe7-\xa2\xbb\x1e\xb4\0"), RDB_READ_REFUSED,
          "RDB file \"test.rdb\" at byte 9: key \"w\" in database 0 is a module value of type "
          "\"vectorset\", which this version does not support"},
+        {"REDIS0015", SPAN_LITERAL("\x28\x01k\x00"), RDB_READ_REFUSED,
+         "RDB file \"test.rdb\" at byte 9: key \"k\" in database 0 is a value of unknown RDB type "
+         "40"},
+        {"REDIS0015", SPAN_LITERAL("\xf1"), RDB_READ_REFUSED,
+         "RDB file \"test.rdb\" at byte 9: found a record with unknown RDB opcode 241"},
+        {"REDIS0015", SPAN_LITERAL("\xf2\x00\x01\x01n\x20\x01k\x01\x01v"), RDB_READ_DAMAGED,
+         "RDB file \"test.rdb\" at byte 14: key \"k\" in database 0 (RDB type 32) is corrupt or "
+         "uses an undefined hash template"},
+        {"REDIS0015", SPAN_LITERAL("\xf2\x00\x01\x01n\xf2\x00\x01\x01m"), RDB_READ_DAMAGED,
+         "RDB file \"test.rdb\" at byte 15: expected a hash template with a new ID"},
+        {"REDIS0015", SPAN_LITERAL("\xf2\x00\x00"), RDB_READ_DAMAGED,
+         "RDB file \"test.rdb\" at byte 10: expected a hash template"},
+        {"REDIS0014", SPAN_LITERAL("\xf2\x00\x01\x01n"), RDB_READ_DAMAGED,
+         "RDB file \"test.rdb\" at byte 9: expected an opcode or a value type"},
         {"REDIS0014", SPAN_LITERAL("\xf3\x01"), RDB_READ_REFUSED,
          "RDB file \"test.rdb\" at byte 9: found module metadata for a key"},
         {"VALKEY080", SPAN_LITERAL("\xf3\x01"), RDB_READ_REFUSED,

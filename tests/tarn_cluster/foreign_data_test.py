@@ -1,0 +1,191 @@
+"""Imports data of Redis 8.10 and Valkey by every route. The input is generated here, not by those servers."""
+
+import re
+import socket
+import struct
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Dict, Iterator, List, Sequence, Union
+
+from compat.cluster import wait_until
+from json_dialects_test import EXPIRY_MS, answer_handshake
+from restore_test import rdb_string
+from tarn_cluster.link import NodeError
+from tarn_cluster.wire import encode
+from undo_test import TARN_SERVER, Node, Tools
+
+NAMES = (b"7", b"age", b"name")
+VALUES = (b"", b"42", b"Ada")
+WIDE = {b"field:%04d" % i: b"%070d" % i for i in range(1000)}
+ROUNDED = (b"1.234567890123456789", b"25000000000000000001", b"-9223372036854775809", b"1e-400", b"0.10000000000000001")
+EXACT = (b"1.50", b"0.1", b"12.5E+2", b"-0", b"0.000e5", b"18446744073709551615", b"25000000000000000000",
+         b"0.30000000000000004", b"0.00000012", b'"1.234567890123456789"')
+LATIN_1 = b'{"city":"K\xf6ln"}'
+
+
+def number(value: int) -> bytes:
+    """A number in the 64-bit RDB length encoding."""
+    return b"\x81" + struct.pack(">Q", value)
+
+
+def strings(items: Sequence[bytes]) -> bytes:
+    """Consecutive RDB strings. Small numbers use the integer encoding."""
+    return b"".join(bytes([0xc0, int(item)]) if len(item) < 3 and item.isdigit() else rdb_string(item) for item in items)
+
+
+def listpack(*items: bytes) -> bytes:
+    """A listpack of short strings and numbers below 128."""
+    body = b"".join(bytes([int(item), 1]) if item.isdigit() else bytes([0x80 | len(item), *item, len(item) + 1])
+                    for item in items)
+    return struct.pack("<IH", len(body) + 7, len(items)) + body + b"\xff"
+
+
+def compressed(text: bytes) -> bytes:
+    """An RDB string of up to 32 bytes as one LZF literal."""
+    return bytes([0xc3, len(text) + 1, len(text), len(text) - 1]) + text
+
+
+def template(template_id: int, names: Sequence[bytes]) -> bytes:
+    """The record of a hash template."""
+    return b"\xf2" + number(template_id) + number(len(names)) + strings(names)
+
+
+def records(payloads: Dict[bytes, bytes]) -> bytes:
+    """The RDB records of keys with these payloads."""
+    return b"".join(payload[:1] + rdb_string(key) + payload[1:] for key, payload in payloads.items())
+
+
+def dump(payload: bytes, version: int = 15) -> bytes:
+    """Adds a footer without a checksum, as Redis does when it replicates HIMPORT SET."""
+    return payload + struct.pack("<HQ", version, 0)
+
+
+def document(text: bytes) -> bytes:
+    """The payload of a JSON document."""
+    return b"\x07" + number(0x45E25238DF912C03) + b"\x05" + rdb_string(text) + b"\x00"
+
+
+def valkey_file(texts: Dict[bytes, bytes]) -> bytes:
+    """An RDB file of Valkey with these documents."""
+    keys = records({key: document(text) for key, text in texts.items()})
+    return b"REDIS0011\xfa" + strings([b"valkey-ver", b"8.1.0"]) + keys + b"\xff" + bytes(8)
+
+
+PACKED_VALUES = listpack(b"5", *VALUES)
+SELF_CONTAINED = {
+    b"packed-packed": b"\x1d\x00" + rdb_string(listpack(*NAMES)) + rdb_string(PACKED_VALUES),
+    b"plain-packed": b"\x1d\x01\x03" + strings(NAMES) + compressed(PACKED_VALUES),
+    b"packed-plain": b"\x1f\x00" + compressed(listpack(*NAMES)) + strings(VALUES),
+    b"plain-plain": b"\x1f\x01\x03" + strings(NAMES) + strings(VALUES)}
+BY_ID = {b"id-packed": b"\x1e" + rdb_string(PACKED_VALUES), b"id-plain": b"\x20\x05" + strings(VALUES)}
+FILE = (b"REDIS0015\xfa" + strings([b"redis-ver", b"8.10.0"]) + template(1 << 40, list(WIDE)) + template(5, NAMES)
+        + b"\xfe\x00\xfc" + struct.pack("<Q", EXPIRY_MS) + records({**BY_ID, **SELF_CONTAINED})
+        + records({b"wide": b"\x20" + number(1 << 40) + strings(list(WIDE.values()))}) + b"\xff" + bytes(8))
+STREAM = b"".join([*(encode("RESTORE", b"new:" + key, 0, dump(payload), "REPLACE") for key, payload in SELF_CONTAINED.items()),
+                   encode("RPUSH", "list", 1, 2, 3), encode("LMOVEM", "list", "end", "LEFT", "RIGHT", "EXACTLY", 2, "BULK")])
+
+
+def server_log(node: Node) -> str:
+    """Everything that the node has logged."""
+    return Path(node.server.log_path).read_text(encoding="utf-8")
+
+
+def rounded_keys(log: str) -> List[bytes]:
+    """The documents that a log reports as rounded."""
+    return [key.encode() for key in re.findall('Rounded numbers in JSON document "(.*)" in database 0', log)]
+
+
+@contextmanager
+def primary_of(node: Node, file: bytes, stream: bytes) -> Iterator[socket.socket]:
+    """Sends the node a full sync and a stream, whose last command must create the key "end"."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        node.ask("REPLICAOF", *listener.getsockname())
+        with listener.accept()[0] as link:
+            answer_handshake(link)
+            link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n" % (b"a" * 40, len(file)) + file + stream)
+            wait_until("the end of the stream", lambda: node.ask("EXISTS", "end"))
+            yield link
+
+
+class ForeignData(Tools):
+    """Each test is named after what it proves."""
+
+    def save(self, name: str, content: bytes) -> Path:
+        """Writes a file to the test's directory."""
+        path = Path(self.folder, name)
+        path.write_bytes(content)
+        return path
+
+    def snapshot_tool(self, *words: Union[str, Path], status: int = 0) -> str:
+        """Runs tarn-snapshot, and returns its standard error."""
+        done = subprocess.run([Path(TARN_SERVER).with_name("tarn-snapshot"), *words], cwd=self.folder,
+                              capture_output=True, text=True, check=False)
+        self.assertEqual(done.returncode, status, done.stderr)
+        return done.stderr
+
+    def check_hashes(self, node: Node, has_stream: bool = False) -> None:
+        """The node has the data of FILE, and optionally that of STREAM."""
+        keys = [b"wide", *BY_ID, *SELF_CONTAINED] + [b"new:" + key for key in SELF_CONTAINED if has_stream]
+        for key in keys:
+            pairs = node.ask("HGETALL", key)
+            self.assertEqual(dict(zip(pairs[::2], pairs[1::2])), WIDE if key == b"wide" else dict(zip(NAMES, VALUES)), key)
+            self.assertEqual(node.ask("PEXPIRETIME", key), EXPIRY_MS if key == b"id-packed" else -1)
+        self.assertEqual(node.ask("OBJECT", "ENCODING", "id-plain"), b"listpack")
+        self.assertEqual(node.ask("LRANGE", "end", 0, -1), [b"1", b"2"] * has_stream)
+
+    def test_version_15_loads_from_an_rdb_file(self) -> None:
+        self.save("dump.rdb", FILE)
+        self.check_hashes(self.start("--dir", self.folder))
+
+    def test_version_15_loads_from_an_append_only_file(self) -> None:
+        self.save("appendonly.aof", FILE + STREAM)
+        self.check_hashes(self.start("--dir", self.folder), has_stream=True)
+
+    def test_version_15_is_replicated_until_a_command_is_unknown(self) -> None:
+        node = self.start()
+        with primary_of(node, FILE, encode("JSON.SET", "doc", "$", "[1]") + STREAM) as link:
+            self.check_hashes(node, has_stream=True)
+            link.sendall(encode("JSON.DEL", "doc", "$[?(@ in [1,2])]"))
+            wait_until("the link is down", lambda: node.info("master_link_status") == "down")
+            wait_until("the command is named", lambda: 'command "JSON.DEL" on key "doc"' in server_log(node))
+
+    def test_the_tools_read_version_15(self) -> None:
+        self.snapshot_tool("import", self.save("new.rdb", FILE), "dump.snapshot")
+        self.snapshot_tool("export", "dump.snapshot", "old.rdb")
+        self.assertEqual(Path(self.folder, "old.rdb").read_bytes()[:9], b"REDIS0010")
+        self.create(1)
+        for name in "new.rdb", "old.rdb":
+            self.flush()
+            self.tool("restore", Path(self.folder, name), "--yes")
+            self.check_hashes(self.nodes[0])
+
+    def test_restore_rejects_inconsistent_and_unknown_payloads(self) -> None:
+        node = self.start()
+        invalid = [*BY_ID.values(), b"\x1f\x01\x00", b"\x1f\x02\x01\x01n\x01v", b"\x1f\x01\x02\x01n\x01n\x01v\x01w"]
+        invalid += [b"\x1d\x01\x01\x01n" + rdb_string(listpack(*items))
+                    for items in ((), (b"5",), (b"id", b"v"), (b"5", b"v", b"w"))]
+        for payload in SELF_CONTAINED.values():
+            invalid += [payload + b"\x00", *(payload[:end] for end in range(len(payload)))]
+        valid = SELF_CONTAINED[b"plain-plain"]
+        for dumped, error in [*((dump(payload), "Bad data format") for payload in invalid),
+                              (dump(b"\x28\x00"), 'key "k" is a value of unknown RDB type 40'),
+                              (dump(document(LATIN_1)), 'key "k".*invalid UTF-8 at line 1 column 11'),
+                              (dump(valid)[:-1] + b"\x01", "checksum"), (dump(b"\x00\x01v", 10), "checksum")]:
+            with self.assertRaisesRegex(NodeError, error, msg=dumped):
+                node.ask("RESTORE", "k", 0, dumped)
+
+    def test_an_import_names_rounded_documents_and_invalid_utf_8(self) -> None:
+        path = self.save("dump.rdb", valkey_file({text: b"[%s,1.0e0]" % text for text in ROUNDED + EXACT}))
+        self.assertEqual(rounded_keys(self.snapshot_tool("import", path, "numbers.snapshot")), list(ROUNDED))
+        path = self.save("dump.rdb", valkey_file({b"invoice": LATIN_1}))
+        self.assertRegex(self.snapshot_tool("import", path, "text.snapshot", status=65), '"invoice".*invalid UTF-8')
+
+    def test_replication_and_restore_name_rounded_documents(self) -> None:
+        node, long = self.start(), ROUNDED[0]
+        node.ask_in_turn([("JSON.SET", "client", "$", long), ("RESTORE", "restored\n", 0, dump(document(long)))])
+        stream = (encode("JSON.SET", "set", "$", long) + encode("JSON.ARRAPPEND", "array", "$", long, 1)
+                  + encode("JSON.MSET", "exact", "$", 1, "mset", "$", long, "end", "$", 1))
+        with primary_of(node, valkey_file({b"synced": long, b"array": b"[]"}), stream):
+            self.assertEqual(set(rounded_keys(server_log(node))), {b"restored\\x0a", b"synced", b"set", b"array", b"mset"})
