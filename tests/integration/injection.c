@@ -1,8 +1,8 @@
 #include "tests/integration/injection.h"
 
+#include <libgen.h>
+#include <limits.h>
 #include <sys/mman.h>
-
-#define INJECTOR_LIBRARY "tests/integration/injector.so"
 
 /* Indexed by port. Like the environment that names it, the table belongs to the process. */
 static struct injection *table;
@@ -27,7 +27,11 @@ void *injection_preload(const char *library, size_t size_bytes, const char *vari
 }
 
 void injection_begin(void) {
-    table = injection_preload(INJECTOR_LIBRARY, INJECTOR_TABLE_BYTES, INJECTOR_VARIABLE);
+    char program[PATH_MAX] = "";
+    char library[PATH_MAX];
+    ck_assert_int_gt(readlink("/proc/self/exe", program, sizeof(program) - 1), 0);
+    snprintf(library, sizeof(library), "%s/injector.so", dirname(program));
+    table = injection_preload(library, INJECTOR_TABLE_BYTES, INJECTOR_VARIABLE);
 }
 
 struct injection *injection_of(const struct server *server) {

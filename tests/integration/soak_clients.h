@@ -82,8 +82,8 @@ static inline struct reply_text soak_reply_read(struct soak_link *link, enum soa
 
 /* After these errors a client library sends the command again, so it must not have run. */
 static inline bool soak_is_refusal(const char *reply) {
-    static const char *const refusals[] = {"-MOVED ",  "-ASK ",     "-TRYAGAIN", "-CLUSTERDOWN",
-                                           "-LOADING", "-READONLY", "-EXECABORT"};
+    static const char *const refusals[] = {"-MOVED ",  "-ASK ",     "-TRYAGAIN",  "-CLUSTERDOWN",
+                                           "-LOADING", "-READONLY", "-EXECABORT", "-PINNED"};
     for (size_t i = 0; i < UNIT_COUNT(refusals); i++) {
         if (soak_begins(reply, refusals[i])) {
             return true;
@@ -196,6 +196,7 @@ static inline void soak_cache_drop(const struct soak_actor *actor, const char *p
 /* Answers the reply, and obeys the invalidations that come before it. */
 static inline struct reply_text soak_cache_ask(const struct soak_actor *actor,
                                                struct soak_link *link, const char *request) {
+    actor->round->cache_asked_ns[actor->node] = soak_now_ns();
     struct reply_text reply = soak_link_ask(link, request);
     for (; reply.bytes[0] == '>'; reply = soak_link_read(link)) {
         actor->round->invalidations++;

@@ -11,6 +11,7 @@
 
 #define _GNU_SOURCE 1 /* networks.h needs it before any header of the system. */
 
+#include "tests/integration/injection.h"
 #include "tests/integration/networks.h"
 #include "tests/integration/soak_link.h"
 #include "tests/integration/tls.h"
@@ -25,8 +26,12 @@
 /* Of node 0. Replicas and moves use the ports of clients. */
 #define SOAK_PORT 7000
 #define SOAK_TLS_PORT 7100
+#define SOAK_STANDALONE_PORT 7200
+#define SOAK_STANDALONE_TLS_PORT 7300
+#define SOAK_METRICS_PORT 7400
 #define SOAK_BUS_PORT 17000
 #define SOAK_POLL_MS 30
+#define SOAK_PROBE_TIMEOUT_MS 1000
 
 /* What each node starts with, and has again before each round. */
 #define SOAK_OPTIONS(dashes)                                                                       \
@@ -42,6 +47,7 @@ struct soak_fleet {
     struct server nodes[SOAK_NODES];
     struct reply_text ids[SOAK_NODES];
     _Atomic enum soak_state states[SOAK_NODES];
+    bool is_impaired[SOAK_NODES]; /* by a fault that may keep the node from serving clients */
 };
 
 static inline int soak_shard_of(int node) {
@@ -59,6 +65,26 @@ static inline struct soak_address soak_plain(int node) {
 
 static inline struct soak_address soak_secure(const struct soak_fleet *fleet, int node) {
     return (struct soak_address){.port = SOAK_TLS_PORT + node, .tls = fleet->tls};
+}
+
+/* Returns the address of the node's standalone port, with or without TLS. */
+static inline struct soak_address soak_standalone(const struct soak_fleet *fleet, int node,
+                                                  bool is_secure) {
+    return is_secure
+               ? (struct soak_address){.port = SOAK_STANDALONE_TLS_PORT + node, .tls = fleet->tls}
+               : (struct soak_address){.port = SOAK_STANDALONE_PORT + node};
+}
+
+/* Probes the node as a load balancer does: a timeout means that the node is not ready. */
+static inline bool soak_is_ready(int node) {
+    static const char request[] = "GET /health/ready HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    struct soak_link link;
+    soak_link_open(&link, (struct soak_address){.port = SOAK_METRICS_PORT + node,
+                                                .timeout_ms = SOAK_PROBE_TIMEOUT_MS});
+    (void)send(link.fd, request, strlen(request), 0);
+    const struct reply_text status = soak_link_read(&link);
+    soak_link_close(&link);
+    return strstr(status.bytes, " 200 ") != NULL;
 }
 
 static inline bool soak_is_running(const struct soak_fleet *fleet, int node) {
@@ -81,6 +107,10 @@ static inline void soak_spawn(struct soak_fleet *fleet, int node) {
         &fleet->nodes[node], "--cluster-enabled yes --cluster-secret soak", NODE_TIMEOUT,
         soak_format("--bind 127.0.0.1 127.0.0.1%d --bind-source-addr 127.0.0.1%d", node, node).text,
         soak_format("--cluster-port %d --workers %d", SOAK_BUS_PORT + node, workers[node]).text,
+        soak_format(
+            "--cluster-standalone-port %d --cluster-standalone-tls-port %d --metrics-port %d",
+            SOAK_STANDALONE_PORT + node, SOAK_STANDALONE_TLS_PORT + node, SOAK_METRICS_PORT + node)
+            .text,
         tls_arguments(&fleet->certificates, SOAK_TLS_PORT + node, "good").text,
         "--tls-cluster yes --protected-mode no --enable-debug-command yes --shutdown-timeout 2",
         "--cluster-allow-cross-slot yes --cluster-allow-replica-migration no",
@@ -138,31 +168,39 @@ static inline void soak_expect_soon(const struct soak_fleet *fleet, int node, co
 struct soak_cuts {
     bool drops[SOAK_NODES][SOAK_NODES]; /* by sender and receiver */
     bool is_data_only;                  /* the packets of the bus still pass */
+    bool resets;                        /* the sender gets a TCP reset */
 };
 
 /* All cuts begin at one moment. Earlier cuts stay. */
 static inline void soak_cut(const struct soak_cuts *cuts) {
+    /* Ranges are needed: some versions of nft merge two adjacent != tests of single ports into one
+     * comparison, which also matches the bus. */
+    const struct soak_text bus =
+        soak_format("%d-%d", SOAK_BUS_PORT, SOAK_BUS_PORT + SOAK_NODES - 1);
+    const struct soak_text ports =
+        soak_format("tcp sport != %s tcp dport != %s", bus.text, bus.text);
     FILE *nft = popen("nft -f -", "we");
     ck_assert_ptr_nonnull(nft);
     for (int i = 0; i < SOAK_NODES * SOAK_NODES; i++) {
         const int sender = i / SOAK_NODES;
         const int receiver = i % SOAK_NODES;
-        const struct soak_text ports = soak_format(
-            "tcp sport != %d tcp dport != %d", SOAK_BUS_PORT + sender, SOAK_BUS_PORT + receiver);
         if (cuts->drops[sender][receiver]) {
-            fprintf(nft,
-                    "add rule ip soak cuts ip saddr 127.0.0.1%d ip daddr 127.0.0.1%d %s drop\n",
-                    sender, receiver, cuts->is_data_only ? ports.text : "");
+            fprintf(nft, "add rule ip soak cuts ip saddr 127.0.0.1%d ip daddr 127.0.0.1%d %s %s\n",
+                    sender, receiver, cuts->is_data_only ? ports.text : "",
+                    cuts->resets ? "tcp flags & rst == 0 reject with tcp reset" : "drop");
         }
     }
     ck_assert_msg(pclose(nft) == 0, "nft refuses the rules");
 }
 
-/* Mends all links, and makes all nodes run again. */
+/* Restores all links, disks and clocks, and makes all nodes run again. */
 static inline void soak_heal(struct soak_fleet *fleet) {
     soak_note(&fleet->journal, "all faults end");
     ck_assert_int_eq(system("nft flush chain ip soak cuts"), 0);
     for (int node = 0; node < SOAK_NODES; node++) {
+        injection_heal_disk(&fleet->nodes[node]);
+        injection_of(&fleet->nodes[node])->clock_offset_seconds = 0;
+        fleet->is_impaired[node] = false;
         if (fleet->states[node] == SOAK_FROZEN) {
             server_resume(&fleet->nodes[node]);
             fleet->states[node] = SOAK_RUNNING;
@@ -197,6 +235,21 @@ static inline int soak_find_primary(const struct soak_fleet *fleet, int shard, u
     return -1;
 }
 
+/* Describes the primaries of a settled cluster. The replication IDs also reveal a failover that a
+ * second one has reversed. */
+static inline struct soak_text soak_describe_primaries(const struct soak_fleet *fleet) {
+    struct soak_text text = {""};
+    for (int shard = 0; shard < SOAK_SHARDS; shard++) {
+        const int node = soak_find_primary(fleet, shard, 0);
+        ck_assert_msg(node >= 0, "shard %d has no primary", shard);
+        const struct reply_text reply = soak_ask(soak_plain(node), "INFO replication");
+        const char *field = strstr(reply.bytes, "master_replid:");
+        ck_assert_ptr_nonnull(field);
+        text = soak_format("%s node %d (%.40s)", text.text, node, strchr(field, ':') + 1);
+    }
+    return text;
+}
+
 /* The leader of the voters; node 0 during an election. */
 static inline int soak_find_leader(void) {
     int node = SOAK_NODES - 1;
@@ -227,14 +280,15 @@ static inline void soak_expect_equal_copies(const struct soak_fleet *fleet, int 
     }
 }
 
-static inline void soak_restore_options(const struct soak_fleet *fleet) {
+/* Runs CONFIG SET on all nodes. */
+static inline void soak_set_options(const struct soak_fleet *fleet, const char *options) {
     for (int node = 0; node < SOAK_NODES; node++) {
-        soak_expect_soon(fleet, node, "+OK", soak_format("CONFIG SET " SOAK_OPTIONS("")));
+        soak_expect_soon(fleet, node, "+OK", soak_format("CONFIG SET %s", options));
     }
 }
 
-/* Waits until the cluster is whole: each node knows the quorum and all voters, each replica is in
- * sync, and the copies are equal. */
+/* Waits until the cluster is whole: each node is ready and knows the quorum and all voters, each
+ * replica is in sync, and the copies are equal. */
 static inline void soak_settle(const struct soak_fleet *fleet) {
     for (int node = 0; node < SOAK_NODES; node++) {
         soak_expect_soon(fleet, node, "cluster_state:ok", soak_format("CLUSTER INFO"));
@@ -242,6 +296,9 @@ static inline void soak_settle(const struct soak_fleet *fleet) {
         soak_expect_soon(fleet, node, soak_format("tarn_cluster_voters:%d", SOAK_VOTERS).text,
                          soak_format("INFO cluster"));
         soak_expect_soon(fleet, node, fleet->ids[node].bytes, soak_format("CLUSTER SLOTS"));
+        for (struct patience patience = SOAK_WAIT; !soak_is_ready(node);) {
+            soak_poll(fleet, &patience, soak_format("node %d does not become ready", node).text);
+        }
     }
     for (int shard = 0; shard < SOAK_SHARDS; shard++) {
         soak_expect_equal_copies(fleet, shard);
@@ -293,6 +350,7 @@ static inline void soak_fleet_start(struct soak_fleet *fleet, FILE *journal) {
                                  .certificates = certificates_make(),
                                  .tls = SSL_CTX_new(TLS_client_method())};
     signal(SIGPIPE, SIG_IGN);
+    injection_begin();
     SSL_CTX_use_certificate_chain_file(fleet->tls,
                                        certificates_path(&fleet->certificates, "good", "crt").text);
     SSL_CTX_use_PrivateKey_file(

@@ -226,6 +226,9 @@ static inline void soak_tuner_change_one(struct soak_actor *actor) {
     };
     const int node = soak_draw(&actor->random, SOAK_NODES);
     const int row = soak_draw(&actor->random, UNIT_COUNT(options));
+    if (actor->round->plan.appendfsync != NULL && strcmp(options[row].name, "appendfsync") == 0) {
+        return;
+    }
     const struct soak_text text =
         soak_format("%s %s", options[row].name, options[row].values[soak_draw(&actor->random, 2)]);
     soak_note(&actor->round->fleet->journal, SOAK_DETAIL "node %d: %s", node, text.text);
@@ -263,7 +266,7 @@ static inline void *soak_tuner_main(void *context) {
     for (int beat = 0; !actor->round->is_healed; beat++) {
         soak_sleep_until_beat();
         /* The lower quorum lasts longer: the cluster must agree on it before it counts. */
-        if (actor->round->plan.quorum != SOAK_STEADY && beat % 4 < 2) {
+        if (soak_plan_changes_quorum(&actor->round->plan) && beat % 4 < 2) {
             soak_tuner_change_quorum(actor, beat % 4 == 0);
         }
         if (beat % 3 == 0) {

@@ -160,4 +160,43 @@ static inline struct soak_text soak_check_ledger(const struct soak_record *recor
                : soak_format("ledger %d has values that nobody has written", ledger->key);
 }
 
+/* Returns the value's position in the ledger, counting from 1, or 0 if it is absent. */
+static inline size_t soak_ledger_find(const struct soak_ledger *ledger, uint64_t value) {
+    size_t position = ledger->count;
+    while (position > 0 && ledger->values[position - 1] != value) {
+        position--;
+    }
+    return position;
+}
+
+/* Checks that each transfer in one account's ledger is in exactly one other ledger, and that both
+ * ledgers have the same order. Returns the problem, or an empty string. */
+static inline struct soak_text soak_check_transfers(const struct soak_record *record,
+                                                    const struct soak_ledger *own,
+                                                    const struct soak_ledger *ledgers,
+                                                    size_t count) {
+    size_t *previous = calloc(count, sizeof(*previous));
+    ck_assert_ptr_nonnull(previous);
+    struct soak_text problem = {""};
+    for (size_t i = 0; i < own->count && problem.text[0] == '\0'; i++) {
+        size_t copies = 0;
+        bool is_ordered = true;
+        for (size_t other = 0; other < count; other++) {
+            const size_t position = soak_ledger_find(&ledgers[other], own->values[i]);
+            if (position != 0) {
+                copies++;
+                is_ordered &= position > previous[other];
+                previous[other] = position;
+            }
+        }
+        if (copies != 2 || !is_ordered) {
+            soak_record_show(record, own->values[i]);
+            problem = soak_format("transfer %" PRIu64 " %s", own->values[i],
+                                  copies != 2 ? "is not atomic" : "is repeated or out of order");
+        }
+    }
+    free(previous);
+    return problem;
+}
+
 #endif

@@ -6,6 +6,7 @@
  *   {TAG}ROUND:register:N   two for each tag
  *   {TAG}ROUND:ledger       one for each tag
  *   {TAG}ROUND:chain:NODE   under other tags, whose slots never move
+ *   {TAG}ROUND:balance      with {TAG}ROUND:transfers, an account; under both kinds of tags
  */
 #ifndef TARN_TESTS_INTEGRATION_SOAK_ROUND_H
 #define TARN_TESTS_INTEGRATION_SOAK_ROUND_H
@@ -18,6 +19,9 @@
 #define SOAK_CHAIN_KEYS 4
 /* Pipelines and changes of options begin at the same beats, so that they meet. */
 #define SOAK_BEAT_MS 100
+
+/* The kinds of requests that clients send to the standalone ports. */
+enum soak_step { SOAK_TRANSACTION, SOAK_SCRIPT, SOAK_SCRIPTED_TRANSACTION, SOAK_AUDIT, SOAK_STEPS };
 
 struct soak_tag {
     int name;
@@ -37,6 +41,9 @@ struct soak_round {
     struct soak_plan plan;
     int shard; /* the one whose primary and replica the faults mean */
     struct soak_record record;
+    struct soak_record transfers; /* two pushes each; the keys are account numbers */
+    int64_t stall_ms_max;         /* the timeout of one progress check */
+    _Atomic uint64_t wrong_sums;
     atomic_bool is_healed;
     atomic_bool ends;
     _Atomic uint64_t last_value;
@@ -46,6 +53,9 @@ struct soak_round {
     _Atomic int64_t written_ns[SOAK_REGISTERS];
     /* When the cache at the node got the register's value; 0: the cache does not have it. */
     _Atomic int64_t cached_ns[SOAK_NODES][SOAK_REGISTERS];
+    _Atomic int64_t cache_asked_ns[SOAK_NODES]; /* when the cache sent its latest request */
+    /* When the latest successful request of each kind was sent to the node's standalone port. */
+    _Atomic int64_t served_ns[SOAK_NODES][SOAK_STEPS];
 };
 
 /* One thread of a round. */
@@ -56,6 +66,20 @@ struct soak_actor {
     int node;
     bool is_secure;
 };
+
+/* Returns whether the node has a client at its standalone port. These clients wait for each other's
+ * slot locks, so a brief round has only one per shard. */
+static inline bool soak_has_teller(const struct soak_round *round, int node) {
+    return !round->plan.is_brief || ((uint64_t)node + round->number) % SOAK_MEMBERS == 0;
+}
+
+/* Returns the step's name for messages. */
+static inline const char *soak_step_name(enum soak_step step) {
+    static const char *const names[SOAK_STEPS] = {"cross-shard transaction", "script",
+                                                  "cross-shard transaction with scripts",
+                                                  "cross-shard read"};
+    return names[step];
+}
 
 /* Tags are numbers: the first ones that fall into each shard. */
 static inline struct soak_tags soak_tags_find(void) {

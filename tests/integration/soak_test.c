@@ -1,22 +1,24 @@
-/* All features at once keep their promises, under kills, freezes and partitions.
+/* All features at once keep their promises, under process, network, disk and clock faults.
  *
  * Six real nodes run with a write quorum, read leases, several workers and TLS (soak_fleet.h). Each
  * round goes through these steps:
  *
- *   1. Clients begin at every node (soak_clients.h). Slots move, and options change
- *      (soak_operators.h).
- *   2. The faults of the round's plan begin (soak_plan.h). Under a single fault, every register
- *      must take a write, and every cache must drop the older values.
+ *   1. Clients begin at every node (soak_clients.h, soak_accounts.h). Slots move, and options
+ *      change (soak_operators.h).
+ *   2. The faults of the round's plan begin (soak_plan.h). Under a single failure, all clients must
+ *      make progress (soak_progress.h).
  *   3. The faults end. The same must hold now, and the move must end.
  *   4. The clients end, and the copies must become equal. Then the record is checked
- *      (soak_record.h).
+ *      (soak_record.h). Slow disks and clock jumps must not have caused a failover.
  *
- *   TARN_SOAK_SEED    the seed (1). It repeats the plans, but not the timing
- *   TARN_SOAK_ROUNDS  how many rounds
- *   TARN_SOAK_SHOW    if it is set, the journal is also printed after a run that has passed
+ * Without arguments, the program runs numbered rounds on one cluster. Otherwise it runs the named
+ * scenarios (soak_scenarios.h), or all of them for "scenarios". tests/README.md lists the
+ * environment variables.
  */
-#include "tests/integration/soak_clients.h"
+#include "tests/integration/soak_accounts.h"
 #include "tests/integration/soak_operators.h"
+#include "tests/integration/soak_progress.h"
+#include "tests/integration/soak_scenarios.h"
 #include "tests/integration/variables.h"
 
 #define ROUNDS_DEFAULT (server_is_sanitized() ? 2 : 6)
@@ -30,6 +32,8 @@
 static struct {
     uint64_t seed;
     uint64_t rounds;
+    int64_t stall_ms_max;
+    const struct soak_plan *scenario; /* NULL: numbered rounds */
     FILE *journal;
 } settings;
 
@@ -43,6 +47,7 @@ struct soak {
 struct cast {
     struct soak_actor recorders[RECORDERS];
     struct soak_actor caches[SOAK_NODES];
+    struct soak_actor tellers[SOAK_NODES];
     struct soak_chain chains[SOAK_NODES];
     struct soak_actor mover;
     struct soak_actor tuner;
@@ -63,6 +68,7 @@ static struct soak_actor actor_draw(struct soak *soak, struct soak_round *round,
     return actor;
 }
 
+/* Starts the client threads of all nodes. */
 static void clients_start(struct soak *soak, struct soak_round *round, struct cast *cast) {
     _Static_assert(offsetof(struct soak_chain, actor) == 0, "a chain's thread gets its actor");
     for (int i = 0; i < RECORDERS; i++) {
@@ -73,10 +79,14 @@ static void clients_start(struct soak *soak, struct soak_round *round, struct ca
     for (int node = 0; node < SOAK_NODES; node++) {
         cast->chains[node].all = cast->chains;
         actor_start(&cast->caches[node], actor_draw(soak, round, node), soak_cache_main);
+        if (soak_has_teller(round, node)) {
+            actor_start(&cast->tellers[node], actor_draw(soak, round, node), soak_teller_main);
+        }
         actor_start(&cast->chains[node].actor, actor_draw(soak, round, node), soak_chain_main);
     }
 }
 
+/* Waits until each client has finished its current request. */
 static void clients_stop(struct soak_round *round, const struct cast *cast) {
     round->ends = true;
     for (int i = 0; i < RECORDERS; i++) {
@@ -84,41 +94,14 @@ static void clients_stop(struct soak_round *round, const struct cast *cast) {
     }
     for (int node = 0; node < SOAK_NODES; node++) {
         pthread_join(cast->caches[node].thread, NULL);
+        if (soak_has_teller(round, node)) {
+            pthread_join(cast->tellers[node].thread, NULL);
+        }
         pthread_join(cast->chains[node].actor.thread, NULL);
     }
 }
 
 /* ---- what must happen while the clients run ---- */
-
-/* Waits until each register has confirmed a new write. Every value that a cache had before is then
- * out of date, so the cache must be told. A frozen node can tell nothing. */
-static void expect_progress(const struct soak_round *round, const char *when) {
-    const struct soak_fleet *fleet = round->fleet;
-    const int64_t began_ns = soak_now_ns();
-    struct patience patience = SOAK_WAIT;
-    for (int key = 0; key < SOAK_REGISTERS; key++) {
-        while (round->written_ns[key] < began_ns) {
-            soak_poll(fleet, &patience,
-                      soak_format("%s, no node confirms a write to %s", when,
-                                  soak_register_name(round, key).text)
-                          .text);
-        }
-    }
-    soak_note(&fleet->journal, "%s, all registers have taken a write", when);
-    for (int i = 0; i < SOAK_NODES * SOAK_REGISTERS; i++) {
-        const int node = i / SOAK_REGISTERS;
-        const int key = i % SOAK_REGISTERS;
-        for (int64_t cached_ns = round->cached_ns[node][key];
-             soak_is_running(fleet, node) && cached_ns != 0 && cached_ns < began_ns;
-             cached_ns = round->cached_ns[node][key]) {
-            soak_poll(fleet, &patience,
-                      soak_format("%s, node %d does not invalidate %s, which was read at %.3f",
-                                  when, node, soak_register_name(round, key).text,
-                                  soak_seconds(&fleet->journal, cached_ns))
-                          .text);
-        }
-    }
-}
 
 /* Without reads at replicas and without invalidations, the checks would prove too little. */
 static void expect_all_features(const struct soak_round *round) {
@@ -130,10 +113,14 @@ static void expect_all_features(const struct soak_round *round) {
 
 /* ---- faults ---- */
 
+/* Chooses a node for each role that a fault can name. */
 static void roles_find(struct soak *soak, const struct soak_round *round, int nodes[SOAK_ROLES]) {
     const int primary = soak_find_primary(&soak->fleet, round->shard, 0);
     nodes[SOAK_PRIMARY] = primary >= 0 ? primary : round->shard * SOAK_MEMBERS;
     nodes[SOAK_REPLICA] = soak_sibling(nodes[SOAK_PRIMARY], 1 + soak_draw(&soak->random, 2));
+    const int other_shard = (round->shard + 1) % SOAK_SHARDS;
+    const int other = soak_find_primary(&soak->fleet, other_shard, 0);
+    nodes[SOAK_OTHER_PRIMARY] = other >= 0 ? other : other_shard * SOAK_MEMBERS;
     nodes[SOAK_LEADER] = soak_find_leader();
     nodes[SOAK_ANY_NODE] = soak_draw(&soak->random, SOAK_NODES);
     soak_note(&soak->fleet.journal, "node %d is the primary of shard %d, node %d leads the voters",
@@ -158,13 +145,12 @@ static void faults_begin(struct soak *soak, const struct soak_round *round) {
 
 /* Asks the members of the tag's shard until one of them answers with an array. */
 static redisReply *ledger_read(const struct soak_fleet *fleet, const struct soak_tag *tag,
-                               uint64_t round) {
+                               struct soak_text name) {
     struct patience patience = SOAK_WAIT;
     for (int attempt = 0;; attempt++) {
         redisContext *client =
             server_connect(&fleet->nodes[soak_sibling(tag->shard * SOAK_MEMBERS, attempt)]);
-        redisReply *reply =
-            redisCommand(client, "LRANGE %s 0 -1", soak_ledger_name(tag, round).text);
+        redisReply *reply = redisCommand(client, "LRANGE %s 0 -1", name.text);
         redisFree(client);
         if (reply != NULL && reply->type == REDIS_REPLY_ARRAY) {
             return reply;
@@ -180,14 +166,51 @@ static void expect_no_problem(struct soak_text problem) {
     ck_assert_msg(problem.text[0] == '\0', "%s", problem.text);
 }
 
-static void record_check(struct soak *soak, const struct soak_round *round) {
-    const bool has_promises = round->plan.quorum != SOAK_LOOSE;
-    for (int key = 0; key < SOAK_TAGS; key++) {
-        redisReply *reply = ledger_read(&soak->fleet, &soak->tags.moving[key], round->number);
-        uint64_t *values = calloc(reply->elements + 1, sizeof(*values));
-        for (size_t i = 0; i < reply->elements; i++) {
-            values[i] = strtoull(reply->element[i]->str, NULL, 10);
+/* Converts a ledger's elements to numbers. The caller frees them. */
+static uint64_t *ledger_values(const redisReply *reply) {
+    uint64_t *values = calloc(reply->elements + 1, sizeof(*values));
+    for (size_t i = 0; i < reply->elements; i++) {
+        values[i] = strtoull(reply->element[i]->str, NULL, 10);
+    }
+    return values;
+}
+
+/* Checks the invariants of soak_accounts.h. */
+static void accounts_check(const struct soak_round *round) {
+    const int count = soak_accounts_count(round);
+    struct soak_ledger ledgers[SOAK_ACCOUNTS_MAX];
+    uint64_t *values[SOAK_ACCOUNTS_MAX];
+    soak_note(&round->fleet->journal, "%zu transfers acknowledged, %zu refused, %zu unknown",
+              soak_record_count(&round->transfers, SOAK_CONFIRMED) / 2,
+              soak_record_count(&round->transfers, SOAK_REFUSED) / 2,
+              soak_record_count(&round->transfers, SOAK_UNKNOWN) / 2);
+    for (int i = 0; i < count; i++) {
+        redisReply *reply = ledger_read(round->fleet, soak_account_tag(round, i),
+                                        soak_account_key(round, i, "transfers"));
+        values[i] = ledger_values(reply);
+        ledgers[i] = (struct soak_ledger){.key = i, .values = values[i], .count = reply->elements};
+        freeReplyObject(reply);
+    }
+    for (int i = 0; i < count; i++) {
+        expect_no_problem(
+            soak_check_transfers(&round->transfers, &ledgers[i], ledgers, (size_t)count));
+        if (soak_plan_is_durable(&round->plan)) {
+            expect_no_problem(soak_check_ledger(&round->transfers, &ledgers[i]));
         }
+    }
+    for (int i = 0; i < count; i++) {
+        free(values[i]);
+    }
+    ck_assert_msg(round->wrong_sums == 0, "a cross-shard read saw part of a transfer");
+}
+
+/* Checks the registers and ledgers of the cluster clients, and remembers the ledgers' lengths. */
+static void record_check(struct soak *soak, const struct soak_round *round) {
+    const bool has_promises = soak_plan_is_durable(&round->plan);
+    for (int key = 0; key < SOAK_TAGS; key++) {
+        const struct soak_tag *tag = &soak->tags.moving[key];
+        redisReply *reply = ledger_read(&soak->fleet, tag, soak_ledger_name(tag, round->number));
+        uint64_t *values = ledger_values(reply);
         const struct soak_ledger ledger = {.key = key, .values = values, .count = reply->elements};
         if (has_promises) {
             expect_no_problem(soak_check_ledger(&round->record, &ledger));
@@ -205,7 +228,8 @@ static void record_check(struct soak *soak, const struct soak_round *round) {
 static void expect_old_ledgers(const struct soak *soak) {
     for (uint64_t round = 0; round < settings.rounds; round++) {
         for (int key = 0; key < SOAK_TAGS; key++) {
-            redisReply *reply = ledger_read(&soak->fleet, &soak->tags.moving[key], round);
+            const struct soak_tag *tag = &soak->tags.moving[key];
+            redisReply *reply = ledger_read(&soak->fleet, tag, soak_ledger_name(tag, round));
             ck_assert_msg(reply->elements == soak->lengths[round][key],
                           "ledger %d of round %" PRIu64 " had %zu values, and now has %zu", key,
                           round, soak->lengths[round][key], reply->elements);
@@ -216,39 +240,65 @@ static void expect_old_ledgers(const struct soak *soak) {
 
 /* ---- rounds ---- */
 
+/* Sets the options that the plan holds constant. */
+static void round_configure(const struct soak_round *round) {
+    if (round->plan.appendfsync != NULL) {
+        soak_set_options(round->fleet, soak_format("appendfsync %s", round->plan.appendfsync).text);
+    }
+    if (round->plan.quorum == SOAK_DEFAULTS) {
+        soak_set_options(round->fleet, "write-quorum 1 cluster-replica-reads stale");
+    }
+}
+
+/* Runs the clients before, during and after the faults. */
 static void round_play(struct soak *soak, struct soak_round *round, struct cast *cast) {
+    round_configure(round);
     clients_start(soak, round, cast);
-    expect_progress(round, "before the faults");
+    soak_expect_progress(round, "before the faults", 0);
     expect_all_features(round);
     actor_start(&cast->mover, actor_draw(soak, round, 0), soak_mover_main);
     actor_start(&cast->tuner, actor_draw(soak, round, 0), soak_tuner_main);
     faults_begin(soak, round);
     if (soak_plan_is_survivable(&round->plan)) {
-        expect_progress(round, "while the fault lasts");
+        soak_expect_progress(round, "while the fault lasts",
+                             round->plan.is_brief ? 0 : SOAK_LASTING_MS);
     }
     soak_heal(&soak->fleet);
     round->is_healed = true;
     pthread_join(cast->tuner.thread, NULL);
-    soak_restore_options(&soak->fleet);
+    soak_set_options(&soak->fleet, SOAK_OPTIONS(""));
     pthread_join(cast->mover.thread, NULL);
-    expect_progress(round, "after the faults");
+    soak_expect_progress(round, "after the faults", 0);
     clients_stop(round, cast);
 }
 
+/* Plans, plays and checks one round. */
 static void round_run(struct soak *soak, uint64_t number) {
     struct cast *cast = calloc(1, sizeof(*cast));
     struct soak_round round = {
         .fleet = &soak->fleet,
         .tags = &soak->tags,
         .number = number,
-        .plan = soak_plan_make(number, &soak->random),
+        .plan =
+            settings.scenario != NULL ? *settings.scenario : soak_plan_make(number, &soak->random),
         .record = {.journal = &soak->fleet.journal, .lock = PTHREAD_MUTEX_INITIALIZER},
+        .transfers = {.journal = &soak->fleet.journal, .lock = PTHREAD_MUTEX_INITIALIZER},
+        .stall_ms_max = settings.stall_ms_max,
     };
     round.shard = soak_draw(&soak->random, SOAK_SHARDS);
     soak_note(&soak->fleet.journal, SOAK_ROUND "%" PRIu64 ": %s", number,
               soak_plan_describe(&round.plan).text);
+    const bool is_benign = soak_plan_count_failures(&round.plan) == 0;
+    const struct soak_text before =
+        is_benign ? soak_describe_primaries(&soak->fleet) : (struct soak_text){""};
     round_play(soak, &round, cast);
     soak_settle(&soak->fleet);
+    if (is_benign) {
+        const struct soak_text after = soak_describe_primaries(&soak->fleet);
+        ck_assert_msg(strcmp(before.text, after.text) == 0,
+                      "unnecessary failover: the primaries were%s, and are%s", before.text,
+                      after.text);
+    }
     soak_note(&soak->fleet.journal,
               "%zu operations confirmed, %zu refused, %zu unknown; %" PRIu64
               " chains read at replicas; %" PRIu64 " invalidations",
@@ -257,14 +307,16 @@ static void round_run(struct soak *soak, uint64_t number) {
               soak_record_count(&round.record, SOAK_UNKNOWN), (uint64_t)round.replica_reads,
               (uint64_t)round.invalidations);
     record_check(soak, &round);
+    accounts_check(&round);
     for (int node = 0; node < SOAK_NODES; node++) {
         soak_chain_check(&cast->chains[node]);
     }
     free(round.record.operations);
+    free(round.transfers.operations);
     free(cast);
 }
 
-START_TEST(all_features_keep_their_promises_under_kills_freezes_and_partitions) {
+START_TEST(all_features_keep_their_promises_under_faults) {
     if (!soak_network_make()) {
         return;
     }
@@ -343,17 +395,41 @@ START_TEST(a_read_must_show_the_last_confirmed_write_or_an_unknown_one) {
 }
 END_TEST
 
-int main(int count, char **arguments) {
-    (void)count;
-    settings.seed = variable_number("TARN_SOAK_SEED", 1);
-    settings.rounds = variable_number("TARN_SOAK_ROUNDS", ROUNDS_DEFAULT);
+START_TEST(a_transfer_must_be_in_two_ledgers_in_the_same_order) {
+    static const uint64_t own[] = {1, 2};
+    static const struct {
+        uint64_t other[2];
+        const char *problem;
+    } ends[] = {
+        {{1, 2}, ""},
+        {{1, 3}, "transfer 2 is not atomic"},
+        {{2, 1}, "transfer 2 is repeated or out of order"},
+    };
+    const struct soak_record record = {.count = 0};
+    for (size_t i = 0; i < UNIT_COUNT(ends); i++) {
+        const struct soak_ledger ledgers[] = {{.values = own, .count = 2},
+                                              {.values = ends[i].other, .count = 2}};
+        const struct soak_text problem = soak_check_transfers(&record, &ledgers[0], ledgers, 2);
+        ck_assert_str_eq(problem.text, ends[i].problem);
+    }
+}
+END_TEST
+
+/* Runs a scenario, or the numbered rounds for NULL, on a new cluster. Returns the exit status. */
+static int suite_run(const char *program, const struct soak_plan *scenario) {
+    settings.scenario = scenario;
+    settings.rounds = variable_number("TARN_SOAK_ROUNDS", scenario != NULL ? 1 : ROUNDS_DEFAULT);
     settings.journal = tmpfile();
-    Suite *suite = suite_create("soak");
-    TCase *tcase = tcase_create("soak");
+    const char *name = scenario != NULL ? scenario->name : "soak";
+    Suite *suite = suite_create(name);
+    TCase *tcase = tcase_create(name);
     tcase_set_timeout(tcase, UNIT_TIMEOUT_SECONDS + ROUND_SECONDS_MAX * (double)settings.rounds);
-    tcase_add_test(tcase, a_ledger_must_have_the_confirmed_values_once_and_in_their_places);
-    tcase_add_test(tcase, a_read_must_show_the_last_confirmed_write_or_an_unknown_one);
-    tcase_add_test(tcase, all_features_keep_their_promises_under_kills_freezes_and_partitions);
+    if (scenario == NULL) {
+        tcase_add_test(tcase, a_ledger_must_have_the_confirmed_values_once_and_in_their_places);
+        tcase_add_test(tcase, a_read_must_show_the_last_confirmed_write_or_an_unknown_one);
+        tcase_add_test(tcase, a_transfer_must_be_in_two_ledgers_in_the_same_order);
+    }
+    tcase_add_test(tcase, all_features_keep_their_promises_under_faults);
     suite_add_tcase(suite, tcase);
     const int status = unit_run(suite);
     if (status != EXIT_SUCCESS || getenv("TARN_SOAK_SHOW") != NULL) {
@@ -361,8 +437,38 @@ int main(int count, char **arguments) {
     }
     if (status != EXIT_SUCCESS) {
         printf("failed; repeat it with: TARN_SOAK_SEED=%" PRIu64 " TARN_SOAK_ROUNDS=%" PRIu64
-               " TARN_SERVER=%s %s\n",
-               settings.seed, settings.rounds, getenv("TARN_SERVER"), arguments[0]);
+               " TARN_SERVER=%s %s %s\n",
+               settings.seed, settings.rounds, getenv("TARN_SERVER"), program,
+               scenario != NULL ? name : "");
+    }
+    fclose(settings.journal);
+    fflush(stdout);
+    return status;
+}
+
+/* Runs the scenarios that an argument selects. Returns the exit status. */
+static int scenarios_run(const char *program, const char *argument) {
+    int status = EXIT_SUCCESS;
+    bool is_known = false;
+    for (size_t i = 0; i < UNIT_COUNT(soak_scenarios); i++) {
+        if (strcmp(argument, "scenarios") == 0 || strcmp(argument, soak_scenarios[i].name) == 0) {
+            is_known = true;
+            status |= suite_run(program, &soak_scenarios[i]);
+        }
+    }
+    if (!is_known) {
+        fprintf(stderr, "Unknown scenario '%s': see tests/integration/soak_scenarios.h\n",
+                argument);
+    }
+    return is_known ? status : EXIT_FAILURE;
+}
+
+int main(int count, char **arguments) {
+    settings.seed = variable_number("TARN_SOAK_SEED", 1);
+    settings.stall_ms_max = (int64_t)variable_number("TARN_SOAK_STALL_MS", SOAK_PATIENCE_MS / 2);
+    int status = count == 1 ? suite_run(arguments[0], NULL) : EXIT_SUCCESS;
+    for (int i = 1; i < count; i++) {
+        status |= scenarios_run(arguments[0], arguments[i]);
     }
     return status;
 }

@@ -22,6 +22,7 @@ PACKAGES = {
     "lint": "lint",
     "build": "release cluster",
     "integration": "servers tls",
+    "scenarios": "servers tls",
     "cluster": "servers cluster tls",
     "monitoring": "servers cluster monitoring tls",
     "page": "page",
