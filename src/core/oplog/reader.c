@@ -524,9 +524,11 @@ static enum oplog_read newer_segment(struct oplog_reader *reader) {
     size_t index = segment_find(&reader->segments, reader->position);
     const struct segment_name *other = &reader->segments.found[index].name;
     if (other->first == name.first && other->epoch == name.epoch) {
-        /* A plain segment may have taken the name of a direct one. */
+        /* A plain or larger segment may have taken the name of an empty direct one. */
         const struct segment_found *found = segment_at(reader, index);
-        bool is_replaced = found->problem == NULL && found->header.tail.id != reader->place.id;
+        bool is_replaced =
+            found->problem == NULL && (found->header.tail.id != reader->place.id ||
+                                       found->header.tail.address != reader->place.address);
         return is_replaced ? file_open(reader, index) : OPLOG_READ_END;
     }
     return other->first == reader->position && index == reader->index + 1
