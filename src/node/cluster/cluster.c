@@ -18,6 +18,7 @@
 #include "node/cluster/cluster_publications.h"
 #include "node/cluster/cluster_role.h"
 #include "node/cluster/sentinel.h"
+#include "node/config/own_address.h"
 #include "node/config/parts.h"
 #include "node/forwarding/connectivity.h"
 #include "node/moves/migrate/migrate.h"
@@ -60,13 +61,14 @@ static void facts_read(const struct cluster_seat *seat, struct map_facts *facts)
         .tls_port = port_of(options->announce_tls_port, seat->server->options->tls.port),
         .bus_port = port_of(options->announce_bus_port, seat->bus_port),
     };
-    if (strlen(options->announce_ip) < sizeof(facts->ip)) {
-        snprintf(facts->ip, sizeof(facts->ip), "%s", options->announce_ip);
+    const char *ip = own_address_announced(&seat->server->options->server, options->announce_ip);
+    if (strlen(ip) < sizeof(facts->ip)) {
+        snprintf(facts->ip, sizeof(facts->ip), "%s", ip);
         snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_hostname);
         snprintf(facts->human_name, sizeof(facts->human_name), "%s",
                  options->announce_human_nodename);
     } else {
-        snprintf(facts->hostname, sizeof(facts->hostname), "%s", options->announce_ip);
+        snprintf(facts->hostname, sizeof(facts->hostname), "%s", ip);
         snprintf(facts->human_name, sizeof(facts->human_name), "%c%s", MAP_NAMED_MARK,
                  options->announce_human_nodename);
     }
@@ -110,7 +112,8 @@ static void links_read(const struct options *options, struct cluster_links_setti
     };
     snprintf(settings->secret, sizeof(settings->secret), "%s", options->cluster.secret);
     snprintf(settings->source_ip, sizeof(settings->source_ip), "%s",
-             options->server.bind_source_addr);
+             own_address_source(&options->server));
+    memcpy(settings->bound, options->server.bound, sizeof(settings->bound));
 }
 
 static struct balance_settings balance_read(const struct cluster_options *options) {

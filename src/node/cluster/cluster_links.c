@@ -714,6 +714,9 @@ void cluster_links_configure(struct cluster_links *links,
             LIST_ENTRY(at, struct link, list)->heard_ms = links->now_ms;
         }
     }
+    if (strcmp(settings->bound, links->settings.bound) != 0) {
+        cluster_listeners_rebind(&links->listeners, settings->bound);
+    }
     links->settings = *settings;
 }
 

@@ -28,6 +28,7 @@
 #ifndef TARN_CLUSTER_CLUSTER_LINKS_H
 #define TARN_CLUSTER_CLUSTER_LINKS_H
 
+#include "base/io/source_address.h"
 #include "base/io/tls/tls.h"
 #include "base/protocol/reply.h"
 #include "core/cluster/member/bus_link.h"
@@ -65,7 +66,8 @@ struct cluster_links_settings {
     bool has_tls_port;
     uint64_t silence_ms;
     size_t waiting_bytes_max;
-    char source_ip[MAP_IP_BYTES]; /* "": the kernel's choice */
+    char source_ip[SOURCE_LIST_BYTES]; /* network_connect_options.source_host */
+    char bound[SOURCE_LIST_BYTES];     /* the addresses to listen on */
 };
 
 struct cluster_links_plan {

@@ -1,5 +1,7 @@
 #include "node/cluster/cluster_listeners.h"
 
+#include "base/logger.h"
+
 #define BACKLOG 128
 
 static void listener_is_ready(void *context, unsigned events) {
@@ -14,6 +16,7 @@ bool cluster_listeners_open(struct cluster_listeners *listeners, struct loop *lo
     int count = network_listen_tcp(
         &(struct network_listen_options){.bind = bind, .port = port, .backlog = BACKLOG}, fds);
     listeners->loop = loop;
+    listeners->port = port;
     for (int i = 0; i < count; i++) {
         struct cluster_listener *listener = &listeners->items[listeners->count++];
         *listener = (struct cluster_listener){.fd = fds[i]};
@@ -28,6 +31,18 @@ void cluster_listeners_close(struct cluster_listeners *listeners) {
         network_close(listeners->items[i].fd);
     }
     listeners->count = 0;
+}
+
+void cluster_listeners_rebind(struct cluster_listeners *listeners, const char *bind) {
+    if (listeners->port == 0 || bind[0] == '\0') {
+        return;
+    }
+    cluster_listeners_close(listeners);
+    if (!cluster_listeners_open(listeners, listeners->loop, bind, listeners->port)) {
+        log_warning("Cannot listen on port %u (cluster bus), so other nodes cannot connect. Set "
+                    "bind to addresses on which that port is free.",
+                    listeners->port);
+    }
 }
 
 int cluster_listeners_accept(struct cluster_listeners *listeners) {

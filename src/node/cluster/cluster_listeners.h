@@ -20,12 +20,15 @@ struct cluster_listeners {
     struct loop *loop;
     struct cluster_listener items[NETWORK_LISTENERS_MAX];
     size_t count;
+    uint16_t port; /* 0: never opened */
 };
 
 /* At each address of the list. False: none is open, errno and the log say why. */
 bool cluster_listeners_open(struct cluster_listeners *listeners, struct loop *loop,
                             const char *bind, uint16_t port);
 void cluster_listeners_close(struct cluster_listeners *listeners);
+/* Moves the listeners to other addresses after CONFIG SET bind. Logs a failure. */
+void cluster_listeners_rebind(struct cluster_listeners *listeners, const char *bind);
 
 /* The connection of somebody who knocks, or -1. */
 int cluster_listeners_accept(struct cluster_listeners *listeners);

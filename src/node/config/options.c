@@ -801,7 +801,8 @@ static const struct option rows[] = {
         .offset = offsetof(struct server_options, aof_load_truncated),
         .default_text = "yes",
         .help = "At startup, discards an incomplete write that a crash left at the end of the "
-                "append-only log. With no, the server refuses to start instead.",
+                "append-only log, and writes that a damaged log/tail has made unreadable. With no, "
+                "the server refuses to start instead.",
     },
     {
         .name = "auto-aof-rewrite-percentage",

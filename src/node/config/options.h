@@ -8,6 +8,7 @@
 #ifndef TARN_CONFIG_OPTIONS_H
 #define TARN_CONFIG_OPTIONS_H
 
+#include "base/io/source_address.h"
 #include "base/io/tls/tls_options.h"
 #include "core/store/keyspace.h"
 #include "core/store/store_options.h"
@@ -118,10 +119,11 @@ struct server_options {
     char *cold_dir;
 
     /* Replication */
-    struct option_list replicaof; /* host and port; none: a primary */
-    char *masterauth;             /* "" is none */
-    char *masteruser;             /* "" is the default user */
-    char *bind_source_addr;       /* "" is any */
+    struct option_list replicaof;  /* host and port; none: a primary */
+    char *masterauth;              /* "" is none */
+    char *masteruser;              /* "" is the default user */
+    char *bind_source_addr;        /* "" is any */
+    char bound[SOURCE_LIST_BYTES]; /* not an option: see own_address.h */
     int64_t replica_priority;
     bool replica_announced;
     char *replica_announce_ip;     /* "" is that of the connection */

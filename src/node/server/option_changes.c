@@ -3,6 +3,7 @@
 #include "base/io/tls/tls.h"
 #include "base/logger.h"
 #include "node/cluster/cluster.h"
+#include "node/config/own_address.h"
 #include "node/config/process.h"
 #include "node/replication/following/replica.h"
 #include "node/server/cold_setup.h"
@@ -145,6 +146,7 @@ static bool change_identity(void *context, struct buffer *error) {
     struct server *server = context;
     (void)error;
     replica_configure(server->replica);
+    cluster_options_changed(server); /* bind-source-addr */
     return true;
 }
 
@@ -178,6 +180,7 @@ static bool change_listeners(void *context, struct buffer *error) {
         return false;
     }
     process_title_set(server->title, server->options, config_file(server->config));
+    own_address_refresh(&server->options->server);
     replica_configure(server->replica);
     cluster_options_changed(server);
     return change_web(context, error);

@@ -5,6 +5,7 @@
 #include "base/logger.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
+#include "node/config/own_address.h"
 #include "node/replication/replicator.h"
 #include "node/snapshot/replication.h"
 #include "node/snapshot/saving.h"
@@ -40,8 +41,9 @@ bool replica_lend_identity(const struct node *node, struct replica_identity *ide
     *identity = (struct replica_identity){
         .user = options->masteruser,
         .password = options->masterauth,
-        .announced_address = options->replica_announce_ip,
-        .source_address = options->bind_source_addr,
+        .announced_address =
+            (char *)(uintptr_t)own_address_announced(options, options->replica_announce_ip),
+        .source_address = (char *)(uintptr_t)own_address_source(options),
         .cluster_secret = all->cluster.secret,
         .announced_port = (uint16_t)(port != 0 ? port : own_port),
         .has_tls = tls_options_are_on(tls),
