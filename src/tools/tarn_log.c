@@ -9,7 +9,7 @@
 #include "core/commands/log_export.h"
 #include "core/oplog/reader.h"
 #include "core/oplog/segments.h"
-#include "core/oplog/settling.h"
+#include "core/oplog/tail_check.h"
 #include "tools/diverged.h"
 #include "tools/home_cut.h"
 #include "tools/log_base.h"
@@ -133,6 +133,24 @@ static int report_code(struct walk *walk, enum oplog_read read) {
     return read == OPLOG_READ_FAILED ? EX_IOERR : EX_DATAERR;
 }
 
+/* A copy of a log has no lock, and gets none. */
+static bool is_in_use(const struct disk *disk) {
+    int error;
+    struct disk_file *lock = disk->open(disk->context, DISK_LOCK_NAME, false, &error);
+    if (lock == NULL) {
+        return false;
+    }
+    disk->close(lock);
+    return disk->lock(disk->context) == -EBUSY;
+}
+
+/* Reports a damaged tail, unless a server is writing to it. `end` is as for tail_check(). Returns
+ * the exit code. */
+static int check_tail(struct walk *walk, uint64_t end) {
+    const enum oplog_read read = tail_check(walk->disk, end, &walk->report);
+    return read == OPLOG_READ_END || is_in_use(walk->disk) ? EX_OK : report_code(walk, read);
+}
+
 /* True: the effects of the frame could all be read, and their text is written. */
 static bool frame_take(struct walk *walk, const struct oplog_frame *frame) {
     struct span content = frame->content;
@@ -183,6 +201,9 @@ static int walk_frames(struct walk *walk, uint64_t from, uint64_t to) {
     }
     walk->end = oplog_reader_position(reader);
     oplog_reader_close(reader);
+    if (read == OPLOG_READ_END && walk->end < to) {
+        return check_tail(walk, walk->end);
+    }
     return is_readable ? report_code(walk, read) : EX_DATAERR;
 }
 
@@ -213,17 +234,6 @@ static int list(const struct segments *segments) {
     return EX_OK;
 }
 
-/* A copy of a log has no lock, and gets none. */
-static bool is_in_use(const struct disk *disk) {
-    int error;
-    struct disk_file *lock = disk->open(disk->context, DISK_LOCK_NAME, false, &error);
-    if (lock == NULL) {
-        return false;
-    }
-    disk->close(lock);
-    return disk->lock(disk->context) == -EBUSY;
-}
-
 /* Reads all frames, and prints what the log has. Returns the exit code. */
 static int verify(struct walk *walk, const struct segments *segments) {
     uint64_t first = segments->count == 0 ? 0 : segments->found[0].name.first;
@@ -232,9 +242,6 @@ static int verify(struct walk *walk, const struct segments *segments) {
            code == EX_OK ? "valid" : "valid only in this range", segments->count,
            (unsigned long long)first, (unsigned long long)walk->end,
            (unsigned long long)walk->frames, (unsigned long long)walk->entries);
-    if (code == EX_OK && oplog_lacks_tail(walk->disk, walk->end) && !is_in_use(walk->disk)) {
-        fprintf(stderr, "tarn-log: " OPLOG_LACKS_TAIL "\n");
-    }
     if (code == EX_DATAERR && is_in_use(walk->disk)) {
         fprintf(stderr, "tarn-log: the WAL is in use by a server and may have changed during the "
                         "check. Run verify again\n");
@@ -269,7 +276,8 @@ static bool is_log_end(const struct disk *disk, uint64_t position) {
     struct oplog_reader *reader = NULL;
     struct oplog_frame frame;
     oplog_reader_open(&plan, &reader);
-    bool is_end = reader != NULL && oplog_reader_next(reader, &frame) == OPLOG_READ_END;
+    bool is_end = reader != NULL && oplog_reader_next(reader, &frame) == OPLOG_READ_END &&
+                  tail_check(disk, position, &ignored) == OPLOG_READ_END;
     oplog_reader_close(reader);
     buffer_free(&ignored);
     return is_end;
@@ -376,6 +384,9 @@ static int act_in_home(struct walk *walk, const struct segments *segments) {
     } else {
         code = log_past_export(
             &home, arguments->time != NULL ? arguments->time_ms : clock_wall_ms(), arguments->file);
+    }
+    if (arguments->action != ACTION_CUT) {
+        (void)check_tail(walk, OPLOG_READ_ALL); /* Only a warning: earlier history is valid. */
     }
     log_home_close(&home);
     return code;

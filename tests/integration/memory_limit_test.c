@@ -99,11 +99,44 @@ START_TEST(the_log_warns_at_the_start_and_once_at_each_level) {
 }
 END_TEST
 
+#define SMALL_CACHE "--maxmemory 8mb --maxmemory-policy allkeys-lru"
+
+START_TEST(a_startup_or_full_sync_that_exceeds_maxmemory_is_logged) {
+    struct server primary = server_start("--appendonly yes --enable-debug-command yes", NULL);
+    redisContext *client = server_connect(&primary);
+    EXPECT(client, "+OK", "DEBUG POPULATE 1000 key 12000");
+    for (int evicts = 0; evicts < 2; evicts++) {
+        struct server second =
+            server_start(SMALL_CACHE, "--replica-ignore-maxmemory", evicts ? "no" : "yes", NULL);
+        redisContext *replica = server_connect(&second);
+        follow(replica, primary.port);
+        wait_for_link(replica, true);
+        if (!evicts) {
+            server_expect_log(&second, "If this replica is promoted, it will evict keys");
+            EXPECT(replica, "+OK", "REPLICAOF NO ONE");
+        }
+        server_expect_log(&second, "This node will evict keys");
+        redisFree(replica);
+        server_stop(&second);
+    }
+    redisFree(client);
+    server_kill(&primary);
+    server_restart(&primary, "--appendonly yes --maxmemory 8mb", NULL);
+    server_expect_log(&primary, "This node will reject writes");
+    server_kill(&primary);
+    server_restart(&primary, "--appendonly yes", SMALL_CACHE, NULL);
+    server_expect_log(&primary, "This node will evict keys");
+    ck_assert_uint_eq(server_log_count(&primary, "will evict keys"), 1);
+    server_stop(&primary);
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         a_percentage_follows_the_limit_and_then_the_machine,
         config_set_takes_a_percentage_or_bytes_all_or_nothing,
         the_log_warns_at_the_start_and_once_at_each_level,
+        a_startup_or_full_sync_that_exceeds_maxmemory_is_logged,
     };
     return unit_run(server_suite("memory_limit", tests, UNIT_COUNT(tests)));
 }

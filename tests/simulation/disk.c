@@ -75,6 +75,7 @@ struct simulated_disk {
     struct folder root;
     struct handle handle; /* of the root */
     size_t open_files;    /* and folders */
+    uint64_t power_losses;
     uint64_t calls;
     uint64_t fail_from;
     uint64_t fail_count;
@@ -368,6 +369,11 @@ static int file_map(struct disk_file *file, size_t size, const unsigned char **m
     return call_begin(file->disk);
 }
 
+/* Changes with each power loss. */
+static uint64_t file_cache_id(struct disk_file *file) {
+    return 1 + file->disk->power_losses;
+}
+
 /* Tells of a failed simulated_disk_write_back(). */
 static int file_check_write_back(struct disk_file *file) {
     int status = file->inode->has_write_back_error ? -EIO : call_begin(file->disk);
@@ -529,6 +535,7 @@ static struct disk interface_of(struct handle *handle) {
         .set_direct = file_set_direct,
         .map = file_map,
         .check_write_back = file_check_write_back,
+        .cache_id = file_cache_id,
     };
 }
 
@@ -668,6 +675,7 @@ static void folder_lose(struct simulated_disk *disk, struct folder *folder) {
 
 void simulated_disk_lose_power(struct simulated_disk *disk) {
     ASSERT(disk->open_files == 0);
+    disk->power_losses++;
     for (size_t i = 0; i < disk->inodes_count; i++) {
         if (disk->inodes[i]->folder == NULL) {
             inode_lose(disk, disk->inodes[i]);

@@ -3,6 +3,7 @@
 #include "base/io/disk.h"
 
 #include "base/assertion.h"
+#include "base/hash/hash.h"
 #include "base/io/files.h"
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
@@ -200,6 +201,21 @@ static int file_map(struct disk_file *file, size_t size, const unsigned char **m
     return 0;
 }
 
+/* Combines the kernel's boot ID with the file's device. */
+static uint64_t file_cache_id(struct disk_file *file) {
+    char boot[sizeof("00000000-0000-0000-0000-000000000000")];
+    struct stat status;
+    const int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+    if (fd == -1) {
+        return 0;
+    }
+    const ssize_t length = read(fd, boot, sizeof(boot));
+    close(fd);
+    return length <= 0 || fstat(file->fd, &status) != 0
+               ? 0
+               : hash_bytes(span_of(boot, (size_t)length), status.st_dev);
+}
+
 /* Linux reports the error of any page of the file, whatever the range. A range behind the mapping
  * has no page to wait for. */
 static int file_check_write_back(struct disk_file *file) {
@@ -355,6 +371,7 @@ static void open_folder(struct disk *disk, int fd) {
         .set_direct = file_set_direct,
         .map = file_map,
         .check_write_back = file_check_write_back,
+        .cache_id = file_cache_id,
         .read_ahead = file_read_ahead,
         .descriptor = file_descriptor,
     };

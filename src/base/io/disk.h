@@ -84,6 +84,9 @@ struct disk {
     /* Answers the error, if the system has failed to write a page of the file back since the last
      * call. Such a page may have its old content again. Starts no write-back. */
     int (*check_write_back)(struct disk_file *file);
+    /* Identifies the page cache that holds the file's unsynced writes. The result changes when
+     * those may have been lost, as after a reboot. 0: unknown. */
+    uint64_t (*cache_id)(struct disk_file *file);
     /* Asks the system to read this range into its cache, without waiting. */
     void (*read_ahead)(struct disk_file *file, uint64_t offset, uint64_t length);
     /* The file's descriptor, for read_queue.h. NULL: the kernel does not know this disk's files. */

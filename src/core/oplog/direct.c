@@ -24,9 +24,9 @@ static bool suits_tail(const struct direct *direct, uint64_t frame_bytes) {
     return direct->state == TAIL_READY && frame_bytes <= direct->tail->ring_bytes / RING_PARTS;
 }
 
-/* Whether the ring can be written up to this address, and the zeros behind it. */
+/* Whether the ring can be written up to this address, and the end marker after it. */
 static bool ring_reaches(const struct direct *direct, uint64_t address) {
-    return address + TAIL_ZEROS_BYTES <= atomic_load(&direct->keep) + direct->tail->ring_bytes;
+    return address + TAIL_MARKER_BYTES <= atomic_load(&direct->keep) + direct->tail->ring_bytes;
 }
 
 bool direct_takes(const struct oplog *oplog, const struct held_frame *frame) {
@@ -46,7 +46,7 @@ bool direct_must_wait(const struct oplog *oplog, const struct held_frame *frame)
     }
     uint64_t end =
         oplog->file_tail.address + segment_offset(oplog->file_first, held_frame_end(frame));
-    return !ring_reaches(&oplog->direct, end + TAIL_ZEROS_BYTES + oplog->plan.disk->block_bytes +
+    return !ring_reaches(&oplog->direct, end + TAIL_MARKER_BYTES + oplog->plan.disk->block_bytes +
                                              OPLOG_SEGMENT_HEADER_BYTES);
 }
 
@@ -99,10 +99,10 @@ struct tail_place direct_choose(struct oplog *oplog, uint64_t frame_bytes) {
     if (!suits_tail(direct, frame_bytes)) {
         return TAIL_NOWHERE;
     }
-    /* The zeros behind the segment before stay: a reader may not know yet that it has ended. */
+    /* The previous segment's end marker stays: a reader may not know yet that it has ended. */
     uint64_t block_bytes = oplog->plan.disk->block_bytes;
     uint64_t address =
-        (direct->end + TAIL_ZEROS_BYTES + block_bytes - 1) / block_bytes * block_bytes;
+        (direct->end + TAIL_MARKER_BYTES + block_bytes - 1) / block_bytes * block_bytes;
     return ring_reaches(direct, address + OPLOG_SEGMENT_HEADER_BYTES + frame_bytes)
                ? (struct tail_place){.id = direct->tail->id, .address = address}
                : TAIL_NOWHERE;
@@ -152,7 +152,10 @@ bool direct_has_work(const struct oplog *oplog) {
     case TAIL_FILLING:
         return true;
     case TAIL_RETIRED:
-        return oplog->file_tail.id == 0 && atomic_load(&oplog->synced) >= direct->end_position;
+        /* Recovery needs the tail until the name of a plain segment is durable. */
+        return oplog->file != NULL && oplog->file_tail.id == 0 && !oplog->names_changed &&
+               oplog->durable_first == oplog->file_first &&
+               atomic_load(&oplog->synced) >= direct->end_position;
     default:
         return false;
     }

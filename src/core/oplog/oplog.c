@@ -392,10 +392,11 @@ static void oplog_free(struct oplog *oplog) {
 
 /* Closes the tail. Its file goes only if all frames in it are synced: otherwise it has the only
  * copy of frames whose replies have left. */
-static void tail_leave(struct oplog *oplog) {
+static void tail_leave(struct oplog *oplog, bool may_remove) {
     struct direct *direct = &oplog->direct;
     tail_close(direct->tail);
-    if (direct->has_made_file && atomic_load(&oplog->synced) >= direct->end_position) {
+    if (may_remove && direct->has_made_file &&
+        atomic_load(&oplog->synced) >= direct->end_position) {
         tail_remove(oplog->plan.disk);
     }
 }
@@ -443,7 +444,7 @@ struct oplog *oplog_open(const struct oplog_plan *plan, int *error) {
     conditions_init(oplog);
     *error = segments_begin(oplog);
     if (*error != 0) {
-        tail_leave(oplog);
+        tail_leave(oplog, true);
         oplog_free(oplog);
         return NULL;
     }
@@ -487,22 +488,27 @@ static void turns_forget(struct oplog *oplog) {
     }
 }
 
-static void files_close(struct oplog *oplog) {
+/* Closes the segments. Returns whether recovery can tell where the last one ends without the
+ * tail. */
+static bool files_close(struct oplog *oplog) {
     const struct disk *disk = oplog->plan.disk;
     for (struct list *link; (link = list_pop_front(&oplog->full)) != NULL;) {
         struct full_segment *full = LIST_ENTRY(link, struct full_segment, link);
         disk->close(full->file);
         memory_free(full);
     }
+    bool is_complete = false;
     if (oplog->file != NULL) {
-        disk->truncate(oplog->file,
-                       segment_offset(oplog->file_first, atomic_load(&oplog->written)));
+        const int status = disk->truncate(
+            oplog->file, segment_offset(oplog->file_first, atomic_load(&oplog->written)));
+        is_complete = oplog->file_tail.id == 0 || (status == 0 && disk->sync(oplog->file) == 0);
         disk->close(oplog->file);
     }
     if (oplog->next_file != NULL) {
         disk->close(oplog->next_file);
         disk->remove(disk->context, NEXT_SEGMENT_NAME);
     }
+    return is_complete;
 }
 
 int oplog_close(struct oplog *oplog) {
@@ -510,8 +516,7 @@ int oplog_close(struct oplog *oplog) {
     oplog_batch_free(&oplog->open);
     threads_stop(oplog);
     int status = finish(oplog);
-    files_close(oplog);
-    tail_leave(oplog);
+    tail_leave(oplog, files_close(oplog));
     turns_forget(oplog);
     held_frames_free(&oplog->pending);
     held_frames_free(&oplog->unsynced);

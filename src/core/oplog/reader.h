@@ -7,7 +7,7 @@
  * OPLOG_READ_BYTES, or what the largest frame takes; twice that in a direct segment.
  *
  * A frame of a direct segment comes from the segment's file or from the tail (tail.h). A bad frame
- * in the tail is never damage: the segment's file decides.
+ * in the tail is never damage: the segment's file decides. tail_check.h reports such a frame.
  *
  * What does not read as a frame is one of three things:
  *

@@ -6,6 +6,7 @@
 #include "core/oplog/segments.h"
 #include "core/oplog/settling.h"
 #include "core/oplog/tail.h"
+#include "core/oplog/tail_check.h"
 
 #include <errno.h>
 #include <sys/uio.h>
@@ -215,7 +216,6 @@ static enum oplog_status settle_and_cut(const struct oplog_recovery_plan *plan,
     if (recovery->is_torn && plan->is_torn_refused) {
         return OPLOG_TORN;
     }
-    recovery->lacks_tail = oplog_lacks_tail(plan->disk, recovery->end);
     int status = oplog_settle_tail(plan->disk);
     if (status != 0) {
         return report_errno(recovery, "copy the file \"" TAIL_NAME "\" into the WAL segments",
@@ -382,6 +382,9 @@ enum oplog_status oplog_recover(const struct oplog_recovery_plan *plan,
     }
     uint64_t synced = 0;
     status = read_all(plan, recovery, &synced);
+    if (status == OPLOG_DONE) {
+        status = status_of(tail_check(plan->disk, recovery->end, &recovery->report));
+    }
     recovery->is_torn = status == OPLOG_TORN;
     if (status == OPLOG_DONE || status == OPLOG_TORN) {
         status = settle_and_cut(plan, recovery);

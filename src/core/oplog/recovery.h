@@ -19,7 +19,7 @@
 
 enum oplog_status {
     OPLOG_DONE,
-    OPLOG_TORN,    /* the tail is torn, and is_torn_refused */
+    OPLOG_TORN,    /* the end is torn or fails tail_check(), and is_torn_refused */
     OPLOG_DAMAGED, /* or it does not belong to the snapshot */
     OPLOG_FAILED,  /* the disk, or no memory; perhaps better the next time */
     OPLOG_STOPPED, /* apply() answered false */
@@ -44,7 +44,6 @@ struct oplog_recovery_history {
 struct oplog_recovery {
     bool is_found;          /* there is a log */
     bool is_torn;           /* and was cut */
-    bool lacks_tail;        /* oplog_lacks_tail() */
     bool is_behind;         /* it ended before `from`, and was removed: all is in the snapshot */
     struct history history; /* what the next one's parent is: the log's last, or the plan's */
     unsigned char node_id[OPLOG_NODE_ID_BYTES]; /* whose log it is, if is_found and not is_behind */

@@ -28,7 +28,8 @@ static int frame_copy(const struct settling *settling, const struct oplog_frame 
 }
 
 /* Copies the segment's frames that only the tail has. A torn or damaged place ends the copying
- * without an error: the caller cuts the log there, or does not need this segment. */
+ * without an error: the caller cuts the log there, or does not need this segment. Releases the
+ * unused space of the last segment. */
 static int frames_copy(const struct settling *settling) {
     struct buffer ignored = BUFFER_EMPTY;
     struct oplog_reader_plan plan = {.disk = settling->disk,
@@ -42,6 +43,10 @@ static int frames_copy(const struct settling *settling) {
     while (reader != NULL && status == 0 &&
            (read = oplog_reader_next(reader, &frame)) == OPLOG_READ_FRAME) {
         status = frame.is_from_tail ? frame_copy(settling, &frame) : 0;
+    }
+    if (status == 0 && read == OPLOG_READ_END && settling->end == OPLOG_READ_ALL) {
+        status = settling->disk->truncate(settling->file,
+                                          segment_offset(plan.from, oplog_reader_position(reader)));
     }
     oplog_reader_close(reader);
     buffer_free(&ignored);
@@ -85,30 +90,6 @@ static int segments_settle(const struct tail *tail) {
     }
     segments_free(&segments);
     return status;
-}
-
-/* Whether the folder has the tail with this id, in its full size. */
-static bool has_tail(const struct disk *disk, uint32_t id) {
-    struct tail *tail = NULL;
-    tail_open(disk, &tail);
-    bool is_whole = tail != NULL && tail->id == id &&
-                    disk->size(tail->file) >= (int64_t)(tail->ring_offset + tail->ring_bytes);
-    tail_close(tail);
-    return is_whole;
-}
-
-/* A close cuts the last segment to the size of its frames. */
-bool oplog_lacks_tail(const struct disk *disk, uint64_t end) {
-    struct segments segments = SEGMENTS_EMPTY;
-    bool lacks = false;
-    if (segments_read(&segments, disk) == 0 && segments.count > 0) {
-        const struct segment_found *last = &segments.found[segments.count - 1];
-        lacks = last->problem == NULL && last->header.tail.id != 0 && end >= last->name.first &&
-                last->size > segment_offset(last->name.first, end) &&
-                !has_tail(disk, last->header.tail.id);
-    }
-    segments_free(&segments);
-    return lacks;
 }
 
 int oplog_settle_tail(const struct disk *disk) {

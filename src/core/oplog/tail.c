@@ -16,7 +16,9 @@
 #define CHECKSUM_AT 24
 #define FLOORS_AT 32
 #define FLOOR_BYTES 16
-#define HEADER_BYTES (FLOORS_AT + 2 * FLOOR_BYTES)
+#define CACHE_ID_AT (FLOORS_AT + 2 * FLOOR_BYTES)
+#define HEADER_BYTES (CACHE_ID_AT + 8)
+#define MARKER_ADDRESS_AT 8
 /* The floor rises by this part of the ring, so that few writes have to raise it. */
 #define FLOOR_STEPS 32
 /* The system caches the file in pieces of the size of their first write. Larger pieces make small
@@ -34,7 +36,7 @@ static void floor_encode(unsigned char bytes[FLOOR_BYTES], uint64_t floor) {
 /* Raises tail->floor to the valid floors of the header. False: neither is valid. */
 static bool floors_decode(struct tail *tail, const unsigned char header[HEADER_BYTES]) {
     bool is_valid = false;
-    for (size_t at = FLOORS_AT; at < HEADER_BYTES; at += FLOOR_BYTES) {
+    for (size_t at = FLOORS_AT; at < CACHE_ID_AT; at += FLOOR_BYTES) {
         uint64_t floor = bytes_load_u64(header + at);
         if (bytes_load_u64(header + at + 8) == checksum_bytes(span_of(header + at, 8))) {
             is_valid = true;
@@ -54,6 +56,7 @@ static void header_encode(const struct tail *tail, unsigned char header[HEADER_B
     bytes_store_u64(header + CHECKSUM_AT, checksum_bytes(span_of(header, CHECKSUM_AT)));
     floor_encode(header + FLOORS_AT, 0);
     floor_encode(header + FLOORS_AT + FLOOR_BYTES, 0);
+    bytes_store_u64(header + CACHE_ID_AT, tail->cache_id);
 }
 
 /* False: the bytes are not the header of a tail. */
@@ -61,6 +64,7 @@ static bool header_decode(struct tail *tail, const unsigned char header[HEADER_B
     tail->id = bytes_load_u32(header + 8);
     tail->ring_offset = bytes_load_u32(header + 12);
     tail->ring_bytes = bytes_load_u64(header + 16);
+    tail->cache_id = bytes_load_u64(header + CACHE_ID_AT);
     return memcmp(header, MAGIC, MAGIC_BYTES) == 0 &&
            bytes_load_u64(header + CHECKSUM_AT) == checksum_bytes(span_of(header, CHECKSUM_AT)) &&
            tail->id != 0 && tail->ring_bytes > 0 && tail->ring_bytes <= TAIL_RING_BYTES_MAX &&
@@ -129,7 +133,8 @@ uint64_t tail_ring_bytes(const struct disk *disk, uint64_t segment_bytes) {
     return (blocks > TAIL_RING_BLOCKS_MIN ? blocks : TAIL_RING_BLOCKS_MIN) * disk->block_bytes;
 }
 
-/* Sets the file's room aside, writes the header by a direct write as a trial, and maps the file. */
+/* Sets the file's room aside, writes the header by a direct write as a trial, and maps the file.
+ * The file is synced, so that a power loss cannot explain a missing or truncated tail. */
 static int file_prepare(struct tail *tail) {
     const struct disk *disk = tail->disk;
     uint64_t size = tail->ring_offset + tail->ring_bytes;
@@ -143,6 +148,8 @@ static int file_prepare(struct tail *tail) {
         status = piece_write(tail, span_of(tail->blocks, disk->block_bytes), 0);
     }
     status = status != 0 ? status : disk->set_direct(tail->file, false);
+    status = status != 0 ? status : disk->sync(tail->file);
+    status = status != 0 ? status : disk->sync_names(disk->context);
     status = status != 0 ? status : disk->map(tail->file, (size_t)size, &tail->mapping);
     status = status != 0 ? status : disk->check_write_back(tail->file);
     return status == -EINVAL || status == -ENOSYS ? -EOPNOTSUPP : status;
@@ -165,6 +172,7 @@ int tail_make(const struct disk *disk, uint64_t ring_bytes, struct tail **made) 
         .id = (uint32_t)(1 + random_seed_draw() % UINT32_MAX),
         .ring_offset = (uint32_t)block_bytes,
         .ring_bytes = ring_bytes,
+        .cache_id = disk->cache_id(file),
         .filled_bytes = block_bytes,
         .blocks = memory + (block_bytes - (uintptr_t)memory % block_bytes),
         .blocks_memory = memory,
@@ -216,20 +224,20 @@ static int floor_raise(struct tail *tail, const struct tail_write *write, uint64
 }
 
 int tail_write(struct tail *tail, const struct tail_write *write) {
-    static const unsigned char zeros[TAIL_ZEROS_BYTES];
+    unsigned char marker[TAIL_MARKER_BYTES] = {0};
     struct iovec *parts = write->parts;
     size_t count = write->count + 1;
-    parts[count - 1] =
-        (struct iovec){.iov_base = (void *)(uintptr_t)zeros, .iov_len = sizeof(zeros)};
+    parts[count - 1] = (struct iovec){.iov_base = marker, .iov_len = sizeof(marker)};
     uint64_t length = 0;
     for (size_t i = 0; i < count; i++) {
         length += parts[i].iov_len;
     }
+    bytes_store_u64(marker + MARKER_ADDRESS_AT, ~(write->address + length - sizeof(marker)));
     int status = floor_raise(tail, write, write->address + length);
     if (status == 0 &&
         (count > DISK_PARTS_AT_ONCE || before_wrap(tail, write->address, length) < length)) {
         /* The process may end between two system calls. So the first header comes last, and the
-         * zeros of the write before hide the rest until then. */
+         * previous end marker hides the rest until then. */
         status = ring_write(tail, parts + 1, count - 1, write->address + parts[0].iov_len);
         count = 1;
     }
@@ -318,8 +326,7 @@ int64_t tail_read(struct tail *tail, void *bytes, size_t length, uint64_t addres
     if (address < tail->floor) {
         return 0;
     }
-    int64_t count =
-        ring_read(tail, bytes, length < tail->ring_bytes ? length : tail->ring_bytes, address);
+    int64_t count = tail_read_raw(tail, bytes, length, address);
     unsigned char header[HEADER_BYTES];
     int64_t status = count < 0 ? count : tail->disk->read(tail->file, header, sizeof(header), 0);
     if (status != HEADER_BYTES || !floors_decode(tail, header)) {
@@ -330,6 +337,14 @@ int64_t tail_read(struct tail *tail, void *bytes, size_t length, uint64_t addres
     }
     int64_t in_lap = (int64_t)(tail->ring_bytes - (address - tail->floor));
     return count < in_lap ? count : in_lap;
+}
+
+int64_t tail_read_raw(const struct tail *tail, void *bytes, size_t length, uint64_t address) {
+    return ring_read(tail, bytes, length < tail->ring_bytes ? length : tail->ring_bytes, address);
+}
+
+bool tail_is_marker(const unsigned char bytes[TAIL_MARKER_BYTES], uint64_t address) {
+    return bytes_load_u64(bytes + MARKER_ADDRESS_AT) == ~address && bytes_load_u64(bytes) == 0;
 }
 
 void tail_close(struct tail *tail) {

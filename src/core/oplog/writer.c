@@ -39,7 +39,7 @@ static int target_write(const struct oplog *oplog, const struct target *target,
 /* Writes `count` frames, which follow one another in their list. Without the mutex. */
 static int frames_write(const struct oplog *oplog, const struct target *target,
                         struct list *first_link, size_t count) {
-    size_t parts_max = 1; /* for the tail's zeros */
+    size_t parts_max = 1; /* for the tail's end marker */
     struct list *link = NULL;
     for (size_t i = 0; i < count; i++) {
         /* What follows the last one is not ours to look at: it may be appended just now. */

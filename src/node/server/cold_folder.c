@@ -92,15 +92,17 @@ static void clean_found(void *has_files, const char *name) {
     *(bool *)has_files |= strstr(name, ".cold") != NULL;
 }
 
-void cold_folder_clean(const char *path) {
+bool cold_folder_clean(const char *path) {
     struct disk disk;
     if (access(path, F_OK) != 0 || disk_open(&disk, path) != 0) {
-        return;
+        return false;
     }
     bool has_files = false;
     (void)disk.list(disk.context, clean_found, &has_files);
-    if (has_files && disk.lock(disk.context) == 0) {
+    const bool is_left_over = has_files && disk.lock(disk.context) == 0;
+    if (is_left_over) {
         (void)cold_space_clean(&disk);
     }
     disk_close(&disk);
+    return is_left_over;
 }

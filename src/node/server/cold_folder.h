@@ -20,7 +20,7 @@ const char *cold_folder_find(const char *home, const struct server_options *opti
 const char *cold_folder_open(struct disk *claim, const char *path, struct disk *files);
 
 /* Removes the cold files that a killed server has left, unless another server uses the folder. A
- * folder without cold files is not touched. */
-void cold_folder_clean(const char *path);
+ * folder without cold files is not touched. Returns whether it found files to remove. */
+bool cold_folder_clean(const char *path);
 
 #endif

@@ -164,8 +164,12 @@ bool cold_setup_begin(struct server *server, struct buffer *error) {
     struct cold_setup *setup = server->cold_setup;
     find_home(setup->home);
     saving_file_name(server->options->server.dbfilename, setup->snapshot_name);
-    if (cold_folder_find(setup->home, &server->options->server, setup->path) == NULL) {
-        cold_folder_clean(setup->path);
+    if (cold_folder_find(setup->home, &server->options->server, setup->path) == NULL &&
+        cold_folder_clean(setup->path) && server->options->store.cold_size_max == 0 &&
+        !drills(&server->node)) {
+        /* Logged before loading, because the process may run out of memory there. */
+        log_warning("The previous run used tiered storage, but cold-size-max is now 0. All values "
+                    "will be loaded into memory, where maxmemory-policy applies to them.");
     }
     return cold_setup_apply(server, error);
 }

@@ -12,7 +12,6 @@
 #include "base/numbers.h"
 #include "core/oplog/recovery.h"
 #include "core/oplog/segments.h"
-#include "core/oplog/settling.h"
 #include "node/cluster/cluster_claims.h"
 #include "node/replication/following/replica.h"
 #include "node/replication/replicator.h"
@@ -24,6 +23,7 @@
 #include "node/snapshot/replication.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/loading.h"
+#include "node/worker/slots/memory_warning.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -218,6 +218,9 @@ static int check_log(const struct server *server, struct persistence *persistenc
     } else if (status != OPLOG_DONE) {
         code =
             complain("Cannot load the append-only log", &recovery.report, status == OPLOG_FAILED);
+        if (status == OPLOG_TORN) {
+            log_warning("To start without the unreadable writes, set aof-load-truncated yes");
+        }
         if (!server->options->server.appendonly) {
             log_warning("appendonly is no. To start from the snapshot alone and discard later "
                         "writes, rename the directory " SAVING_LOG);
@@ -226,9 +229,6 @@ static int check_log(const struct server *server, struct persistence *persistenc
         if (recovery.report.length > 0) {
             log_warning("Append-only log: %.*s", (int)recovery.report.length,
                         recovery.report.bytes);
-        }
-        if (recovery.lacks_tail) {
-            log_warning("Append-only log: " OPLOG_LACKS_TAIL);
         }
         persistence->history = recovery.history;
         lineage_recovered(persistence, &recovery);
@@ -617,6 +617,7 @@ static void serve(void *context) {
     loading_end(server->persistence->loading);
     server->persistence->loading = NULL;
     node_set_flag(node, NODE_IS_LOADING, false);
+    memory_warning_after_load(node);
     for (uint32_t i = 0; i < node->worker_count; i++) {
         loop_wake(node->workers[i]->loop);
     }

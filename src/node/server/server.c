@@ -11,6 +11,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/face_answers.h"
 #include "node/config/client_ports.h"
+#include "node/config/own_address.h"
 #include "node/config/process.h"
 #include "node/forwarding/link_watch.h"
 #include "node/moves/migrate/migrate.h"
@@ -42,6 +43,7 @@
 #include "node/worker/hot/hot_tracking.h"
 #include "node/worker/slots/applying.h"
 #include "node/worker/slots/cutting.h"
+#include "node/worker/slots/memory_warning.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -85,6 +87,7 @@ static void cron(struct node *node) {
     const int64_t now_us = clock_monotonic_us();
     figures_sample(node->server->samples, node, now_us);
     cold_setup_cron(node->server, now_us);
+    memory_warning_cron(node);
 }
 
 static void note_latency(struct node *node, const char *event, int64_t duration_ms) {
@@ -176,6 +179,7 @@ struct server *server_new(struct config *config, struct options *options,
                           const struct process_title *title) {
     struct server *server = parts_new();
     server->options = options;
+    own_address_refresh(&options->server);
     server->config = config;
     server->title = title;
     server->reply_face_role = face_answers_role;

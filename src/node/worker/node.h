@@ -174,6 +174,7 @@ struct node_counters {
     atomic_uint_least64_t memory_counted_bytes;  /* of that, what maxmemory limits */
     atomic_int_least64_t memory_measured_us;     /* when, by the monotonic clock, and ... */
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
+    atomic_int_least64_t memory_quiet_ms[2];     /* when each memory warning may be repeated */
     atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
     atomic_uint_least64_t former_log_bytes;      /* of a replaced log, until it is closed */
     atomic_uint_least64_t leftover_files; /* in divergence/, with keys of slots that were lost */

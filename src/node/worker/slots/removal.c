@@ -7,6 +7,7 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/gate.h"
 #include "node/worker/slots/key_holds.h"
+#include "node/worker/slots/memory_warning.h"
 #include "node/worker/slots/replica_expiry.h"
 
 #define TENACITY_MAX 100
@@ -255,6 +256,7 @@ static bool evict_one(struct worker *worker, struct store *store) {
     if (!eviction_pick(store, &victim)) {
         return false;
     }
+    memory_warning_before_eviction(worker);
     store->statistics.evicted_keys++;
     let_go(worker, &(struct departure){
                        .entry = victim.entry,

@@ -336,6 +336,87 @@ START_TEST(a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_t
 }
 END_TEST
 
+#define SYNCED_FRAMES 25 /* more than one lap */
+#define TAIL_FRAMES 3
+
+/* Crashes a WAL whose last frames are only in the tail. Returns the first one's offset there. */
+static uint64_t crash_with_unsynced(struct fixture *fixture, int count) {
+    fixture_open(fixture, OPLOG_DIRECT_YES, 2 * RING_BYTES);
+    for (int i = 0; i < SYNCED_FRAMES + count; i++) {
+        append(fixture->oplog, FRAME_BYTES);
+        (i < SYNCED_FRAMES ? rest : write_all)(fixture->oplog);
+    }
+    fixture_kill(fixture);
+    const uint64_t block = fixture->disk.block_bytes;
+    return block + (block + segment_offset(0, SYNCED_FRAMES * FRAME_BYTES)) % RING_BYTES;
+}
+
+/* Recovers as with aof-load-truncated no. */
+static enum oplog_status recover_strictly(const struct disk *disk) {
+    struct oplog_recovery recovery;
+    struct oplog_recovery_plan plan = {.disk = disk, .apply = frame_check, .is_torn_refused = true};
+    const enum oplog_status status = oplog_recover(&plan, &recovery);
+    ck_assert_int_eq(recovery.report.length == 0, status == OPLOG_DONE);
+    oplog_recovery_free(&recovery);
+    return status;
+}
+
+/* Expects a refusal until a lenient recovery has accepted the loss. Frees the fixture. */
+static void expect_loss(const struct fixture *fixture, uint64_t kept_frames) {
+    ck_assert_int_eq(recover_strictly(&fixture->disk), OPLOG_TORN);
+    ck_assert_int_eq(recover_strictly(&fixture->disk), OPLOG_TORN);
+    ck_assert_uint_eq(recover(&fixture->disk, OPLOG_DONE), kept_frames * FRAME_BYTES);
+    ck_assert_int_eq(recover_strictly(&fixture->disk), OPLOG_DONE);
+    simulated_disk_free(fixture->simulated);
+}
+
+START_TEST(a_flipped_bit_in_any_unsynced_frame_is_reported_even_after_a_reboot) {
+    for (uint64_t at = 0; at < TAIL_FRAMES * FRAME_BYTES; at++) {
+        struct fixture fixture;
+        const uint64_t offset = crash_with_unsynced(&fixture, TAIL_FRAMES) + at;
+        simulated_disk_write_back(fixture.simulated, TAIL_NAME, false);
+        simulated_disk_lose_power(fixture.simulated);
+        simulated_disk_flip_bit_at(fixture.simulated, TAIL_NAME, 8 * offset + at % 8);
+        expect_loss(&fixture, SYNCED_FRAMES + at / FRAME_BYTES);
+    }
+}
+END_TEST
+
+START_TEST(a_zeroed_truncated_or_missing_tail_is_reported) {
+    enum { ZEROED_FILE, ZEROED_RING, ZEROED_LAST_FRAME, TRUNCATED, MISSING, DAMAGES };
+    for (int damage = 0; damage < DAMAGES; damage++) {
+        struct fixture fixture;
+        const struct disk *disk = &fixture.disk;
+        const uint64_t first = crash_with_unsynced(&fixture, 2);
+        const uint64_t from[DAMAGES] = {0, disk->block_bytes, first + FRAME_BYTES, first, 0};
+        int error = 0;
+        struct disk_file *file = disk->open(disk->context, TAIL_NAME, false, &error);
+        ck_assert_int_eq(disk->truncate(file, from[damage]), 0);
+        if (damage < TRUNCATED) {
+            ck_assert_int_eq(disk->allocate(file, disk->block_bytes + RING_BYTES), 0);
+        }
+        disk->close(file);
+        if (damage == MISSING) {
+            ck_assert_int_eq(disk->remove(disk->context, TAIL_NAME), 0);
+        }
+        expect_loss(&fixture, SYNCED_FRAMES + (damage == ZEROED_LAST_FRAME));
+    }
+}
+END_TEST
+
+START_TEST(a_crash_or_power_loss_that_loses_nothing_is_not_reported) {
+    for (int unsynced = 0; unsynced <= TAIL_FRAMES; unsynced++) {
+        struct fixture fixture;
+        crash_with_unsynced(&fixture, unsynced);
+        if (unsynced == 0) {
+            simulated_disk_lose_power(fixture.simulated);
+        }
+        ck_assert_int_eq(recover_strictly(&fixture.disk), OPLOG_DONE);
+        simulated_disk_free(fixture.simulated);
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *tests[] = {
         frames_wait_while_the_ring_is_full_and_a_sync_lets_them_go_on,
@@ -350,6 +431,9 @@ int main(void) {
         frames_without_room_in_their_segment_do_not_stop_a_start_on_a_full_disk,
         a_write_back_error_during_a_store_is_a_failed_sync,
         a_write_of_several_calls_shows_its_first_part_only_when_the_rest_is_there,
+        a_flipped_bit_in_any_unsynced_frame_is_reported_even_after_a_reboot,
+        a_zeroed_truncated_or_missing_tail_is_reported,
+        a_crash_or_power_loss_that_loses_nothing_is_not_reported,
     };
     return unit_run(unit_suite("tail", tests, UNIT_COUNT(tests)));
 }

@@ -1,0 +1,56 @@
+#include "node/worker/slots/memory_warning.h"
+
+#include "base/io/clock.h"
+#include "base/logger.h"
+#include "node/worker/cold/spilling.h"
+
+#define QUIET_MS 60000
+#define MIB (1024.0 * 1024.0)
+/* The fractions of maxmemory by which a full cache may exceed it without a warning. */
+#define LOADED_MARGIN_PART 100
+#define RUNNING_MARGIN_PART 20
+
+/* Whether memory use exceeds maxmemory by this fraction, and tiered storage cannot absorb that. */
+static bool is_oversized(const struct node *node, int64_t margin_part) {
+    return node_is_over_memory_by(node, node->store_options->maxmemory / margin_part) &&
+           (node_cold(node) == NULL ||
+            !(spilling_is_possible(node) || spilling_tolerates_excess(node)));
+}
+
+/* Logs the warning for the node's role and policy, unless its condition was seen recently. */
+static void warn(struct node *node, int64_t now_ms) {
+    const struct store_options *options = node->store_options;
+    const bool is_deferred = node_is_led(node) && node->options->replica_ignore_maxmemory;
+    atomic_int_least64_t *quiet_ms = &node->counters.memory_quiet_ms[is_deferred];
+    if (atomic_exchange(quiet_ms, now_ms + QUIET_MS) > now_ms) {
+        return;
+    }
+    log_warning("The data does not fit in maxmemory: %.1f MiB used, limit %.1f MiB. %s will %s. "
+                "Raise maxmemory, or %s.",
+                (double)node_counted_memory(node) / MIB, (double)options->maxmemory / MIB,
+                is_deferred ? "If this replica is promoted, it" : "This node",
+                options->maxmemory_policy == MAXMEMORY_NO_EVICTION
+                    ? "reject writes"
+                    : "evict keys according to maxmemory-policy until the rest fits",
+                options->cold_size_max == 0 ? "set cold-size-max to keep values on disk"
+                                            : "check cold-size-max and the free disk space");
+}
+
+void memory_warning_after_load(struct node *node) {
+    if (is_oversized(node, LOADED_MARGIN_PART)) {
+        warn(node, clock_monotonic_us() / US_PER_MS);
+    }
+}
+
+void memory_warning_before_eviction(const struct worker *worker) {
+    if (node_is_led(worker->node) || is_oversized(worker->node, RUNNING_MARGIN_PART)) {
+        warn(worker->node, worker->steady_ms);
+    }
+}
+
+void memory_warning_cron(struct node *node) {
+    if (node_is_led(node) && !node_has_flag(node, NODE_IS_LOADING) &&
+        is_oversized(node, RUNNING_MARGIN_PART)) {
+        warn(node, clock_monotonic_us() / US_PER_MS);
+    }
+}
