@@ -76,6 +76,8 @@ START_TEST(a_cluster_agrees_on_what_is_new_when_it_is_needed_first) {
     node_expect_soon(&nodes[0], "cluster_state:ok", "CLUSTER INFO");
     node_expect_soon(&nodes[0], "+OK", "DEBUG PROBE key value");
     node_expect_soon(&nodes[0], "value", "GET key");
+    node_expect_soon(&nodes[0], "cannot read the data of this cluster: upgrade it",
+                     "REPLCONF " HANDSHAKE_WORD " 1 0123456789abcdef0123456789abcdef");
     /* It is remembered: nobody has to be asked again. */
     server_kill(&nodes[1]);
     server_kill(&nodes[2]);

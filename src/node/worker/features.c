@@ -18,6 +18,9 @@ void features_limit(struct features *features, enum features_side side,
                     const struct features_limit *limit) {
     mutex_lock(&features->mutex);
     features->limits[side] = *limit;
+    if (side == FEATURES_OF_CLUSTER) {
+        atomic_store(&features->agreed, limit->used);
+    }
     /* The node is in another cluster now. */
     if (side == FEATURES_OF_CLUSTER && limit->used < atomic_load(&features->allowed)) {
         atomic_store(&features->allowed, limit->used);
@@ -26,6 +29,12 @@ void features_limit(struct features *features, enum features_side side,
         atomic_store(&features->wanted, 0);
     }
     mutex_unlock(&features->mutex);
+}
+
+const char *features_refuse_replica(const struct features *features, unsigned level) {
+    return level < atomic_load(&features->agreed)
+               ? "the replica's version cannot read the data of this cluster: upgrade it"
+               : NULL;
 }
 
 static enum features_answer ask_side(const struct features_limit *limit, unsigned level,

@@ -32,6 +32,7 @@ struct features_limit {
 
 struct features {
     atomic_uint allowed; /* commands have been allowed to write levels up to this one */
+    atomic_uint agreed;  /* the level that the cluster has agreed on; 0 without a cluster */
     atomic_uint wanted;  /* a command waits for this level */
     struct mutex mutex;
     struct features_limit limits[FEATURES_SIDES];
@@ -42,6 +43,10 @@ void features_free(struct features *features);
 
 void features_limit(struct features *features, enum features_side side,
                     const struct features_limit *limit);
+
+/* Returns why a replica that knows this level may not follow this node, or NULL. The WAL does not
+ * show every use of a level: a write to database 1 looks like any other. */
+const char *features_refuse_replica(const struct features *features, unsigned level);
 
 enum features_answer {
     FEATURES_GRANTED,

@@ -48,7 +48,7 @@ void member_say(struct member *member, enum member_weight weight, const char *fo
 void member_send_direct(struct member *member, const struct raft_id *target,
                         struct member_message *message) {
     const struct member_node *node = member_node_find(member, target);
-    if (node == NULL || !node->is_linked) {
+    if (node == NULL || !node->is_linked || member_features_exclude(member, node, message->kind)) {
         return;
     }
     struct buffer bytes = BUFFER_EMPTY;
@@ -384,6 +384,7 @@ void member_link_up(struct member *member, const struct raft_id *id, const char 
         if (!node->is_linked) {
             node->is_greeted = false;
             node->is_anew = false;
+            node->has_current_features = false;
         }
         node->is_linked = true;
         node->is_pulse_stale = true;
@@ -547,7 +548,8 @@ bool member_receive(struct member *member, const struct raft_id *source, struct 
     struct member_node *node = member_node_find(member, source);
     struct member_message *message = memory_alloc(sizeof(*message));
     bool is_known = member_message_read(bytes, message);
-    if (is_known && node != NULL && node->is_linked) {
+    if (is_known && node != NULL && node->is_linked &&
+        !member_features_exclude(member, node, message->kind)) {
         direct_received(member, node, message);
     } else {
         member_settle(member);

@@ -59,6 +59,8 @@ struct member_node {
     struct map_facts facts;
     struct member_features features;   /* of its last hello, on whatever link */
     struct member_databases databases; /* likewise */
+    bool has_current_features;         /* that hello came after its link was last established */
+    bool is_reported_outdated;         /* the server log says that its version is too old */
     uint64_t told_ms; /* it was last sent a hello, a welcome, MEET_BACK, or that it is a stranger */
     uint64_t known_ms; /* since then it is in the map */
     bool is_heard;     /* in this group; then: */
@@ -537,6 +539,10 @@ void member_features_told(struct member *member, struct member_node *node,
 /* The node cannot come into this group, nor this one into its: one writes what the other one does
  * not know. */
 bool member_features_clash(const struct member *member, const struct member_node *node);
+/* Whether a message from or to the node must be dropped, because the node belongs to this group but
+ * runs a version that cannot read what the group writes. */
+bool member_features_exclude(const struct member *member, const struct member_node *node,
+                             enum member_message_kind kind);
 void member_features_settle(struct member *member);
 /* Asks the group to agree on the level, if all nodes know it and it is not asked already. */
 void member_features_propose(struct member *member, uint16_t features);

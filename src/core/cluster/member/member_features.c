@@ -7,7 +7,10 @@
  *
  * The entry names the nodes that know it, so it is void if another one came in meanwhile. Of two
  * groups that are to be merged each must know what the other one writes: that is looked at when
- * they meet, so that the error comes soon, and when the entry is applied, so that it is true. */
+ * they meet, so that the error comes soon, and when the entry is applied, so that it is true.
+ *
+ * A member can also restart with an earlier version. The others then exchange no heartbeats, votes
+ * or log entries with it. So it counts as failed, and is neither promoted nor granted a lease. */
 
 static uint16_t lower(uint16_t one, uint16_t other) {
     return one < other ? one : other;
@@ -36,6 +39,32 @@ struct member_features member_features(const struct member *member) {
     };
 }
 
+/* Whether the node is a member that runs a version below the group's level. */
+static bool is_outdated(const struct member *member, const struct member_node *node) {
+    return node->features.known < member->state.features && node->has_current_features &&
+           node->is_linked && raft_id_equal(&node->group, &member->file.group);
+}
+
+/* A hello announces an upgrade, and STRANGER tells the node that it has been removed. */
+bool member_features_exclude(const struct member *member, const struct member_node *node,
+                             enum member_message_kind kind) {
+    return is_outdated(member, node) && kind != MEMBER_HELLO && kind != MEMBER_STRANGER;
+}
+
+/* Logs once why an outdated node is excluded. */
+static void report_outdated(struct member *member, struct member_node *node) {
+    if (node->features.known >= member->state.features) {
+        node->is_reported_outdated = false;
+    } else if (is_outdated(member, node) && !node->is_reported_outdated) {
+        node->is_reported_outdated = true;
+        member_say(member, MEMBER_WARNING,
+                   "Node %s:%u runs an older version that cannot read this cluster's data "
+                   "(feature level %u, required %u). It is treated as failed. Upgrade it.",
+                   node->ip, map_facts_port(&node->facts, false), node->features.known,
+                   member->state.features);
+    }
+}
+
 void member_features_told(struct member *member, struct member_node *node,
                           const struct member_hello *hello) {
     if (node->features.known != hello->features.known ||
@@ -44,6 +73,8 @@ void member_features_told(struct member *member, struct member_node *node,
     }
     node->features = hello->features;
     node->databases = hello->databases;
+    node->has_current_features = true;
+    report_outdated(member, node);
 }
 
 void member_features_settle(struct member *member) {
@@ -55,6 +86,9 @@ void member_features_settle(struct member *member) {
     member->features_known = member->plan.features;
     for (uint16_t i = 0; i < map->nodes_count; i++) {
         member->features_known = lower(member->features_known, known_by(member, map->nodes[i].id));
+    }
+    for (size_t i = 1; i < member->node_count; i++) {
+        report_outdated(member, &member->nodes[i]);
     }
     member_databases_count(member);
 }

@@ -446,11 +446,14 @@ static void note_needs(struct link *link) {
     }
 }
 
-/* Ends the link if its log has gone, or if the replica is silent or holds up others. */
+/* Ends the link if its log has gone, or if the replica is silent, outdated or holds up others. */
 static void link_check(struct link *link) {
     note_needs(link);
     const struct feeding_link view = view_of(link, feed_stage(link->feed));
     link->socket.reason = feeding_step_end(&view);
+    if (link->socket.reason == NULL) {
+        link->socket.reason = features_refuse_replica(&link->links->node->features, link->features);
+    }
 }
 
 static struct feeding_wait wait_of(const struct link *link) {

@@ -130,6 +130,34 @@ START_TEST(a_primary_of_an_earlier_version_is_not_asked) {
 }
 END_TEST
 
+/* Restarts the node with a version that knows this level. */
+static void restart_with(struct node *node, uint16_t features) {
+    world_stop(node, false);
+    node->features = features;
+    world_start(node);
+}
+
+START_TEST(a_member_that_is_downgraded_below_the_agreed_level_fails_until_it_is_upgraded) {
+    for (size_t i = 0; i < 2; i++) {
+        begin_nodes(FEATURES_KNOWN);
+        form_anchor_shard(1);
+        struct node *old = &world->nodes[i];
+        const struct node *other = &world->nodes[1 - i];
+        open_ports(other);
+        AWAIT(knows_ports(old, other));
+        restart_with(old, FEATURES_LINKS);
+        pass_ms(10000);
+        ck_assert(other->map->nodes[map_find(other->map, old->id.bytes)].has_failed);
+        ck_assert(!in_sync(other, old));
+        ck_assert(world_may_serve(other));
+        ck_assert(!world_may_serve(old));
+        restart_with(old, FEATURES_KNOWN);
+        AWAIT(in_sync(other, old));
+        end();
+    }
+}
+END_TEST
+
 int main(void) {
     const TTest *const tests[] = {
         ports_come_into_the_map_only_when_the_last_node_can_read_them,
@@ -137,6 +165,7 @@ int main(void) {
         any_node_has_the_primary_hand_over_once_and_then_knows_the_successor,
         a_primary_without_a_fit_replica_refuses_and_serves_on,
         a_primary_of_an_earlier_version_is_not_asked,
+        a_member_that_is_downgraded_below_the_agreed_level_fails_until_it_is_upgraded,
     };
     return unit_run(unit_suite("member_sentinel", tests, UNIT_COUNT(tests)));
 }
