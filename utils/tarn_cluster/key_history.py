@@ -15,7 +15,7 @@ from .node import Node, count_text, printable
 from .times import moment_text
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, has_past, log_words
-from .undo_notes import Note, notes_of
+from .undo_notes import Note, notes_of, parts_of
 from .undo_screen import table_lines
 from .undo_shards import no_past_text, why_unfit
 
@@ -110,7 +110,7 @@ class KeyHistory:
         limit: List[Word] = [] if until_ms is None else ["TO", until_ms]
         status = self._jobs.finish_newer(node.address, "list the changes of keys", "HISTORY", *self._words, *limit,
                                          *log_words(node)).status
-        notes = {note.position: note for note in notes_of(status)}
+        notes = {note.position: note for note in (*(parts_of(status) or ()), *notes_of(status))}
         changes = [Change(time_ms, position, database, key, printable(event), printable(text), effects, node.address,
                           notes.get(position))
                    for time_ms, position, database, key, event, text, effects, *_ in status["key_changes"]]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple
+from typing import Any, Dict, List, NamedTuple, Optional, Sequence, Tuple, Union
 
 from .link import NodeError, Word
 from .node import Node, count_text, printable
@@ -14,11 +14,12 @@ from .undo_logs import EARLIEST, log_words
 
 CLOSE_MS = 10000                # notes of two shards that are at most so far apart are of one command
 FLUSHES = ("FLUSHALL", "FLUSHDB")
-LARGE_KEYS_MIN = 1000           # a request that changes more keys of a shard leaves a note
+LARGE_KEYS_MIN = 1000           # a request that changes more keys is a bulk change
 FLUSH_CLOSE_MS = 60000          # people flush by hand, one node after the other
 EARLIER_MS = 300000             # the plan mentions notes of the same command that are so much older
 FIRST_STRETCH_MS = 480000
 STRETCH_GROWTH = 4
+NOTE_FIELDS = 8                 # of a note in UNDO STATUS
 # All jobs of one undo have this client name, with the time at which the undo began.
 RUN_NAME = "tarn-cluster-{}"
 _RUN_NAME = re.compile(RUN_NAME.format(r"(\d{1,14})"))
@@ -35,6 +36,8 @@ class Note(NamedTuple):
     name: str
     user: str
     keys: int
+    transaction: Optional[str] = None   # the ID of a cross-shard transaction, or ""; None if the node is too old to tell
+    total_keys: int = 0                 # that this transaction changed on all shards
 
     @property
     def before_ms(self) -> int:
@@ -63,38 +66,109 @@ class History(NamedTuple):
     notes: List[Note]
     notes_dropped: int
     minutes: List[Minute]
+    parts: Optional[List[Note]] = None      # of cross-shard transactions; None if the node is too old to list them
+
+
+def _note_of(row: Sequence[Any]) -> Note:
+    """Decodes the leading fields of a note."""
+    fields: List[Any] = [printable(value) if isinstance(value, bytes) else value for value in row]
+    return Note(*fields)
+
+
+def parts_of(status: Dict[str, Any]) -> Optional[List[Note]]:
+    """The parts of cross-shard transactions in the status of a job, or None if the node is too old to list them."""
+    return [_note_of(row[:NOTE_FIELDS + 1]) for row in status["parts"]] if "parts" in status else None
 
 
 def notes_of(status: Dict[str, Any]) -> List[Note]:
     """The notes in the status of a job."""
-    return [Note._make(printable(value) if isinstance(value, bytes) else value for value in row[:len(Note._fields)])
-            for row in status["notes"]]
+    notes, parts = [_note_of(row[:NOTE_FIELDS]) for row in status["notes"]], parts_of(status)
+    ids = {part.position: part.transaction for part in parts or ()}
+    return notes if parts is None else [note._replace(transaction=ids.get(note.position, "")) for note in notes]
 
 
-def read_history(jobs: UndoJobs, node: Node, since_ms: int) -> History:
-    """The history of a node since a time."""
-    status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0), *log_words(node)).status
+def read_history(jobs: UndoJobs, node: Node, since_ms: int, *wanted: str) -> History:
+    """The history of a node since a time. It includes the node's parts of the wanted transactions, however small."""
+    words = ("PARTS", ",".join(wanted)) if wanted else ()
+    status = jobs.finish(node.address, "HISTORY", "SINCE", max(since_ms, 0), *words, *log_words(node)).status
     return History(notes_of(status), status["notes_dropped"],
-                   [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]])
+                   [Minute._make(row[:len(Minute._fields)]) for row in status["minutes"]], parts_of(status))
 
 
-def read_shard_history(jobs: UndoJobs, logs: Sequence[Node], since_ms: int) -> History:
+def read_shard_history(jobs: UndoJobs, logs: Sequence[Node], since_ms: int, *wanted: str) -> History:
     """The history of a shard, from the logs that Shards.logs_of() names. The second log supplies the time before the
     first one begins."""
-    history = read_history(jobs, logs[0], since_ms)
+    history = read_history(jobs, logs[0], since_ms, *wanted)
     begin_ms = logs[0].number(EARLIEST)
     if len(logs) == 1 or since_ms > begin_ms:
         return history
     try:
-        older = read_history(jobs, logs[1], since_ms)
+        older = read_history(jobs, logs[1], since_ms, *wanted)
     except NodeError as error:
         jobs.say(f"Warning: changes before {moment_text(begin_ms)} may be missing: {error}.")
         return history
     notes = [note for note in older.notes if note.time_ms <= begin_ms] + history.notes
     minutes = history.minutes + [minute for minute in older.minutes if minute.time_ms <= begin_ms]
     minutes.sort(key=lambda minute: (minute.time_ms, sum(minute[1:])))     # the fuller count of a minute wins
+    parts = [part for part in older.parts or () if part.time_ms <= begin_ms] + (history.parts or [])
     return History(list(dict.fromkeys(notes)), max(history.notes_dropped, older.notes_dropped),
-                   list({minute.time_ms: minute for minute in minutes}.values()))
+                   list({minute.time_ms: minute for minute in minutes}.values()),
+                   None if history.parts is None else list(dict.fromkeys(parts)))
+
+
+def join_parts(jobs: UndoJobs, shards: Sequence[Sequence[Node]], histories: Sequence[Union[History, NodeError]],
+               since_ms: int, has_all_shards: bool = True) -> List[Union[History, NodeError]]:
+    """Adds each shard's part of the large cross-shard transactions to its notes. A small part leaves no note, so its
+    shard is asked again, by the transaction's ID. While a shard's parts are unknown, every transaction that may be
+    large is listed."""
+    ids = {part.transaction for history in histories if isinstance(history, History) for part in history.parts or ()}
+    if not ids:
+        return list(histories)
+
+    def complete(index: int) -> History:
+        history, logs = histories[index], shards[index]
+        if not isinstance(history, History):
+            raise history
+        missing = () if history.parts is None else ids - {part.transaction for part in history.parts}
+        if not missing:
+            return history
+        again = read_shard_history(jobs, logs, max(since_ms, logs[-1].number(EARLIEST)), *map(str, missing))
+        return history._replace(parts=[*(history.parts or ()),
+                                       *(part for part in again.parts or () if part.transaction in missing)])
+    results = jobs.each(complete, range(len(shards)))
+    known = [history for history in results if isinstance(history, History) and history.parts is not None]
+    large = _large_transactions(known, has_all_shards and len(known) == len(results))
+    return [_with_parts(history, large) if isinstance(history, History) else history for history in results]
+
+
+def _large_transactions(histories: Sequence[History], is_complete: bool) -> Dict[Optional[str], Note]:
+    """One note for each transaction that belongs in the history, with its total number of keys."""
+    totals: Dict[Optional[str], int] = {}
+    samples = {}
+    for history in histories:
+        parts = sorted(history.parts or (), key=lambda part: part.keys)
+        for name, part in {part.transaction: part for part in parts}.items():   # the largest note covers the others
+            totals[name] = totals.get(name, 0) + part.keys
+            if part.command:
+                samples[name] = part
+    noted = {note.transaction for history in histories for note in history.notes}
+    return {name: part._replace(total_keys=totals[name]) for name, part in samples.items()
+            if totals[name] > LARGE_KEYS_MIN or name in noted or not is_complete}
+
+
+def _with_parts(history: History, large: Dict[Optional[str], Note]) -> History:
+    """Lists the parts of these transactions as notes. A part without texts takes them from another shard."""
+    notes = [note for note in history.notes if note.transaction not in large]
+    for part in dict.fromkeys(history.parts or ()):
+        sample = large.get(part.transaction)
+        if sample and part.command:
+            notes.append(part._replace(total_keys=sample.total_keys))
+        elif sample:
+            is_exec = sample.command in (*FLUSHES, "SWAPDB", "FUNCTION", "EXEC", "EVAL", "FCALL")
+            notes.append(sample._replace(time_ms=part.time_ms, position=part.position, keys=part.keys,
+                                         command="EXEC" if is_exec else sample.command,
+                                         arguments="" if is_exec else "(in EXEC)"))
+    return history._replace(notes=sorted(notes, key=lambda note: note.position))
 
 
 class Moment(NamedTuple):
@@ -118,6 +192,7 @@ class Goal:
     def __init__(self, time_ms: int) -> None:
         self.time_ms = time_ms
         self.command = ""
+        self.transaction = ""                   # the cross-shard transaction that every shard stops before
         self.keeps_newer = False
         self.until_ms: Optional[int] = None     # the end of the damage, unless the damage is the command alone
         self.remarks: List[str] = []    # for the plan
@@ -148,7 +223,8 @@ class Sought(NamedTuple):
         under its own name, and counts as EXEC, too. FUNCTION may come with its subcommand."""
         if self.command.startswith("FUNCTION "):
             return f"{note.command} {note.arguments}".upper().split()[:2] == self.command.split()
-        if self.command == "EXEC" and note.command not in (*FLUSHES, "SWAPDB") and note.keys > LARGE_KEYS_MIN:
+        is_large = max(note.keys, note.total_keys) > LARGE_KEYS_MIN
+        if self.command == "EXEC" and note.command not in (*FLUSHES, "SWAPDB") and is_large:
             return note.command == "EXEC" or note.arguments.endswith("(in EXEC)")
         if note.command != self.command or self.command != "FLUSHDB" or self.database is None:
             return note.command == self.command
@@ -159,25 +235,38 @@ class Sought(NamedTuple):
         """One node's notes of the command, without those that an undo had dealt with before the latest one came."""
         undone_ms = max((note.time_ms for note in notes if note.command == "UNDO" and self.command != "UNDO"
                          and note.time_ms < latest.time_ms), default=0)
-        return [note for note in notes if self.fits(note) and note.time_ms >= undone_ms]
+        return [note for note in notes if (self.fits(note) and note.time_ms >= undone_ms)
+                or (latest.transaction and note.transaction == latest.transaction)]
 
 
 class GoalBefore(Goal):
     """Each node goes to just before its own note of a command. A node without one goes to `time_ms`, which is just
-    before the earliest of these notes."""
+    before the earliest of these notes. The `others` shards only help to recognize large cross-shard transactions."""
 
-    def __init__(self, jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought, now_ms: int) -> None:
+    def __init__(self, jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought, now_ms: int,
+                 others: Sequence[Sequence[Node]] = ()) -> None:
         self._jobs, self._sought = jobs, sought
-        self._latest, found = _search(jobs, shards, sought, now_ms)
+        self._latest, histories = _search(jobs, shards, others, sought, now_ms)
+        found = {logs[0].id: sought.among(history.notes, self._latest) for logs, history in zip(shards, histories)}
         self._own = {name: own_note(notes, self._latest) for name, notes in found.items()}
         super().__init__(min(note.before_ms for note in self._own.values() if note))
         self.command = sought.command
         self._remark_on_others(found)
+        older = [str(logs[0].address) for logs, history in zip(shards, histories) if history.parts is None]
+        if not older:
+            self.transaction = self._latest.transaction or ""
+        elif self._latest.transaction and self.command not in FLUSHES:
+            self.remarks.append(f"Warning: the older version on {', '.join(older)} cannot identify its part of this "
+                                f"cross-shard {self.command}. Check the result, or use --to with an earlier time.")
 
     def moment_at(self, node: Node) -> Moment:
         """A successor, or a former owner of slots, is asked for its note when it is first needed."""
         if node.id not in self._own:
-            notes = read_history(self._jobs, node, _begin_ms(self._latest)).notes
+            since_ms, name = _begin_ms(self._latest), self._latest.transaction
+            history = read_history(self._jobs, node, since_ms)
+            if name and history.parts is not None:
+                history = _with_parts(read_history(self._jobs, node, since_ms - EARLIER_MS, name), {name: self._latest})
+            notes = history.notes
             self._own[node.id] = own_note(self._sought.among(notes, self._latest), self._latest)
         note = self._own[node.id]
         return Moment(note.before_ms if note else self.time_ms, note, log_words(node))
@@ -214,6 +303,13 @@ def own_note(notes: Sequence[Note], latest: Note) -> Optional[Note]:
     """Of one node's notes of a command, the note that belongs to the same change as the latest one of all nodes."""
     if _is_of_run(latest):
         return next((note for note in notes if note.name == latest.name), None)
+    if latest.transaction:
+        parts = [note for note in notes if note.transaction == latest.transaction]
+        if parts:
+            return max(parts, key=lambda note: (note.command == latest.command, note.keys))
+        notes = [note for note in notes if note.transaction is None]
+    elif latest.transaction is not None:
+        notes = [note for note in notes if not note.transaction]
     return latest_note([note for note in notes if abs(note.time_ms - latest.time_ms) <= _close_ms(latest)])
 
 
@@ -230,28 +326,42 @@ def _begin_ms(latest: Note) -> int:
     return (int(latest.name.rpartition("-")[2]) if _is_of_run(latest) else latest.time_ms) - _close_ms(latest)
 
 
-def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], sought: Sought,
-            now_ms: int) -> Tuple[Note, Dict[str, List[Note]]]:
-    """The latest note of a command, and each shard's notes of it, by the ID of its first log. Logs may be large, so the
-    search begins with their last minutes."""
+def _read_joined(jobs: UndoJobs, shards: Sequence[Sequence[Node]], others: Sequence[Sequence[Node]],
+                 since_ms: int) -> List[History]:
+    """The histories of the shards, with their parts of large transactions. Only the `others` may fail."""
+    def read(logs: Sequence[Node]) -> History:
+        return read_shard_history(jobs, logs, since_ms)
+    results = [*jobs.all(read, shards), *(jobs.each(read, others) if others else ())]
+    histories = []
+    for result in join_parts(jobs, [*shards, *others], results, since_ms)[:len(shards)]:
+        if not isinstance(result, History):
+            raise result
+        histories.append(result)
+    return histories
+
+
+def _search(jobs: UndoJobs, shards: Sequence[Sequence[Node]], others: Sequence[Sequence[Node]], sought: Sought,
+            now_ms: int) -> Tuple[Note, List[History]]:
+    """The latest note of a command, and each shard's history around it. Logs may be large, so the search begins with
+    their last minutes."""
     earliest_ms = min(logs[-1].number(EARLIEST) for logs in shards)
     since_ms = now_ms - FIRST_STRETCH_MS
     while True:
         since_ms = since_ms if since_ms > max(earliest_ms, 0) else 0
-        histories = jobs.all(lambda logs: read_shard_history(jobs, logs, since_ms), shards)
+        histories = _read_joined(jobs, shards, others, since_ms)
         latest = latest_note([note for history in histories for note in history.notes if sought.fits(note)])
         if latest and (latest.has_changed or not since_ms):
             needed_ms = _begin_ms(latest) - EARLIER_MS
             if not since_ms or since_ms <= needed_ms:
-                return latest, {logs[0].id: sought.among(history.notes, latest) for logs, history in zip(shards, histories)}
+                return latest, histories
             since_ms = needed_ms
         elif since_ms:
             since_ms = now_ms - (now_ms - since_ms) * STRETCH_GROWTH
         else:
-            others = sorted({note.command for history in histories for note in history.notes})
-            where = f" in database {sought.database}" if sought.command in others else ""
+            names = sorted({note.command for history in histories for note in history.notes})
+            where = f" in database {sought.database}" if sought.command in names else ""
             where += " among the most recent entries" if any(history.notes_dropped for history in histories) else ""
             raise NodeError(f"the history has no record of {sought.command}{where}"
-                            + (f", only of {', '.join(others)}" if others and sought.command not in others else "")
+                            + (f", only of {', '.join(names)}" if names and sought.command not in names else "")
                             + ". Only bulk changes are listed by command. Use --to with a time from: "
                             + suggest(shards[0][0].address, jobs.access, "tarn-cluster", "history"))

@@ -142,6 +142,7 @@ class Pass:
             steps, left = sources.steps()
             self.left.update(left)
             again = set(left) | self._run_round(steps, False)
+        self.transactions.pop(self._goal.transaction, None)
         if not self._goal.may_cut_transactions():
             self.transactions.clear()
 

@@ -84,12 +84,15 @@ def history_json(logs: Sequence[Node], history: History) -> Dict[str, Any]:
 def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
     """Where each shard goes back to, unless the plan's first line says all."""
     lines = []
+    counted = {step.moment.note for step in steps if step.source is step.owner}
     for step in steps:
         if step.source is not step.owner:
             lines.append(f"  {step.owner.address}  reads the history of {slots_text(step.slots)} from "
                          f"{step.source.address}"
                          + (" (WAL of its former shard)" if isinstance(step.source, FormerLog) else "")
-                         + (f": {_moment_text(goal, step.moment)}" if goal.command else ""))
+                         + (f": {_moment_text(goal, step.moment, step.moment.note not in counted)}"
+                            if goal.command else ""))
+            counted.add(step.moment.note)
         elif goal.command:
             lines.append(f"  {step.owner.address}  {_moment_text(goal, step.moment)}")
     lacks_note = goal.command and any(not step.moment.note for step in steps)
@@ -106,12 +109,14 @@ def plan_lines(goal: Goal, steps: Sequence[Step]) -> List[str]:
     return [*lines, *goal.remarks]
 
 
-def _moment_text(goal: Goal, moment: Moment) -> str:
+def _moment_text(goal: Goal, moment: Moment, shows_keys: bool = True) -> str:
+    """Describes a recovery point. After a slot migration several lines share one note, and only one shows its keys."""
     note = moment.note
     if not note:
         return f"{moment_text(moment.time_ms)}  no {goal.command} on this shard at that time"
     return (f"{moment_text(moment.time_ms)}  before {note.command} {note.arguments}".rstrip()
-            + (f" ({count_text(note.keys, 'key')})" if note.keys else "") + f" from {_client_text(note)}, user {note.user}")
+            + (f" ({count_text(note.keys, 'key')})" if note.keys and shows_keys else "")
+            + f" from {_client_text(note)}, user {note.user}")
 
 
 def tally_lines(tallies: Mapping[Address, Tally], shows_samples: bool) -> List[str]:

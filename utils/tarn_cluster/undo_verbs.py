@@ -28,7 +28,7 @@ from .times import When, moment_text
 from .undo_functions import Functions
 from .undo_job import UndoJobs
 from .undo_logs import EARLIEST, FormerLog, has_past
-from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, read_shard_history
+from .undo_notes import FLUSHES, RUN_NAME, Goal, GoalBefore, History, Sought, join_parts, read_shard_history
 from .undo_plan import NO_MARKS, NO_SOURCE, Sources
 from .undo_run import DIFFERENT, KINDS, Choice, Pass
 from .undo_screen import (diff_json, history_json, history_lines, kept_lines, left_lines, name_lines, plan_lines, tally_lines,
@@ -80,8 +80,10 @@ class UndoRun:
             if not has_past(logs[0]):
                 raise NodeError(why_unfit(logs[0]) or no_past_text(logs[0]))
             return read_shard_history(self.jobs, logs, max(since_ms, logs[-1].number(EARLIEST)))
-        found = [(logs, history) for logs, history in zip(shards, self.jobs.each(read, shards))
-                 if not isinstance(logs[0], FormerLog) or history != History([], 0, [])]
+        histories = join_parts(self.jobs, shards, self.jobs.each(read, shards), since_ms, not self.args.shard)
+        found = [(logs, history) for logs, history in zip(shards, histories)
+                 if not isinstance(logs[0], FormerLog) or not isinstance(history, History)
+                 or history.notes or history.notes_dropped or history.minutes]
         if self.args.json:
             print(json.dumps({"now": moment_text(now_ms), "warnings": self._warnings, "shards": [
                 history_json(logs, history) if isinstance(history, History) else
@@ -247,7 +249,9 @@ class UndoRun:
             except NodeError:
                 if len(slots) == SLOTS:     # a trouble of other shards does not stop the undo of some
                     raise
-        return GoalBefore(self.jobs, own, sought, now_ms)
+        own_ids = {logs[0].id for logs in own}
+        others = [logs for logs in self.shards.logs() if logs[0].id not in own_ids]
+        return GoalBefore(self.jobs, own, sought, now_ms, others)
 
     def _read_clocks(self, nodes: Sequence[Node]) -> int:
         """Answers the time of the slowest clock, which is in no node's future."""

@@ -103,11 +103,11 @@ bool note_read(const struct effect *effect, struct note *note) {
         return false;
     }
     struct span rest = span_of(effect->value.bytes + 1, effect->value.length - 1);
-    if (effect->value.bytes[0] == NOTE_CHANGE) {
-        *note = (struct note){.kind = NOTE_CHANGE};
+    const enum note_kind kind = (enum note_kind)(unsigned char)effect->value.bytes[0];
+    if (kind == NOTE_CHANGE || kind == NOTE_PART) {
+        *note = (struct note){.kind = kind};
         return take_change(&rest, &note->change);
     }
-    const enum note_kind kind = (enum note_kind)(unsigned char)effect->value.bytes[0];
     if (bare_name(kind) != NULL) {
         *note = (struct note){.kind = kind};
         return true;
@@ -166,7 +166,7 @@ struct effect note_effect(const struct note *note, struct buffer *room) {
     ASSERT(room->length == 0);
     ASSERT(note->kind != NOTE_PADDING);
     buffer_append_byte(room, (char)note->kind);
-    if (note->kind == NOTE_CHANGE) {
+    if (note->kind == NOTE_CHANGE || note->kind == NOTE_PART) {
         put_change(room, &note->change);
     } else if (note->kind == NOTE_SLOTS) {
         struct slot_set difference = note->slots_after;

@@ -4,6 +4,8 @@
  *   KIND     TELLS
  *   change   which command, client and user made a large change, or changed functions. The note
  *            follows the change's effects, in their group
+ *   part     the same for a part of a cross-shard transaction that is not large itself, although
+ *            the whole transaction may be
  *   slots    which slots the shard had whole, from the slots note before it up to this one
  *   undo     the effects from undo_begin to undo_end in one frame are an undo's, not a client's
  *   padding  nothing: it lengthens its frame (core/replication/redis_padding.h)
@@ -14,6 +16,7 @@
  *
  *   KIND     BEHIND THE FIRST BYTE
  *   change   keys, then the texts command, arguments, client, name and user
+ *   part     as for change
  *   slots    the set `slots`, then the set of slots in which `slots_after` differs from it;
  *            then the byte 1, `spread` and `spread_after`, unless both numbers are 1
  *   undo     nothing
@@ -47,6 +50,7 @@ enum note_kind {
     NOTE_PADDING = 3,
     NOTE_UNDO_BEGIN = 4,
     NOTE_UNDO_END = 5,
+    NOTE_PART = 6,
 };
 
 struct note_change {

@@ -6,12 +6,15 @@
 #include "core/oplog/segments.h"
 #include "core/undo/log_time.h"
 
+#include <stdlib.h>
+
 #define MINUTE_MS 60000
 
 struct reading {
     struct buffer notes;   /* of struct changes_note */
     struct buffer minutes; /* of struct changes_minute, in the order of time */
     uint64_t notes_dropped;
+    struct buffer wanted; /* sorted uint64_t checksums of changes_wish.transactions */
     struct key_changes key_changes;
     struct changes_minute sums; /* of the frame that is being read */
 
@@ -19,6 +22,9 @@ struct reading {
     uint64_t position;
     struct key_tally keys;
     bool has_flush;
+    size_t group_notes;
+    bool has_transaction;
+    struct promise_id transaction;
 };
 
 /* ---- notes ---- */
@@ -64,7 +70,8 @@ static void drop_notes(struct reading *reading, bool only_small) {
     size_t dropped = 0;
     struct changes_note *notes = notes_of(reading, &count);
     for (size_t i = 0; i < count; i++) {
-        if (count - dropped > CHANGES_NOTES_MAX && (!only_small || is_small(&notes[i].change))) {
+        if (count - dropped > CHANGES_NOTES_MAX &&
+            (!only_small || notes[i].is_part || is_small(&notes[i].change))) {
             free_texts(&notes[i], 1);
             dropped++;
         } else {
@@ -87,20 +94,89 @@ static void drop_oldest(struct reading *reading, size_t factor) {
     }
 }
 
+/* Lists a note of the current group, with a copy of its texts. */
+static void keep_note(struct reading *reading, struct changes_note note) {
+    note.position = reading->position;
+    own_texts(&note.change);
+    buffer_append(&reading->notes, &note, sizeof(note));
+    reading->group_notes++;
+}
+
 /* Keeps a change note. The note of a flush also tells how many keys the flush has removed. */
 static void take_note(struct reading *reading, const struct effect *effect, int64_t time_ms) {
     struct note note;
-    if (!note_read(effect, &note) || note.kind != NOTE_CHANGE) {
+    if (!note_read(effect, &note) || (note.kind != NOTE_CHANGE && note.kind != NOTE_PART)) {
         return;
     }
-    if (reading->has_flush && !is_small(&note.change)) {
+    if (reading->has_flush && note.kind == NOTE_CHANGE && !is_small(&note.change)) {
         reading->sums.removed += note.change.keys;
         reading->has_flush = false;
     }
-    struct changes_note kept = {
-        .time_ms = time_ms, .position = reading->position, .change = note.change};
-    own_texts(&kept.change);
-    buffer_append(&reading->notes, &kept, sizeof(kept));
+    keep_note(reading, (struct changes_note){.time_ms = time_ms,
+                                             .change = note.change,
+                                             .is_part = note.kind == NOTE_PART});
+}
+
+/* ---- cross-shard transactions ---- */
+
+/* Orders the checksums of transaction IDs. */
+static int compare_checksums(const void *one, const void *other) {
+    return memcmp(one, other, sizeof(uint64_t));
+}
+
+/* Indexes the comma-separated IDs for is_wanted(). */
+static void want_transactions(struct reading *reading, struct span ids) {
+    if (ids.length == 0) {
+        return;
+    }
+    for (bool has_more = true; has_more;) {
+        struct span id = ids;
+        has_more = span_take_until(&ids, ',', &id);
+        buffer_append(&reading->wanted, &(uint64_t){checksum_bytes(id)}, sizeof(uint64_t));
+    }
+    qsort(reading->wanted.bytes, reading->wanted.length / sizeof(uint64_t), sizeof(uint64_t),
+          compare_checksums);
+}
+
+/* Whether the caller has asked for the current group's transaction. */
+static bool is_wanted(const struct reading *reading) {
+    if (reading->wanted.length == 0) {
+        return false;
+    }
+    struct buffer id = BUFFER_EMPTY;
+    promise_id_format(&reading->transaction, &id);
+    const uint64_t checksum = checksum_bytes(buffer_span(&id));
+    buffer_free(&id);
+    return bsearch(&checksum, reading->wanted.bytes, reading->wanted.length / sizeof(checksum),
+                   sizeof(checksum), compare_checksums) != NULL;
+}
+
+/* Remembers the transaction if the effect logs its decision or ends its prepared part. */
+static void take_record(struct reading *reading, const struct effect *effect) {
+    enum record_kind kind;
+    struct promise_id id;
+    if (promise_name_read(effect->field, &kind, &id) &&
+        kind == (effect->kind == EFFECT_RECORD_PUT ? RECORD_DECISION : RECORD_PART)) {
+        reading->has_transaction = true;
+        reading->transaction = id;
+    }
+}
+
+/* Labels the group's notes with its transaction. A wanted part without a note gets one first. */
+static void end_part(struct reading *reading, struct key_counts counts, int64_t time_ms) {
+    const uint64_t keys = counts.written + counts.removed;
+    if (reading->group_notes == 0 && keys > 0 && is_wanted(reading)) {
+        const struct span none = span_of_string("");
+        keep_note(reading, (struct changes_note){.time_ms = time_ms,
+                                                 .change = {none, none, none, none, none, keys},
+                                                 .is_part = true});
+    }
+    size_t count = 0;
+    struct changes_note *notes = notes_of(reading, &count);
+    for (size_t i = count - reading->group_notes; i < count; i++) {
+        notes[i].has_transaction = true;
+        notes[i].transaction = reading->transaction;
+    }
 }
 
 /* ---- sums ---- */
@@ -157,12 +233,17 @@ static void count_key(struct reading *reading, const struct effect_record *recor
 }
 
 /* Adds the keys of the group that was read to the sums, and to the changes of keys. */
-static void end_group(struct reading *reading) {
+static void end_group(struct reading *reading, int64_t time_ms) {
     key_changes_end_group(&reading->key_changes);
     const struct key_counts counts = key_tally_count(&reading->keys);
     reading->sums.written += counts.written;
     reading->sums.removed += counts.removed;
+    if (reading->has_transaction) {
+        end_part(reading, counts, time_ms);
+    }
     key_tally_clear(&reading->keys);
+    reading->has_transaction = false;
+    reading->group_notes = 0;
     reading->has_flush = false;
 }
 
@@ -178,7 +259,7 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
     for (size_t offset = 0; (status = effect_read(&rest, &record)) == EFFECT_READ_DONE;
          offset = frame->content.length - rest.length) {
         if (!record.is_joined && offset != 0) {
-            end_group(reading);
+            end_group(reading, frame->time_ms);
             reading->position = frame->position + OPLOG_FRAME_HEADER_BYTES + offset;
         }
         if (reading->key_changes.wish.choice != NULL) {
@@ -187,11 +268,13 @@ static bool read_frame(struct reading *reading, const struct oplog_frame *frame,
         if (record.slot == EFFECT_NODE_SLOT) {
             reading->has_flush |= record.effect.kind == EFFECT_DATABASE_FLUSH;
             take_note(reading, &record.effect, frame->time_ms);
+        } else if (effect_is_of_record(record.effect.kind)) {
+            take_record(reading, &record.effect);
         } else if (effect_changes_data(record.effect.kind)) {
             count_key(reading, &record);
         }
     }
-    end_group(reading);
+    end_group(reading, frame->time_ms);
     add_sums(reading, frame->time_ms);
     drop_oldest(reading, 2);
     if (status != EFFECT_READ_END) {
@@ -234,12 +317,14 @@ static bool read_frames(struct reading *reading, const struct log_cursor_plan *p
 bool changes_read(const struct past_files *files, const struct changes_wish *wish,
                   const struct past_pace *pace, struct changes *changes, struct buffer *report) {
     struct reading reading = {.key_changes = {.wish = wish->keys}};
+    want_transactions(&reading, wish->transactions);
     const bool is_read = read_frames(&reading, &(struct log_cursor_plan){.log = files->log,
                                                                          .to = files->log_end,
                                                                          .since_ms = wish->since_ms,
                                                                          .pace = pace,
                                                                          .report = report});
     key_tally_free(&reading.keys);
+    buffer_free(&reading.wanted);
     drop_oldest(&reading, 1);
     *changes = (struct changes){
         .notes_dropped = reading.notes_dropped,

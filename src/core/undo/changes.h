@@ -1,12 +1,17 @@
 /* Changes: the notes of large changes in a stretch of the log, and sums for each minute. The
  * same pass can list the changes of some keys (key_changes.h).
  *
+ * A part of a cross-shard transaction shares its group with the decision, or with the deletion of
+ * its prepared record. Either names the transaction, so a client can join the notes of all shards,
+ * and ask for the parts that were too small to leave a note.
+ *
  * Lifecycle: changes_read(), changes_free(). Thread: any; blocks.
  */
 #ifndef TARN_PAST_CHANGES_H
 #define TARN_PAST_CHANGES_H
 
 #include "core/commands/note.h"
+#include "core/transactions/promise.h"
 #include "core/undo/key_changes.h"
 #include "core/undo/past_files.h"
 
@@ -19,6 +24,9 @@ struct changes_note {
     int64_t time_ms;   /* of its frame */
     uint64_t position; /* where its group begins: the moment before the change */
     struct note_change change;
+    bool is_part; /* large only together with other shards' parts, if at all */
+    bool has_transaction;
+    struct promise_id transaction;
 };
 
 /* A key counts once for each command, script or transaction that changes it. A key that loses its
@@ -42,6 +50,9 @@ struct changes {
 
 struct changes_wish {
     int64_t since_ms;
+    /* IDs as promise_id_format() writes them, separated by commas. Each part of these transactions
+     * that changed keys is listed, with empty texts if it has no note. */
+    struct span transactions;
     struct key_changes_wish keys; /* without a choice, no changes of keys are listed */
 };
 

@@ -98,6 +98,7 @@ static bool take_go(const struct word *word) {
     outlet->is_refusing = false;
     word->connection->remote.resumed = NULL;
     word->connection->remote.only_counts = (mode & TUNNEL_COUNTS) != 0;
+    set_flag(word->connection, CONNECTION_BULK_SHARE, (mode & TUNNEL_BULK) != 0);
     return is_right;
 }
 

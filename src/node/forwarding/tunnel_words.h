@@ -95,6 +95,9 @@ enum tunnel_mode {
     /* The front only counts. PUBLISH delivers nothing, PUBSUB NUMPAT lists the patterns, and
      * monitors see nothing. */
     TUNNEL_COUNTS = 1 << 9,
+    /* The request is this shard's share of a relaxed bulk write, and leaves a note in the WAL even
+     * if it is small. Version 0.2.0 ignores the bit. */
+    TUNNEL_BULK = 1 << 15,
 };
 
 #endif

@@ -204,6 +204,12 @@ static void add_decision(const struct crossing *crossing, struct inlet *inlet, s
     buffer_free(&shards);
 }
 
+/* Returns the name of a command whose parts contain only its effects, or an empty span. */
+static struct span origin_of(const struct plan *plan) {
+    return span_of_string(
+        plan->carries && !plan->is_exec ? plan->commands[0].command.command->full_name : "");
+}
+
 /* Sends a step to a part's shard, with the part's queue if the shard lacks that. */
 static void send_step(struct crossing *crossing, uint32_t index, enum coordinator_step step) {
     static const enum step first_steps[] = {
@@ -240,7 +246,8 @@ static void send_step(struct crossing *crossing, uint32_t index, enum coordinato
     } else if (step == COORDINATOR_COMMIT) {
         step_add(inlet, STEP_COMMIT, id, none);
     } else if (step != COORDINATOR_PREPARE) {
-        step_add(inlet, first_steps[step], none, none);
+        step_add(inlet, first_steps[step],
+                 first_steps[step] == STEP_PIN ? origin_of(&crossing->plan) : none, none);
     }
     if (step == COORDINATOR_PREPARE || step == COORDINATOR_PIN_AND_PREPARE) {
         step_add(inlet, STEP_PREPARE, id, none);

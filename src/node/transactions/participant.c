@@ -219,6 +219,9 @@ bool participant_take_step(struct connection *connection, struct request *reques
     buffer_append_span(&participant->first, args[1]);
     buffer_clear(&participant->second);
     buffer_append_span(&participant->second, args[2]);
+    if (participant->step == STEP_PIN) {
+        participant->origin = args[1].length == 0 ? NULL : command_named(connection, args[1]);
+    }
     for (uint32_t i = 0; request->has_blocks && i < request->args_count; i++) {
         block_release(connection->requests->blocks[i]);
         connection->requests->blocks[i] = NULL;

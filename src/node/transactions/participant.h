@@ -36,6 +36,7 @@ struct participant {
     enum step step;            /* that the next EXEC runs */
     struct buffer first;       /* its arguments */
     struct buffer second;
+    const struct command_entry *origin; /* the client's command if PIN has named it, or NULL */
 
     struct participation core;
     int64_t stepped_ms; /* monotonic: the last step */

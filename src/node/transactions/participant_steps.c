@@ -33,15 +33,27 @@ static const struct queued_command *only_command(const struct transaction *trans
     return is_alone ? &transaction->commands[count - 1] : NULL;
 }
 
+/* Records a bulk change for point-in-time recovery, under the client's command if that is known. */
+static void note_part(const struct stepping *stepping) {
+    const struct participant *participant = stepping->participant;
+    const struct connection *connection = stepping->connection;
+    const struct command_entry *origin = participant->origin;
+    const struct queued_command *only =
+        origin != NULL ? NULL : only_command(connection->transaction);
+    const struct queued_command whole = {
+        .command = origin != NULL ? origin : connection->home->forwarding->exec, .args_count = 1};
+    const bool has_other_writers =
+        participant->step == STEP_DECIDE || participant->step == STEP_COMMIT;
+    notes_end_part(stepping->session->worker, connection, only != NULL ? only : &whole,
+                   has_other_writers ? stepping->node->cluster->map->shards_count : 1);
+}
+
 /* Runs the queue, and writes its replies. The connection keeps its database. */
 static void run_queue(const struct stepping *stepping) {
     const uint32_t database = stepping->connection->database;
     transaction_run(stepping->session);
     stepping->connection->database = database;
-    const struct queued_command *command = only_command(stepping->connection->transaction);
-    if (command != NULL) {
-        notes_end_part(stepping->session->worker, stepping->connection, command);
-    }
+    note_part(stepping);
 }
 
 /* Runs the queue at the time of the pin, at which its keys have been seen. */

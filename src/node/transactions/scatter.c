@@ -1,6 +1,7 @@
 #include "node/transactions/scatter.h"
 
 #include "base/memory.h"
+#include "core/commands/note.h"
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/transactions/plan.h"
@@ -35,6 +36,7 @@ struct scatter {
     enum flight_refusal refusal; /* of the last round */
     enum inlet_loss loss;        /* the worst one so far */
     bool has_failed;             /* the last round has left one of its shares open */
+    bool is_bulk;                /* the only request is a write of many keys: TUNNEL_BULK */
     bool goes_singly;            /* MIGRATE is moving a slot, so each round has one share */
     bool asks;                   /* and goes to the importer of that share's slot */
 };
@@ -102,15 +104,19 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     struct key_cut cuts[REQUESTS_MAX] = {{.step = 0}};
     size_t count = 0;
     uint32_t end = list->next;
-    for (; end < list->count; end++) {
+    bool is_bulk = false;
+    for (; end < list->count && !is_bulk; end++) {
         const struct request *request = &list->items[end];
         const uint32_t shares =
             request->is_known && admission_lets_leave(worker, connection, request)
                 ? count_shares(request, &cuts[end])
                 : 0;
-        if (shares == 0) {
+        const bool writes_many =
+            shares > NOTE_KEYS_MIN && (request->command->command->flags & COMMAND_WRITE) != 0;
+        if (shares == 0 || (writes_many && count != 0)) {
             break;
         }
+        is_bulk = writes_many;
         count += shares;
     }
     if (end == list->next || (end == list->next + 1 && destination->kind == DESTINATION_SHARD)) {
@@ -118,6 +124,7 @@ bool scatter_begin(struct connection *connection, const struct destination *dest
     }
     struct scatter *scatter = memory_alloc_zeroed(sizeof(*scatter));
     scatter->shares = memory_alloc(count * sizeof(*scatter->shares));
+    scatter->is_bulk = is_bulk;
     memcpy(scatter->cuts, cuts, sizeof(cuts));
     reply_init(&scatter->answers, connection->reply.protocol);
     for (uint32_t i = list->next; i < end; i++) {
@@ -242,7 +249,8 @@ static void send_leg(struct connection *connection, struct leg *leg) {
         scatter->has_failed = true;
         return;
     }
-    inlet_begin(inlet, &listener, scatter->asks ? TUNNEL_ASKING : 0);
+    inlet_begin(inlet, &listener,
+                (scatter->asks ? TUNNEL_ASKING : 0U) | (scatter->is_bulk ? TUNNEL_BULK : 0U));
     for (uint32_t next = leg->first, left = leg->count; left > 0;) {
         left -= add_request(inlet, &next, left);
     }

@@ -18,7 +18,7 @@
  *   STEP     FIRST   SECOND  REPLY              WHAT THE SHARD DOES
  *   read     -       -       the queue's        watches the queue's keys, and runs the queue
  *   check    -       -       +OK, or nil        waits for pins on the watched keys, and compares
- *   pin      -       -       id, count of       admits the queue, checks the watched keys, and pins
+ *   pin      origin  -       id, count of       admits the queue, checks the watched keys, and pins
  *                            slots (2); or nil  the slots of both. The queue stays
  *   look     -       -       the queue's        runs the queue. The pin stays
  *   run      -       -       the queue's        runs the queue, and unpins
@@ -30,6 +30,7 @@
  *   ask      ids     shard   a verdict for each id, then the ids of all of the shard's own parts
  *   forget   ids     -       +OK                deletes decisions
  *
+ * `origin` is empty, or the name of the client's command for the notes in the WAL.
  * `slot` is that of the record, in 2 bytes. The tunnel that has prepared a part need not name it.
  * `prepare` answers nil unless the map has the id's shard and epoch, `decide` if the map lacks one
  * of the shards, and `ask` if the node is in another shard. The ids of `ask` may be followed by the

@@ -240,7 +240,8 @@ static const struct command subcommands[] = {
                    "per-minute totals and changes to individual keys.",
         .syntax =
             "[SINCE unix-time-milliseconds] [DB index] [MATCH pattern] "
-            "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id]",
+            "[KEYS count name [name ...]] [EVENT event] [TO last-time-milliseconds] [FORMER id] "
+            "[PARTS transaction-ids]",
     },
     {
         UNDO_ROW,

@@ -15,11 +15,12 @@ static struct span copy_to(struct buffer *room, struct span text) {
     return copy;
 }
 
-/* One allocation has the spans of the keys, their bytes, the pattern and the marks. */
+/* One allocation has the spans of the keys, their bytes, and the other strings. */
 static bool copy_arguments(struct undo_job *job) {
     struct undo_request *request = &job->request;
     const size_t spans_bytes = request->keys_count * sizeof(struct span);
-    size_t size_bytes = spans_bytes + request->choice.pattern.length + request->marks.length + 1;
+    size_t size_bytes = spans_bytes + request->choice.pattern.length + request->marks.length +
+                        request->transactions.length + 1;
     for (uint32_t i = 0; i < request->keys_count; i++) {
         size_bytes += request->keys[i].length;
     }
@@ -35,6 +36,7 @@ static bool copy_arguments(struct undo_job *job) {
     request->keys = keys;
     request->choice.pattern = copy_to(&job->arguments, request->choice.pattern);
     request->marks = copy_to(&job->arguments, request->marks);
+    request->transactions = copy_to(&job->arguments, request->transactions);
     return true;
 }
 

@@ -26,6 +26,7 @@ enum word {
     WORD_KEEPNEWER,
     WORD_UNTIL,
     WORD_MARKS,
+    WORD_PARTS,
     WORDS,
 };
 
@@ -50,6 +51,7 @@ static const struct word_row {
     [WORD_KEEPNEWER] = {"keepnewer", COMPARISONS, false},
     [WORD_UNTIL] = {"until", COMPARISONS | 1U << UNDO_MARKS, true},
     [WORD_MARKS] = {"marks", COMPARISONS, true},
+    [WORD_PARTS] = {"parts", 1U << UNDO_HISTORY, true},
 };
 
 static bool parse_up_to(struct span text, int64_t most, int64_t *number) {
@@ -149,6 +151,9 @@ static const char *take_word(struct undo_request *request, enum word word,
     case WORD_MARKS:
         request->has_marks = true;
         request->marks = values[0];
+        return NULL;
+    case WORD_PARTS:
+        request->transactions = values[0];
         return NULL;
     case WORD_SUPPLIED:
         request->is_supplied = true;

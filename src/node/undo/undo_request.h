@@ -22,6 +22,7 @@ struct undo_request {
     int64_t until_ms;
     bool has_marks;
     struct span marks;                   /* core/undo/key_marks.h; among the arguments */
+    struct span transactions;            /* of HISTORY; among the arguments */
     bool wants_libraries;                /* of FIND */
     bool wants_key_changes;              /* of HISTORY */
     struct key_changes_wish key_changes; /* without its choice */

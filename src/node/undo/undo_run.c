@@ -414,6 +414,7 @@ static void read_history(struct run *run) {
     struct undo_job *job = run->job;
     struct changes changes;
     struct changes_wish wish = {.since_ms = job->request.wish.time_ms,
+                                .transactions = job->request.transactions,
                                 .keys = job->request.key_changes};
     wish.keys.choice = job->request.wants_key_changes ? &job->request.choice : NULL;
     if (job->request.keys_count > 0) {

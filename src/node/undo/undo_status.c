@@ -63,20 +63,48 @@ static void reply_lost_keys(struct reply *reply, const struct undo_job *job) {
     }
 }
 
+/* Writes the NOTE_FIELDS elements of a note. */
+static void reply_note_fields(struct reply *reply, const struct changes_note *note) {
+    reply_integer(reply, note->time_ms);
+    reply_integer(reply, (int64_t)note->position);
+    reply_bulk(reply, note->change.command);
+    reply_bulk(reply, note->change.arguments);
+    reply_bulk(reply, note->change.client);
+    reply_bulk(reply, note->change.name);
+    reply_bulk(reply, note->change.user);
+    reply_integer(reply, (int64_t)note->change.keys);
+}
+
+/* Lists the changes that are large on this shard alone. */
 static void reply_notes(struct reply *reply, const struct changes *changes) {
-    reply_array(reply, changes->notes_count);
+    const struct reply_mark mark = reply_mark_here(reply);
+    size_t count = 0;
     for (size_t i = 0; i < changes->notes_count; i++) {
-        const struct changes_note *note = &changes->notes[i];
-        reply_array(reply, NOTE_FIELDS);
-        reply_integer(reply, note->time_ms);
-        reply_integer(reply, (int64_t)note->position);
-        reply_bulk(reply, note->change.command);
-        reply_bulk(reply, note->change.arguments);
-        reply_bulk(reply, note->change.client);
-        reply_bulk(reply, note->change.name);
-        reply_bulk(reply, note->change.user);
-        reply_integer(reply, (int64_t)note->change.keys);
+        if (!changes->notes[i].is_part) {
+            reply_array(reply, NOTE_FIELDS);
+            reply_note_fields(reply, &changes->notes[i]);
+            count++;
+        }
     }
+    reply_array_at(reply, mark, count);
+}
+
+/* Lists the notes of cross-shard transactions, large or not, each with its transaction's ID. */
+static void reply_parts(struct reply *reply, const struct changes *changes) {
+    const struct reply_mark mark = reply_mark_here(reply);
+    size_t count = 0;
+    for (size_t i = 0; i < changes->notes_count; i++) {
+        if (changes->notes[i].has_transaction) {
+            struct buffer id = BUFFER_EMPTY;
+            promise_id_format(&changes->notes[i].transaction, &id);
+            reply_array(reply, NOTE_FIELDS + 1);
+            reply_note_fields(reply, &changes->notes[i]);
+            reply_bulk(reply, buffer_span(&id));
+            buffer_free(&id);
+            count++;
+        }
+    }
+    reply_array_at(reply, mark, count);
 }
 
 static void reply_minutes(struct reply *reply, const struct changes *changes) {
@@ -167,6 +195,7 @@ void undo_status_reply(const struct undo_job *job, struct reply *reply) {
     reply_bulk(field(&fields, "cover"), buffer_span(&job->cover));
     reply_bulk(field(&fields, "existing"),
                job->state == UNDO_DONE ? buffer_span(&job->existing) : span_of_string(""));
+    reply_parts(field(&fields, "parts"), &job->changes);
     reply_map_at(reply, mark, fields.count);
 }
 

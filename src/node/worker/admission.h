@@ -48,10 +48,11 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
 bool admission_lets_leave(const struct worker *worker, const struct connection *connection,
                           const struct request *request);
 
-/* Whether the client is logged in as a user without rules, and neither subscribes nor monitors. */
+/* Whether the client is logged in as a user without rules, and neither subscribes nor monitors.
+ * A share of a bulk write needs the full dispatch, too. */
 static inline bool admission_has_plain_client(const struct connection *connection) {
     const unsigned login = CONNECTION_AUTHENTICATED | CONNECTION_RESTRICTED | CONNECTION_MONITOR;
-    return (connection->flags & login) == CONNECTION_AUTHENTICATED &&
+    return (connection->flags & (login | CONNECTION_BULK_SHARE)) == CONNECTION_AUTHENTICATED &&
            connection->subscriptions == NULL;
 }
 

@@ -590,6 +590,9 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     unsigned flags = request->command->command->flags;
     struct queued_command command = command_of(connection, request);
     gate_begin_group(worker);
+    if (UNLIKELY((connection->flags & CONNECTION_BULK_SHARE) != 0)) {
+        notes_mark_command(worker, 0);
+    }
     if (UNLIKELY((request->command->command->rules & RULE_RUNS_QUEUE) != 0)) {
         note_queue_reply(worker, connection);
     } else if (UNLIKELY(request->is_for_node) && (flags & COMMAND_PUBSUB) != 0) {

@@ -177,17 +177,25 @@ static void description_free(struct description *text) {
     buffer_free(&text->client_room);
 }
 
+/* Whether the command is EXEC. */
+static bool is_exec(const struct queued_command *command) {
+    return (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
+}
+
 /* Adds the note of one command inside EXEC or a script. The group stays open. */
-static void add_inner_change(struct worker *worker, const struct connection *connection,
+static void add_inner_change(struct worker *worker, enum note_kind kind,
+                             const struct connection *connection,
                              const struct queued_command *command, uint64_t keys) {
     struct description text = describe(connection, command, 0);
     struct buffer arguments = BUFFER_EMPTY;
     buffer_append_span(&arguments, text.change.arguments);
-    buffer_format(&arguments, " (in %s)",
-                  (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? "a script" : "EXEC");
+    if (!is_exec(command)) {
+        buffer_format(&arguments, "%s(in %s)", arguments.length == 0 ? "" : " ",
+                      (connection->flags & CONNECTION_IN_SCRIPT) != 0 ? "a script" : "EXEC");
+    }
     text.change.arguments = buffer_span(&arguments);
     text.change.keys = keys;
-    add_change(worker, &text.change);
+    add_note(worker, &(struct note){.kind = kind, .change = text.change});
     buffer_free(&arguments);
     description_free(&text);
 }
@@ -197,10 +205,14 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
                        const struct queued_command *command, uint64_t redacted) {
     if ((connection->flags & CONNECTION_IN_GROUP) != 0) {
         if (worker->command_is_marked) {
-            add_inner_change(worker, connection, command, worker->marked_keys);
+            add_inner_change(worker, NOTE_CHANGE, connection, command, worker->marked_keys);
             worker->command_is_marked = false;
         }
     } else if (node_state(worker->node)->busy_error == NULL) {
+        if ((connection->flags & CONNECTION_BULK_SHARE) != 0) {
+            worker->marked_keys = key_tally_count(&worker->group_keys).written;
+            worker->command_is_marked = worker->marked_keys > 0;
+        }
         struct description text = describe(connection, command, redacted);
         notes_end_group(worker, &text.change);
         description_free(&text);
@@ -208,12 +220,16 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
 }
 
 void notes_end_part(struct worker *worker, const struct connection *connection,
-                    const struct queued_command *command) {
-    const uint64_t keys =
-        notes_may_be_due(worker) ? key_tally_count(&worker->group_keys).written : 0;
-    if (keys > NOTE_KEYS_MIN) {
-        add_inner_change(worker, connection, command, keys);
+                    const struct queued_command *command, uint32_t shards) {
+    if (!worker->group_is_watched || worker->group_keys.runs * shards <= NOTE_KEYS_MIN) {
+        return;
+    }
+    const uint64_t keys = key_tally_count(&worker->group_keys).written;
+    if (keys > NOTE_KEYS_MIN && !is_exec(command)) { /* notes_end_command() covers a large EXEC. */
+        add_inner_change(worker, NOTE_CHANGE, connection, command, keys);
         key_tally_free(&worker->group_keys);
+    } else if (keys <= NOTE_KEYS_MIN && keys * shards > NOTE_KEYS_MIN) {
+        add_inner_change(worker, NOTE_PART, connection, command, keys);
     }
 }
 

@@ -73,10 +73,11 @@ void notes_end_command(struct worker *worker, const struct connection *connectio
                        const struct queued_command *command, uint64_t redacted);
 /* A group ends that no client has asked for. `origin` has the texts, and gets the keys. */
 void notes_end_group(struct worker *worker, const struct note_change *origin);
-/* A shard has run its part of a request over shards, and the part is this one command. If the
- * change is large, the note names the command instead of the EXEC around it. */
+/* A shard has run its part of a cross-shard request that wrote to at most `shards` shards. The note
+ * names `command`, which may be EXEC. A large request has changed more than NOTE_KEYS_MIN / shards
+ * keys in at least one part, so each such part gets a note. core/undo/changes.h finds the rest. */
 void notes_end_part(struct worker *worker, const struct connection *connection,
-                    const struct queued_command *command);
+                    const struct queued_command *command, uint32_t shards);
 
 /* Empties all databases as one group, for `origin`. Under a stop; the caller appends. */
 void notes_flush_all(struct worker *worker, const struct note_change *origin);

@@ -122,13 +122,27 @@ static bool is_used(const struct keyspace *keyspace, uint32_t database) {
     return false;
 }
 
+/* Counts the keys that clients can see. During and shortly after a slot migration, two shards
+ * store the same keys. */
+static uint64_t visible_keys(const struct keyspace *keyspace, uint32_t database) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < keyspace->store_count; i++) {
+        keys += store_visible_keys(keyspace->stores[i], database);
+    }
+    return keys;
+}
+
 /* Empties a database. As in Redis, clients drop their caches even if it was empty. Returns the
- * number of removed keys. */
+ * number of visible keys removed. */
 static uint64_t flush(struct call *call, uint32_t database) {
     call_invalidate_all(call);
     const struct effect effect = {.kind = EFFECT_DATABASE_FLUSH, .number = database};
-    return is_used(call->environment->keyspace, database) ? call_emit_to_database(call, &effect)
-                                                          : 0;
+    if (!is_used(call->environment->keyspace, database)) {
+        return 0;
+    }
+    const uint64_t keys = visible_keys(call->environment->keyspace, database);
+    call_emit_to_database(call, &effect);
+    return keys;
 }
 
 /* Tells the observer of a command on whole databases, which held so many keys. */
@@ -183,8 +197,8 @@ static void swapdb(struct call *call) {
     }
     uint64_t keys = 0;
     if (numbers[0] != numbers[1]) {
-        keys = keyspace_keys(call->environment->keyspace, (uint32_t)numbers[0]) +
-               keyspace_keys(call->environment->keyspace, (uint32_t)numbers[1]);
+        keys = visible_keys(call->environment->keyspace, (uint32_t)numbers[0]) +
+               visible_keys(call->environment->keyspace, (uint32_t)numbers[1]);
         call_emit_to_database(call, &(struct effect){.kind = EFFECT_DATABASE_SWAP,
                                                      .number = numbers[0] << 32 | numbers[1]});
     }

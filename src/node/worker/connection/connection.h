@@ -135,6 +135,8 @@ enum connection_flag {
     CONNECTION_SERVED = 1 << 26,  /* its output answers as a primary: the lease is to be checked */
     CONNECTION_WAITED = 1 << 27,  /* its next request has been held: waits.h */
     CONNECTION_CACHING = 1 << 29, /* CLIENT CACHING holds for the next command */
+    /* Its request is one share of a relaxed bulk write, and leaves a note: notes.h. */
+    CONNECTION_BULK_SHARE = 1 << 30,
 };
 
 /* Its commands run in one go, so none of them can wait. */
