@@ -14,4 +14,9 @@ static inline uint32_t pins_first_of(const struct pins *pins, const struct slot_
     return slot;
 }
 
+/* Returns the first of these slots that must not leave the shard now, or SLOTS. */
+static inline uint32_t pins_first_needed(const struct pins *pins, const struct slot_set *slots) {
+    return pins_is_reserved(pins) ? slot_set_next(slots, 0) : pins_first_of(pins, slots);
+}
+
 #endif

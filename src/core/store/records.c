@@ -60,6 +60,13 @@ static struct pins *pins_of(const struct store *store, const struct records *rec
     return records == &store->records ? store->pins : NULL;
 }
 
+/* Whether the value of a part ends with RECORD_RESERVES. */
+static bool reserves_shard(struct span value) {
+    const size_t length = sizeof(RECORD_RESERVES) - 1;
+    return value.length >= length &&
+           memcmp(value.bytes + value.length - length, RECORD_RESERVES, length) == 0;
+}
+
 /* Adds the record to the set as its newest one, and pins the slot if the record's kind does so. */
 static void attach(const struct store *store, struct records *records, struct record *record) {
     make_room(store, records);
@@ -70,6 +77,10 @@ static void attach(const struct store *store, struct records *records, struct re
     struct pins *pins = pins_of(store, records);
     if (pins == NULL) {
         return;
+    }
+    if (record->name.bytes[0] == RECORD_PART) {
+        atomic_fetch_add(&pins->parts, 1);
+        atomic_fetch_add(&pins->reservations, reserves_shard(record->value) ? 1 : 0);
     }
     atomic_fetch_add(&pins->records, 1);
     atomic_store(&pins->has_had_records, true);
@@ -96,6 +107,10 @@ static void detach(const struct store *store, struct records *records, struct re
     if (record_name_pins(record->name)) {
         atomic_fetch_sub(&pins->recorded[record->slot], 1);
         atomic_fetch_sub(&pins->count, 1);
+    }
+    if (record->name.bytes[0] == RECORD_PART) {
+        atomic_fetch_sub(&pins->parts, 1);
+        atomic_fetch_sub(&pins->reservations, reserves_shard(record->value) ? 1 : 0);
     }
     atomic_fetch_sub(&pins->records, 1);
 }

@@ -3,7 +3,7 @@
  * stands in the image of its slot. So it survives restarts and failovers.
  *
  * The first byte of a name is an enum record_kind, and the rest is the id of the transaction.
- * core/transactions/ has the forms of ids and values. The store does not read them.
+ * core/transactions/ has the forms of ids and values. The store reads only RECORD_RESERVES.
  *
  * A record belongs to its shard, whoever owns its slot. Flushes, eviction, moves, undo, digests and
  * RDB files leave records out.
@@ -19,6 +19,9 @@
 #include <stdint.h>
 
 #define RECORD_NAME_BYTES_MAX 64
+/* Ends the value of a RECORD_PART that reserves the shard (pins.h). No command ends with these
+ * bytes, and every version skips them as empty lines when it runs the part. */
+#define RECORD_RESERVES "\n\n"
 
 struct store;
 

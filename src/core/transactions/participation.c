@@ -107,6 +107,12 @@ enum participation_state participation_release(struct participation *participati
     for (size_t i = 0; i < slots_count(participation); i++) {
         unlock_slot(pins, slot_at(participation, i), participation->holder);
     }
+    if (before == PARTICIPATION_PREPARED) {
+        atomic_fetch_sub(&pins->attended_parts, 1);
+    }
+    if (participation->reserves_shard) {
+        atomic_fetch_sub(&pins->reservations, 1);
+    }
     const unsigned count = atomic_fetch_sub(&pins->count, 1);
     ASSERT(count > 0);
     participation->holder = 0;
@@ -142,6 +148,13 @@ static bool step_pin(struct stepping *step) {
     if (self->state != PARTICIPATION_IDLE || input->has_silent_coordinator ||
         input->host->watches(input->host_context) == WATCHES_CHANGED) {
         return false;
+    }
+    if (input->reserves_shard ? pins_any(input->pins) : pins_is_reserved(input->pins)) {
+        return false;
+    }
+    self->reserves_shard = input->reserves_shard;
+    if (self->reserves_shard) {
+        atomic_fetch_add(&input->pins->reservations, 1);
     }
     buffer_clear(&self->slots);
     self->state = PARTICIPATION_LOCKED;
@@ -185,6 +198,10 @@ static bool step_prepare(struct stepping *step) {
                                               .slots = buffer_span(&self->slots)},
                        &part);
     input->host->append_queue(input->host_context, &part);
+    if (self->reserves_shard) {
+        buffer_append_string(&part, RECORD_RESERVES);
+    }
+    atomic_fetch_add(&input->pins->attended_parts, 1);
     for (size_t i = 0; i < slots_count(self); i++) {
         const struct span value = i == 0 ? buffer_span(&part) : span_of("", 0);
         change_part(step, &id, i, &value);
@@ -264,6 +281,7 @@ static bool step_end_part(struct stepping *step) {
     }
     if (self->state == PARTICIPATION_PREPARED) {
         self->state = PARTICIPATION_LOCKED; /* Nothing is left for the resolver. */
+        atomic_fetch_sub(&input->pins->attended_parts, 1);
     }
     return true;
 }

@@ -16,6 +16,7 @@
  *     topology has the deciding shard's epoch. So a resolver's topology is never older than a
  *     record.
  *  4. No transaction id is used twice, even if an epoch is.
+ *  5. A part that reserves the shard is the only one with slot locks there, until it has ended.
  *
  * Lifecycle: a zeroed struct is idle; participation_release(), then participation_free(). The steps
  * are pure: time, topology, records and the queued commands are arguments. The caller has locked
@@ -43,6 +44,7 @@ struct participation {
     struct tenure pin_tenure; /* at the last PIN */
     struct tenure tenure;     /* at the last step */
     bool is_keeping;          /* `keep` is waiting */
+    bool reserves_shard;      /* as the last PIN requested */
 };
 
 typedef void participation_slot_visit(void *context, uint16_t slot);
@@ -75,6 +77,7 @@ struct participation_input {
     struct span second;
     uint32_t database; /* of the first queued command */
     bool has_invalid_queue;
+    bool reserves_shard; /* for PIN, which then excludes concurrent steps: core/store/pins.h */
     bool has_silent_coordinator;
     int64_t now_ms; /* wall clock */
 

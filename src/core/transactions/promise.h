@@ -14,6 +14,7 @@
  *   12      2     count of pinned slots, each of which follows in 2 bytes, ascending
  *   ...     ...   the commands, as a client sends them. If their user is limited, the command
  *                 "" as USER comes first
+ *   ...     2     RECORD_RESERVES, only if the part reserves the shard
  *
  * The value of RECORD_DECISION:
  *   0       8     the time of the decision

@@ -13,7 +13,7 @@
  * pinned, or if the shard would be left with a decision and no slot. */
 static bool plan_unpinned(struct cluster_plan *plan, const struct slot_set *slots) {
     const struct pins *pins = plan->server->node.keyspace->pins;
-    const uint32_t pinned = pins_first_of(pins, slots);
+    const uint32_t pinned = pins_first_needed(pins, slots);
     if (pinned < SLOTS) {
         plan_refuse(plan, "Slot %u is locked by a cross-shard transaction. Try again", pinned);
         return false;

@@ -28,7 +28,7 @@ static bool empties_shard(const struct moves *moves) {
 /* Whether a pin or a record keeps the side's batch here. Reliable only under a stop. */
 static bool is_kept_here(const struct move_side *side) {
     const struct pins *pins = side->moves->node->keyspace->pins;
-    return pins_first_of(pins, &side->held) < SLOTS ||
+    return pins_first_needed(pins, &side->held) < SLOTS ||
            (atomic_load(&pins->records) != 0 && empties_shard(side->moves));
 }
 

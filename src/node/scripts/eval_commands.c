@@ -152,8 +152,50 @@ static void text_note_run(const struct node *node, const struct queued_command *
     }
 }
 
+/* Finds the traits of a script that this worker has not compiled. */
+static enum script_lookup analyze(const struct node *node, const struct queued_command *command,
+                                  struct script_traits *traits) {
+    struct buffer text = BUFFER_EMPTY;
+    const bool is_sha = command->command->command->find_flags == evalsha_flags;
+    if (is_sha && !text_find(node, command, &text)) {
+        return SCRIPT_IS_MISSING;
+    }
+    *traits = script_traits_of(node->commands, is_sha ? buffer_span(&text) : command->args[1]);
+    buffer_free(&text);
+    return SCRIPT_IS_FOUND;
+}
+
+/* Finds the traits of the script or function that the command runs. */
+static enum script_lookup text_traits(struct worker *worker, const struct queued_command *command,
+                                      struct script_traits *traits) {
+    const struct command *row = command->command->command;
+    if (row->find_flags != eval_flags && row->find_flags != evalsha_flags) {
+        return scripts_function_traits(worker, command->args[1], traits);
+    }
+    struct machine *machine = scripts_machine(worker);
+    struct compiled *compiled = row->find_flags == eval_flags
+                                    ? machine_find_source(machine, command->args[1])
+                                    : machine_find_name(machine, command->args[1]);
+    if (compiled == NULL) {
+        return analyze(worker->node, command, traits);
+    }
+    if (!compiled->has_traits) {
+        const struct script *script = compiled->script;
+        compiled->traits =
+            script_traits_of(machine->commands, span_of(script->source, script->length));
+        compiled->has_traits = true;
+    }
+    *traits = compiled->traits;
+    return SCRIPT_IS_FOUND;
+}
+
 const struct script_texts eval_script_texts = {
-    .is_missing = text_is_missing, .find = text_find, .keep = text_keep, .note_run = text_note_run};
+    .is_missing = text_is_missing,
+    .find = text_find,
+    .keep = text_keep,
+    .note_run = text_note_run,
+    .traits = text_traits,
+};
 
 /* ---- rows ---- */
 

@@ -261,6 +261,18 @@ static bool run_source(struct machine *machine, struct span source,
     return status == 0;
 }
 
+/* Gives each function of the library the traits of the library's source. */
+static void set_traits(const struct machine *machine, struct function_library *library,
+                       struct span source) {
+    if (machine->commands == NULL) {
+        return;
+    }
+    const struct script_traits traits = script_traits_of(machine->commands, source);
+    LIST_FOR_EACH(link, &library->functions) {
+        LIST_ENTRY(link, struct function, link)->traits = traits;
+    }
+}
+
 struct function_library *functions_load(struct machine *machine, struct span source,
                                         struct span replaced, struct buffer *error) {
     struct buffer name = BUFFER_EMPTY;
@@ -279,6 +291,7 @@ struct function_library *functions_load(struct machine *machine, struct span sou
         is_done = false;
     }
     if (is_done && has_new_names(machine, library, replaced, error)) {
+        set_traits(machine, library, source);
         return library;
     }
     functions_drop(machine, library);

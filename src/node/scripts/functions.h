@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
+#include "core/execute/script_traits.h"
 #include "core/store/libraries.h"
 
 #include <lua.h>
@@ -22,10 +23,11 @@ struct machine;
 struct function {
     struct list link; /* of its library */
     char *name;
-    char *description;        /* or NULL */
-    unsigned flags;           /* enum script_flag */
-    int function;             /* a reference */
-    atomic_uint stopped_runs; /* as of a script */
+    char *description;           /* or NULL */
+    unsigned flags;              /* enum script_flag */
+    int function;                /* a reference */
+    atomic_uint stopped_runs;    /* as of a script */
+    struct script_traits traits; /* of its whole library */
 };
 
 struct function_library {

@@ -1,6 +1,7 @@
 #include "node/scripts/isolation.h"
 
 #include "node/scripts/scripts.h"
+#include "node/worker/cluster.h"
 #include "node/worker/route.h"
 
 /* ---- statistics ---- */
@@ -116,9 +117,26 @@ bool isolation_begin(struct session *session, struct script_run *run) {
 
 /* ---- in a run ---- */
 
+/* Whether the command needs a slot that another worker has locked since the script's admission. */
+static bool meets_slot_lock(const struct script_run *run, const struct queued_command *command) {
+    const struct node *node = run->worker->node;
+    return !run->has_token && pins_any(node->keyspace->pins) &&
+           pin_waits_bar(node, run->connection, run->connection->database, command);
+}
+
+/* The script has just taken the write token, and can restart for the last time. Returns whether it
+ * does so, because it might meet a slot lock later. */
+static bool retries_for_slot_locks(struct script_run *run) {
+    if (LIKELY(!pin_waits_is_overtaken(run->worker, run->connection))) {
+        return false;
+    }
+    run->retry = SCRIPT_RETRY_IN_STOP;
+    return true;
+}
+
 bool isolation_reaches(struct script_run *run, const struct queued_command *command) {
     enum route_kind kind = route_reach(run->worker, command);
-    if (LIKELY(kind == ROUTE_HERE)) {
+    if (LIKELY(kind == ROUTE_HERE && !meets_slot_lock(run, command))) {
         return true;
     }
     if (!run->has_token) {
@@ -146,12 +164,15 @@ bool isolation_may_write(struct script_run *run) {
     if (retries_on_replica(run)) {
         return false;
     }
-    if (!run->has_token && !write_token_take(run->worker)) {
+    if (run->has_token) {
+        return true;
+    }
+    if (!write_token_take(run->worker)) {
         run->retry = SCRIPT_RETRY_LATER;
         return false;
     }
     run->has_token = true;
-    return true;
+    return !retries_for_slot_locks(run);
 }
 
 bool isolation_goes_on(struct script_run *run) {
@@ -168,9 +189,11 @@ bool isolation_take_node(struct script_run *run) {
         if (retries_on_replica(run)) {
             return false;
         }
-        run->has_token = run->has_token || write_token_try(run->worker);
         if (!run->has_token) {
-            return false;
+            run->has_token = write_token_try(run->worker);
+            if (!run->has_token || retries_for_slot_locks(run)) {
+                return false;
+            }
         }
         stop_take_over(run->worker);
     }

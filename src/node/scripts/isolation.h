@@ -14,6 +14,9 @@
  * written could each want a store that the other has locked: neither could go on, and neither be
  * undone. A script without the token gives way. It has changed nothing, so it ends and begins anew.
  *
+ * The token also keeps cross-shard transactions from locking slots. A script that finds a slot lock
+ * before it has the token restarts in a stop, where admission makes it wait.
+ *
  * EXEC cannot begin anew. It takes the token before it begins, and its scripts have it from their
  * start.
  *

@@ -4,10 +4,13 @@
 #include "base/logger.h"
 #include "node/scripts/imported_scripts.h"
 #include "node/scripts/scripts.h"
+#include "node/transactions/participant.h"
 #include "node/worker/connection/busy.h"
 
 /* Between two looks at the clients. */
 #define SERVING_PERIOD_US 1000
+/* Replaces a busy-reply-threshold of 0 in a committed transaction, so that KILL can be received. */
+#define COMMITTED_THRESHOLD_MS 5000
 
 static const char *busy_error(bool is_function) {
     return is_function ? "BUSY Redis is busy running a script. You can only call FUNCTION KILL or "
@@ -25,9 +28,10 @@ static atomic_uint *state_of(const struct script_run *run) {
 /* Most runs end before the first look, and need neither a clock nor a state. */
 static void begin(struct script_run *run) {
     run->began_us = clock_monotonic_us();
-    atomic_store(state_of(run), run->has_written   ? LONG_RUN_WRITES
-                                : run->is_function ? LONG_RUN_FUNCTION
-                                                   : LONG_RUN_SCRIPT);
+    run->is_committed = participant_runs_commit(run->connection);
+    atomic_store(state_of(run), run->has_written && !run->is_committed ? LONG_RUN_WRITES
+                                : run->is_function                     ? LONG_RUN_FUNCTION
+                                                                       : LONG_RUN_SCRIPT);
 }
 
 static void begin_busy(struct script_run *run, int64_t elapsed_ms) {
@@ -39,8 +43,12 @@ static void begin_busy(struct script_run *run, int64_t elapsed_ms) {
     busy_begin(run->worker, busy_error(run->is_function), run->has_written);
 }
 
+/* Answers the other clients once the script has reached busy-reply-threshold. */
 static void serve_others(struct script_run *run) {
     int64_t threshold_ms = run->worker->node->options->busy_reply_threshold;
+    if (threshold_ms == 0 && run->is_committed) {
+        threshold_ms = COMMITTED_THRESHOLD_MS;
+    }
     int64_t now_us = clock_monotonic_us();
     int64_t elapsed_ms = (now_us - run->began_us) / 1000;
     if (threshold_ms == 0 || elapsed_ms < threshold_ms ||
@@ -72,6 +80,9 @@ bool long_run_look_up(struct script_run *run) {
 }
 
 bool long_run_may_write(struct script_run *run) {
+    if (run->is_committed) {
+        return atomic_load(state_of(run)) != LONG_RUN_KILLED;
+    }
     return run->began_us == 0 || atomic_exchange(state_of(run), LONG_RUN_WRITES) != LONG_RUN_KILLED;
 }
 
@@ -81,6 +92,7 @@ void long_run_end(struct script_run *run) {
     }
     if (atomic_exchange(state_of(run), LONG_RUN_NONE) == LONG_RUN_KILLED) {
         run->retry = SCRIPT_NO_RETRY; /* The client was told that it ends. */
+        run->is_cut_short = run->is_committed;
     }
     if (run->is_busy) {
         busy_end(run->worker);

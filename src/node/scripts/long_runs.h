@@ -4,6 +4,10 @@
  * of all of them in between (node/worker/connection/busy.h). So each client gets the answers that
  * Redis gives then, whichever worker it is connected to.
  *
+ * A script that has written cannot be killed, except in a committed cross-shard transaction. A
+ * restart would not end that script, because its part is logged and runs again. The script's writes
+ * remain, and the rest of the transaction runs. The client's reply and the server log say so.
+ *
  * Thread: that of the script. KILL comes from any worker.
  */
 #ifndef TARN_SCRIPTS_LONG_RUNS_H
@@ -30,7 +34,7 @@ void long_run_end(struct script_run *run);
 
 /* A script runs long on some worker. */
 bool long_runs_any(const struct node *node);
-/* SCRIPT KILL and FUNCTION KILL: ends the script, if it has not written yet. Answers "OK" or an
+/* SCRIPT KILL and FUNCTION KILL: ends the script, if it can be killed. Answers "OK" or an
  * error. */
 void long_runs_kill(struct session *session, bool is_function);
 

@@ -4,6 +4,7 @@
 #include "base/hash/hash.h"
 #include "base/hex.h"
 #include "base/interpreter/libraries.h"
+#include "base/logger.h"
 #include "base/memory.h"
 #include "node/scripts/long_runs.h"
 #include "node/scripts/lua_reply.h"
@@ -241,12 +242,26 @@ bool machine_append_message(lua_State *lua, struct buffer *text) {
     return false;
 }
 
+/* Tells the client and the operator that a transaction has committed with an incomplete script. */
+static void report_cut(const struct script_run *run, struct buffer *error) {
+    const char *outcome = run->has_written ? "The writes that the script had made remain"
+                                           : "The script had not written";
+    buffer_format(error, " The cross-shard transaction has committed. %s.", outcome);
+    log_warning("%s KILL killed the script %s in a committed cross-shard transaction. %s, and the "
+                "transaction's other commands are applied. Check the keys of the script.",
+                run->is_function ? "FUNCTION" : "SCRIPT", run->name, outcome);
+}
+
+/* Replies with the error that has ended the script. */
 static void write_failure(const struct interpreter *interpreter, struct script_run *run) {
     struct buffer text = BUFFER_EMPTY;
     run->is_no_error = machine_append_message(interpreter->lua, &text);
     if (interpreter->error_source[0] != '\0') {
         buffer_format(&text, " script: %s, on %s:%d.", run->name, interpreter->error_source,
                       interpreter->error_line);
+    }
+    if (run->is_cut_short) {
+        report_cut(run, &text);
     }
     buffer_append_byte(&text, '\0');
     reply_error(&run->connection->reply, text.bytes);

@@ -24,6 +24,8 @@ struct compiled {
     unsigned flags; /* enum script_flag */
     int function;   /* a reference */
     struct script *script;
+    bool has_traits; /* they are computed at their first use */
+    struct script_traits traits;
 };
 
 struct script_run {
@@ -42,8 +44,10 @@ struct script_run {
     bool is_function;  /* called by FCALL, which FUNCTION KILL ends */
     bool has_ok;       /* it has got the machine's ok_table */
     bool is_busy;      /* it runs for longer than busy-reply-threshold */
+    bool is_committed; /* it runs long in a committed cross-shard transaction: long_runs.h */
     bool has_token;    /* it may write beside other workers: isolation.h */
     enum script_retry retry;
+    bool is_cut_short;         /* it was killed in such a transaction */
     atomic_uint *stopped_runs; /* its script's, or its function's */
     int64_t began_us;          /* about: when the interpreter first looked up; 0: not yet */
     int64_t served_us;         /* when other clients were last served */
@@ -63,6 +67,7 @@ struct number_text {
 };
 
 struct machine {
+    const struct command_table *commands; /* for the traits of functions; or NULL */
     struct interpreter *interpreter;
     struct sha_table functions;                        /* of struct compiled */
     struct compiled *recent[1 << MACHINE_RECENT_BITS]; /* by a hash of the name or text */

@@ -1,11 +1,9 @@
 #include "node/scripts/scripts.h"
 
 #include "base/memory.h"
-#include "node/transactions/participant.h"
 #include "node/worker/admission.h"
 #include "node/worker/cluster.h"
 #include "node/worker/pubsub/monitor.h"
-#include "node/worker/slots/removal.h"
 
 struct scripts *scripts_new(void) {
     struct scripts *scripts = memory_alloc_zeroed(sizeof(*scripts));
@@ -28,11 +26,39 @@ struct machine *scripts_machine(struct worker *worker) {
     struct machine **machine = &worker->node->scripts->machines[worker->index];
     if (UNLIKELY(*machine == NULL)) {
         *machine = machine_new();
+        (*machine)->commands = worker->node->commands;
         if (worker->node->worker_count == 1) {
             worker->node->scripts->watch = watch_new((*machine)->interpreter);
         }
     }
     return *machine;
+}
+
+/* Loads the current libraries into every machine. All other workers must be stopped. */
+static void follow_everywhere(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (node->scripts->machines[i] != NULL) {
+            functions_follow(node->scripts->machines[i], scripts_libraries(node));
+        }
+    }
+}
+
+enum script_lookup scripts_function_traits(struct worker *worker, struct span name,
+                                           struct script_traits *traits) {
+    const struct node *node = worker->node;
+    const struct machine *machine = scripts_machine(worker);
+    if (!functions_are_current(machine, scripts_libraries(node))) {
+        if (!worker_is_alone(worker) || node->scripts->busy != NULL) {
+            return SCRIPT_NEEDS_STOP;
+        }
+        follow_everywhere(node);
+    }
+    const struct function *function = functions_find(machine, name);
+    if (function == NULL) {
+        return SCRIPT_IS_MISSING;
+    }
+    *traits = function->traits;
+    return SCRIPT_IS_FOUND;
 }
 
 bool scripts_follow_libraries(struct session *session) {
@@ -45,11 +71,7 @@ bool scripts_follow_libraries(struct session *session) {
     if (!isolation_stop_others(session)) {
         return false;
     }
-    for (uint32_t i = 0; i < node->worker_count; i++) {
-        if (node->scripts->machines[i] != NULL) {
-            functions_follow(node->scripts->machines[i], libraries);
-        }
-    }
+    follow_everywhere(node);
     return true;
 }
 
@@ -92,8 +114,8 @@ const char *scripts_refusal(const struct script_run *run, bool by_ro) {
     if (by_ro) {
         return "ERR Can not execute a script with write flag using *_ro command.";
     }
-    if ((run->flags & SCRIPT_ALLOW_OOM) == 0 && worker_make_room(run->worker) == REMOVAL_NO_ROOM &&
-        !participant_runs_orphan(run->connection)) {
+    if ((run->flags & SCRIPT_ALLOW_OOM) == 0 &&
+        admission_script_lacks_memory(run->worker, run->connection)) {
         return ADMISSION_OUT_OF_MEMORY;
     }
     return NULL;

@@ -36,6 +36,10 @@ static inline const struct libraries *scripts_libraries(const struct node *node)
 /* Whether the worker's functions are those of the node's libraries now. False: the session needs a
  * stop, in which all machines make them anew. */
 bool scripts_follow_libraries(struct session *session);
+/* Looks up the traits of a function. Changed libraries are loaded only while the worker is
+ * alone. */
+enum script_lookup scripts_function_traits(struct worker *worker, struct span name,
+                                           struct script_traits *traits);
 /* Reads the number of keys in argument i, the keys and the other arguments. False: the reply says
  * what is wrong. wrong_number: what it says of text that is no number, or NULL. */
 bool scripts_read_keys(struct session *session, uint32_t i, struct script_run *run,

@@ -7,7 +7,6 @@
 #include "node/transactions/resolver.h"
 #include "node/transactions/scatter.h"
 #include "node/transactions/scratch.h"
-#include "node/worker/access/login.h"
 #include "node/worker/dispatch.h"
 
 /* ---- on the entry node ---- */
@@ -50,21 +49,13 @@ static enum remote_outcome take_keep(struct connection *connection) {
     return REMOTE_DONE;
 }
 
-/* Gives the tunnel the rights of a part's user. A user that this node lacks has no rights. */
-static void take_as(struct connection *connection, struct span name) {
-    const struct user *user = span_equal(name, span_of_string(TUNNEL_SUPERUSER))
-                                  ? &user_superuser
-                                  : users_find(&node_state(connection->home->node)->users, name);
-    login_as(connection, user != NULL ? user : &user_deleted);
-}
-
 /* Acts on a word that has no reply. Returns false if the request is no such word. */
 static bool take_silent_word(struct connection *connection, const struct request *request) {
     const struct span *args = request_args(connection, request);
     if (request->args_count == 3 && span_is(args[1], TUNNEL_PART)) {
         participant_begin_part(connection, span_is(args[2], "1"));
     } else if (request->args_count == 3 && span_is(args[1], TUNNEL_AS)) {
-        take_as(connection, args[2]);
+        participant_take_user(connection, args[2]);
     } else if (request->args_count == 2 && span_is(args[1], TUNNEL_UNPIN)) {
         participant_finish(connection->home, connection);
     } else {
@@ -105,7 +96,7 @@ struct remote_step cross_shard_describe_step(const struct connection *connection
         .runs_queue = participant_runs_queue(connection),
         .writes_records = participant_writes_records(connection),
         .is_running = participant_runs_step(connection),
-        .is_orphan = participant_runs_orphan(connection),
+        .runs_part = participant_runs_part(connection),
     };
 }
 

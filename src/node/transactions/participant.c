@@ -92,6 +92,7 @@ void participant_finish(struct worker *worker, struct connection *connection) {
         participant->aside = NULL;
     }
     participant->uses_watches = false;
+    part_rights_clear(&participant->rights);
     release(worker->node, participant);
     give_up_places(participant, false);
 }
@@ -190,6 +191,32 @@ void participant_begin_part(struct connection *connection, bool uses_watches) {
     transaction->is_part = true;
 }
 
+void participant_take_user(struct connection *connection, struct span argument) {
+    part_rights_take_word(&participant_of(connection)->rights, connection, argument);
+}
+
+/* Queues a command. EVALSHA becomes EVAL, because SCRIPT FLUSH or a failover may lose the script
+ * before the part runs. Returns false if memory is lacking. */
+static bool queue_with_source(struct connection *connection, const struct queued_command *command) {
+    const struct node *node = connection->home->node;
+    struct buffer source = BUFFER_EMPTY;
+    if (!node->script_texts->find(node, command, &source)) {
+        return transaction_queue(connection->transaction, command);
+    }
+    const bool only_reads = (command->command->command->flags & COMMAND_READONLY) != 0;
+    struct span *args = memory_alloc(command->args_count * sizeof(*args));
+    memcpy(args, command->args, command->args_count * sizeof(*args));
+    args[0] = span_of_string(only_reads ? "eval_ro" : "eval");
+    args[1] = source.length == 0 ? span_of("", 0) : buffer_span(&source);
+    const struct queued_command eval = {.command = command_named(connection, args[0]),
+                                        .args = args,
+                                        .args_count = command->args_count};
+    const bool is_queued = transaction_queue(connection->transaction, &eval);
+    memory_free(args);
+    buffer_free(&source);
+    return is_queued;
+}
+
 void participant_queue(struct connection *connection, const struct request *request) {
     struct queued_command command = request_command(connection, request);
     if (UNLIKELY(command.command == NULL)) {
@@ -199,7 +226,7 @@ void participant_queue(struct connection *connection, const struct request *requ
         command.command == NULL ||
         !command_arity_fits(command.command->command, command.args_count) ||
         (command.command->command->rules & RULE_NEVER_QUEUED) != 0 ||
-        !transaction_queue(connection->transaction, &command);
+        !queue_with_source(connection, &command);
 }
 
 bool participant_take_step(struct connection *connection, struct request *request) {
@@ -337,11 +364,14 @@ bool participant_runs_step(const struct connection *connection) {
     return participant != NULL && participant->is_stepping;
 }
 
-bool participant_runs_orphan(const struct connection *connection) {
+bool participant_runs_part(const struct connection *connection) {
     const struct participant *participant =
         connection->outlet == NULL ? NULL : connection->outlet->participant;
-    return participant != NULL && participant->is_running && participant->step == STEP_COMMIT &&
-           participant->second.length != 0;
+    return participant != NULL && participant->is_running;
+}
+
+bool participant_runs_commit(const struct connection *connection) {
+    return participant_runs_part(connection) && participant_writes_records(connection);
 }
 
 bool participant_has_slot(const struct connection *connection, uint16_t slot) {

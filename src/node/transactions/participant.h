@@ -22,6 +22,7 @@
 
 #include "core/transactions/participation.h"
 #include "node/forwarding/forwarding.h"
+#include "node/transactions/part_rights.h"
 #include "node/transactions/step_words.h"
 
 /* For so long the waiters behind a wait over several shards let that wait's front go first. */
@@ -39,6 +40,7 @@ struct participant {
     const struct command_entry *origin; /* the client's command if PIN has named it, or NULL */
 
     struct participation core;
+    struct part_rights rights;
     int64_t stepped_ms; /* monotonic: the last step */
     /* Home writes this, also while PIN waits on another worker. */
     atomic_bool has_silent_front;
@@ -60,6 +62,8 @@ struct participant {
 /* ---- the words, at home ---- */
 
 void participant_begin_part(struct connection *connection, bool uses_watches);
+/* Acts on the word `as`. */
+void participant_take_user(struct connection *connection, struct span argument);
 /* Adds a command to the part. Any worker. */
 void participant_queue(struct connection *connection, const struct request *request);
 /* Notes the step, and turns its request into EXEC. False: the word makes no sense. */
@@ -107,9 +111,11 @@ uint64_t participant_stores(const struct connection *connection);
 void participant_run(struct session *session);
 /* Whether the connection's running command belongs to a step. */
 bool participant_runs_step(const struct connection *connection);
-/* Whether the connection runs a part for the resolver. The part has committed, maybe long after its
- * admission and on another node, so the node's state must not refuse its scripts. */
-bool participant_runs_orphan(const struct connection *connection);
+/* Whether the connection runs a part that has been admitted. The transaction may have committed on
+ * other shards, so the node's state must not refuse the part's scripts. */
+bool participant_runs_part(const struct connection *connection);
+/* Whether that part belongs to a two-phase commit whose outcome is "commit". */
+bool participant_runs_commit(const struct connection *connection);
 /* Whether the slot is one of the part that the connection runs. */
 bool participant_has_slot(const struct connection *connection, uint16_t slot);
 

@@ -3,7 +3,6 @@
 #include "base/io/clock.h"
 #include "base/memory.h"
 #include "base/protocol/resp_command.h"
-#include "core/access/user.h"
 #include "node/forwarding/outlet.h"
 #include "node/transactions/open_transactions.h"
 #include "node/transactions/participant.h"
@@ -51,7 +50,7 @@ static void note_part(const struct stepping *stepping) {
 /* Runs the queue, and writes its replies. The connection keeps its database. */
 static void run_queue(const struct stepping *stepping) {
     const uint32_t database = stepping->connection->database;
-    transaction_run(stepping->session);
+    part_rights_run(&stepping->participant->rights, stepping->session);
     stepping->connection->database = database;
     note_part(stepping);
 }
@@ -142,20 +141,10 @@ static void append_commands(const struct transaction *transaction, struct buffer
     }
 }
 
-/* Appends the word that names a limited user. Without the word, a resolver would run the user's
- * scripts with all rights. */
-static void append_user(const struct connection *connection, struct buffer *value) {
-    if ((connection->flags & CONNECTION_RESTRICTED) != 0) {
-        resp_command_begin(value, 3);
-        resp_command_argument(value, span_of("", 0));
-        resp_command_argument(value, span_of_string(TUNNEL_AS));
-        resp_command_argument(value, span_of_string(connection->user->name));
-    }
-}
-
+/* Appends the part's rights and commands to its record. */
 static void append_queue(void *host, struct buffer *out) {
     const struct stepping *stepping = host;
-    append_user(stepping->connection, out);
+    part_rights_append(&stepping->participant->rights, stepping->connection, out);
     append_commands(stepping->connection->transaction, out);
 }
 
@@ -218,6 +207,7 @@ static void complete(const struct stepping *stepping, struct span answer) {
         reply_ok(stepping->session->reply);
     }
     if (step == STEP_PIN) {
+        part_rights_fix(&stepping->participant->rights, stepping->connection);
         transaction_forget_watched(stepping->session->worker, stepping->connection->transaction);
     } else if (step == STEP_LOOK || step == STEP_DECIDE) {
         transaction_close(stepping->connection->transaction);
@@ -238,6 +228,7 @@ void participant_run(struct session *session) {
         .second = buffer_span(&participant->second),
         .database = connection->database,
         .has_invalid_queue = connection->transaction->is_aborted,
+        .reserves_shard = connection->requests->items[connection->requests->next].needs_shard,
         .has_silent_coordinator = atomic_load(&participant->has_silent_front),
         .now_ms = session->worker->now_ms,
         .shard = participant_shard(node)->id,

@@ -6,7 +6,7 @@
  *                                join it, without a reply and without a check of the user. With 0,
  *                                the client's watched keys are put aside until the part has ended
  *   as     user           no     the part's scripts run with this user's rights. A limited user's
- *                                record begins with this word, for the resolver's tunnel
+ *                                record begins with this word, for the resolver: part_rights.h
  *   exec   step, two more yes    runs a step with that queue, as EXEC would: locks, gates and all
  *   keep                  yes    "+OK" when all that the log has now is kept. Ends DECIDE's pin
  *   carry-await ...       yes    the command of core/commands/keyspace/carriage.h

@@ -11,6 +11,7 @@
 #include "node/worker/connection/redirection.h"
 #include "node/worker/gate.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/script_needs.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/key_holds.h"
 #include "node/worker/slots/long_restore.h"
@@ -291,6 +292,15 @@ static unsigned flags_of(const struct worker *worker, const struct connection *c
     return flags;
 }
 
+/* Returns the flags by which a request is refused. PIN is the last chance to refuse a part, so it
+ * also counts the commands that the part's scripts may call. */
+static unsigned refusal_flags_of(struct worker *worker, const struct connection *connection,
+                                 const struct request *request) {
+    const unsigned of_scripts =
+        request->is_step ? script_needs_of_queue(worker, connection).flags : 0;
+    return flags_of(worker, connection, request) | of_scripts;
+}
+
 /* CLIENT PAUSE is on, and holds it. */
 static bool is_paused_for(const struct worker *worker, unsigned flags) {
     return atomic_load_explicit(&node_state(worker->node)->pause_mode, memory_order_relaxed) ==
@@ -396,8 +406,13 @@ static bool writes_have_rule(const struct connection *connection, const struct c
 
 /* Whether the command only deletes, and the log still has room for deletions. FLUSHALL always
  * fits. */
-static bool may_delete(const struct node *node, const struct connection *connection,
+static bool may_delete(struct worker *worker, const struct connection *connection,
                        const struct command_entry *entry) {
+    const struct node *node = worker->node;
+    if ((entry->command->rules & RULE_RUNS_QUEUE) != 0 &&
+        script_needs_of_queue(worker, connection).adds_data) {
+        return false;
+    }
     return writes_have_rule(connection, entry, RULE_DELETES) &&
            (writes_have_rule(connection, entry, RULE_FLUSHES_ALL) ||
             node_state(node)->log == NULL ||
@@ -434,7 +449,7 @@ static bool refuse_for_state(struct worker *worker, struct connection *connectio
     if (!is_write && (entry->command->rules & RULE_TELLS_HEALTH) == 0) {
         return false;
     }
-    bool deletes = may_delete(node, connection, entry);
+    bool deletes = may_delete(worker, connection, entry);
     if (node_has_flag(node, NODE_REFUSES_WRITES) &&
         !(deletes && node_has_flag(node, NODE_REFUSES_FOR_ROOM))) {
         admission_reject(worker, connection, entry, SNAPSHOT_FAILED);
@@ -623,6 +638,25 @@ static bool refuse_for_databases(struct worker *worker, struct connection *conne
     return true;
 }
 
+/* Whether the request must wait until the cluster has enabled the commands that its scripts name.
+ * If the cluster cannot enable a command, only a call of that command fails: has_level(). */
+static bool scripts_await_level(struct worker *worker, const struct connection *connection,
+                                const struct request *request) {
+    struct node *node = worker->node;
+    const unsigned allowed = atomic_load_explicit(&node->features.allowed, memory_order_relaxed);
+    if (node->cluster == NULL || allowed >= FEATURES_KNOWN || node->cluster->state.lacks_leader ||
+        request_is_queued(connection, request) ||
+        !transaction_runs_script(connection, request->command->command)) {
+        return false;
+    }
+    const unsigned level = script_needs_of(worker, connection, request).features;
+    struct buffer error = BUFFER_EMPTY;
+    const bool waits =
+        level > allowed && features_ask(&node->features, level, &error) == FEATURES_WAIT;
+    buffer_free(&error);
+    return waits;
+}
+
 /* The slow half of for_features(). */
 __attribute__((noinline)) static enum admission
 for_level(struct worker *worker, struct connection *connection, const struct request *request) {
@@ -635,6 +669,9 @@ for_level(struct worker *worker, struct connection *connection, const struct req
     };
     if (refuse_for_databases(worker, connection, &command)) {
         return ADMISSION_REFUSED;
+    }
+    if (scripts_await_level(worker, connection, request)) {
+        return held_for(worker, WAIT_FOR_CLUSTER);
     }
     unsigned level = request->is_step ? FEATURES_ONE_SERVER : level_of(connection, &command);
     if (level <= atomic_load_explicit(&features->allowed, memory_order_relaxed)) {
@@ -657,11 +694,12 @@ for_level(struct worker *worker, struct connection *connection, const struct req
                                       : ADMISSION_REFUSED;
 }
 
+/* Admits a request by the feature level and the databases that it needs. */
 static inline enum admission for_features(struct worker *worker, struct connection *connection,
                                           const struct request *request) {
     const struct command *command = request->command->command;
     bool needs_level = command->features != 0 || command->find_features != NULL ||
-                       command->databases.first != 0 || request->is_step;
+                       command->databases.first != 0 || (command->rules & RULE_RUNS_QUEUE) != 0;
     return UNLIKELY(needs_level) ? for_level(worker, connection, request) : ADMISSION_GRANTED;
 }
 
@@ -743,7 +781,7 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
         return ADMISSION_REFUSED;
     }
     if (request_is_queued(connection, request) ||
-        !(will_pin || pins_any(worker->node->keyspace->pins)) ||
+        !(will_pin || request->awaits_pins || pins_any(worker->node->keyspace->pins)) ||
         !(cluster->is_primary || cluster_reads_under_lease(cluster))) {
         return ADMISSION_GRANTED;
     }
@@ -751,6 +789,9 @@ static enum admission for_pins(struct worker *worker, struct connection *connect
     if (wait == PIN_WAIT_IS_TOO_LONG) {
         admission_reject(worker, connection, request->command, PIN_WAITS_TOO_LONG);
         return ADMISSION_REFUSED;
+    }
+    if (will_pin && request->needs_shard && cluster->holds.strongest >= SLOT_HOLD_WRITES) {
+        return held_for(worker, WAIT_FOR_MOVE);
     }
     return wait == PIN_WAIT_NONE ? ADMISSION_GRANTED : held_for(worker, WAIT_FOR_TRANSACTION);
 }
@@ -770,8 +811,8 @@ static enum admission for_cluster(struct worker *worker, struct connection *conn
         return admission;
     }
     const enum admission of_slots = for_slots(worker, connection, request);
-    return of_slots == ADMISSION_GRANTED &&
-                   (pins_any(worker->node->keyspace->pins) || request->is_step)
+    return of_slots == ADMISSION_GRANTED && (pins_any(worker->node->keyspace->pins) ||
+                                             request->is_step || request->awaits_pins)
                ? for_pins(worker, connection, request)
                : of_slots;
 }
@@ -821,6 +862,7 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
     if (UNLIKELY(is_suspended(worker, connection, request))) {
         return ADMISSION_SUSPENDED;
     }
+    connection->has_write_permit = false;
     if (LIKELY(!admission_may_refuse(worker)) || ignores_state(worker, connection, request)) {
         return for_features(worker, connection, request);
     }
@@ -842,9 +884,11 @@ enum admission admission_decide(struct worker *worker, struct connection *connec
             return admission;
         }
     }
-    if (refuse_for_state(worker, connection, entry, flags_of(worker, connection, request))) {
+    const unsigned flags = refusal_flags_of(worker, connection, request);
+    if (refuse_for_state(worker, connection, entry, flags)) {
         return ADMISSION_REFUSED;
     }
+    connection->has_write_permit = (flags & COMMAND_WRITE) != 0;
     return key_holds_wait(worker->node, connection, request) &&
                    !long_restore_has_begun(connection, request)
                ? held_for(worker, WAIT_FOR_MOVE)
@@ -878,11 +922,12 @@ static bool script_needs_room(const struct node *node, const struct connection *
 enum admission admission_for_memory(struct worker *worker, struct connection *connection,
                                     const struct request *request) {
     enum removal_room room = worker_make_room(worker);
+    connection->had_memory = room != REMOVAL_NO_ROOM;
     if (LIKELY(room == REMOVAL_ROOM) ||
         (request->is_step && !remote_step_of(connection).needs_admission)) {
         return ADMISSION_GRANTED;
     }
-    const unsigned flags = flags_of(worker, connection, request);
+    const unsigned flags = refusal_flags_of(worker, connection, request);
     if ((flags & COMMAND_DENY_OOM) == 0) {
         const bool waits = room == REMOVAL_ROOM_COMES &&
                            script_needs_room(worker->node, connection, request, flags);
@@ -901,13 +946,29 @@ enum admission admission_for_memory(struct worker *worker, struct connection *co
 
 /* ---- commands of scripts ---- */
 
-static bool is_out_of_memory(struct worker *worker, const struct command *command,
-                             const struct script_admission *script) {
-    return (command->flags & COMMAND_DENY_OOM) != 0 && !script->allows_oom &&
-           !script->has_written && worker_make_room(worker) == REMOVAL_NO_ROOM;
+bool admission_script_lacks_memory(struct worker *worker, const struct connection *connection) {
+    return worker_make_room(worker) == REMOVAL_NO_ROOM &&
+           !((connection->flags & CONNECTION_IN_EXEC) != 0 && connection->had_memory) &&
+           !remote_step_of(connection).runs_part;
 }
 
-/* A script was admitted for FEATURES_COLLECTIONS, and cannot wait for a later level. False: the
+/* Applies refuse_for_state() to a command of a script that has not written yet, unless a refusal
+ * would split the transaction around the script. */
+static bool refuse_script_for_state(struct worker *worker, struct connection *connection,
+                                    const struct command_entry *entry) {
+    const bool has_permit = (connection->flags & CONNECTION_IN_EXEC) != 0 &&
+                            connection->has_write_permit && !node_is_led(worker->node);
+    if (has_permit || remote_step_of(connection).runs_part) {
+        return false;
+    }
+    if (refuse_for_state(worker, connection, entry, entry->command->flags)) {
+        return true;
+    }
+    connection->has_write_permit |= (entry->command->flags & COMMAND_WRITE) != 0;
+    return false;
+}
+
+/* A running script cannot wait for a level that scripts_await_level() did not foresee. False: the
  * reply says which nodes lack it, or that the cluster is about to agree on it. */
 static bool has_level(struct worker *worker, struct connection *connection,
                       const struct queued_command *command) {
@@ -934,15 +995,16 @@ bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,
                           const struct script_admission *script) {
     if (UNLIKELY(admission_may_refuse(worker)) && !script->has_written &&
-        !remote_step_of(connection).is_orphan &&
-        refuse_for_state(worker, connection, command->command, command->command->command->flags)) {
+        refuse_script_for_state(worker, connection, command->command)) {
         return false;
     }
-    if (UNLIKELY(is_out_of_memory(worker, command->command->command, script)) &&
-        !remote_step_of(connection).is_orphan) {
+    if ((command->command->command->flags & COMMAND_DENY_OOM) != 0 && !script->allows_oom &&
+        !script->has_written && UNLIKELY(admission_script_lacks_memory(worker, connection))) {
         admission_reject(worker, connection, command->command, ADMISSION_OUT_OF_MEMORY);
         return false;
     }
+    /* Admission has waited for the locks, unless an earlier version prepared this part or the
+     * source hides what the script does. */
     if (pins_any(worker->node->keyspace->pins) && worker->node->cluster->is_primary &&
         pin_waits_bar(worker->node, connection, connection->database, command)) {
         admission_reject(worker, connection, command->command,

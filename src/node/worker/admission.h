@@ -125,6 +125,10 @@ struct script_admission {
     int32_t *slot; /* in a cluster: of all its keys so far, or -1 */
 };
 
+/* Makes room for a script's write. Returns true if the write must be refused for lack of memory.
+ * A transaction that began with free memory, and a part that PIN has admitted, are not refused. */
+bool admission_script_lacks_memory(struct worker *worker, const struct connection *connection);
+
 /* Whether the node's state lets a script call this command. False: the reply says why not. */
 bool admission_for_script(struct worker *worker, struct connection *connection,
                           const struct queued_command *command,

@@ -14,6 +14,7 @@
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/notices.h"
 #include "node/worker/pubsub/pubsub.h"
+#include "node/worker/script_needs.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/slots/removal.h"
@@ -464,14 +465,35 @@ static struct queued_command command_of(const struct connection *connection,
     };
 }
 
-/* A script runs beside other workers for as long as it can: node/scripts/isolation.h. */
+/* Takes the write token for EXEC or PIN. Any result but DISPATCH_DONE says how the request
+ * waits. */
+static enum dispatch_outcome take_token(struct worker *worker, struct connection *connection) {
+    if (worker->node->cluster != NULL && script_needs_of_queue(worker, connection).stop) {
+        return DISPATCH_STOP;
+    }
+    if (!write_token_take(worker)) {
+        /* The holder may become busy, and the request is then answered with BUSY. */
+        connection->requests->items[connection->requests->next].awaits_store = true;
+        return hold_for(worker, WAIT_FOR_STORE);
+    }
+    if (pin_waits_is_overtaken(worker, connection)) {
+        write_token_give_back(worker);
+        return DISPATCH_STOP;
+    }
+    return DISPATCH_DONE;
+}
+
+/* A script runs beside other workers for as long as it can: node/scripts/isolation.h. PIN runs
+ * here, too, because it needs the write token. */
 static enum dispatch_outcome run_script(struct worker *worker, struct connection *connection,
                                         const struct queued_command *command) {
     bool was_alone = worker_is_alone(worker);
     bool needs_token = !was_alone && (command->command->command->rules & RULE_RUNS_QUEUE) != 0;
-    if (needs_token && !write_token_take(worker)) {
+    const enum dispatch_outcome outcome =
+        needs_token ? take_token(worker, connection) : DISPATCH_DONE;
+    if (outcome != DISPATCH_DONE) {
         connection->commands--;
-        return hold_for(worker, WAIT_FOR_STORE);
+        return outcome;
     }
     struct session session;
     connection->commands -= !run_session(worker, connection, command, &session);
@@ -607,7 +629,8 @@ static enum dispatch_outcome execute(struct worker *worker, struct connection *c
     if (UNLIKELY((flags & (COMMAND_WAITS | COMMAND_BLOCKING)) != 0)) {
         return run_waiting(worker, connection, &command);
     }
-    if (transaction_runs_script(connection, request->command->command)) {
+    if (transaction_runs_script(connection, request->command->command) ||
+        (UNLIKELY(request->is_step) && remote_step_of(connection).will_pin)) {
         return run_script(worker, connection, &command);
     }
     if (UNLIKELY(route->kind == ROUTE_IN_STEPS)) {
@@ -701,7 +724,7 @@ static enum dispatch_outcome proceed(struct worker *worker, struct connection *c
     if (UNLIKELY(!make_room(worker, connection, request, is_stopped, &outcome))) {
         return outcome;
     }
-    if (route->kind == ROUTE_STOP) {
+    if (route->kind == ROUTE_STOP || (UNLIKELY(request->needs_shard) && !worker_is_alone(worker))) {
         return DISPATCH_STOP;
     }
     if (route->kind != ROUTE_IN_STEPS && !has_values(worker, connection, is_stopped, &outcome)) {

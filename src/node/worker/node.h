@@ -73,8 +73,12 @@ struct cutting_turn {
 
 struct node;
 
-/* What forwarding needs of the texts of scripts. Any worker may call these functions with any
- * command. */
+struct script_traits;
+
+enum script_lookup { SCRIPT_IS_FOUND, SCRIPT_IS_MISSING, SCRIPT_NEEDS_STOP };
+
+/* What forwarding and admission need of the texts of scripts. Any worker may call these functions
+ * with any command. */
 struct script_texts {
     /* Whether the command is EVALSHA of a script that the node lacks. */
     bool (*is_missing)(const struct node *node, const struct queued_command *command);
@@ -85,6 +89,9 @@ struct script_texts {
     void (*keep)(const struct node *node, struct span text);
     /* Another node has run the command. If that is EVAL, this node keeps the text, too. */
     void (*note_run)(const struct node *node, const struct queued_command *command);
+    /* Sets *traits if the script is found. Only for a command with RULE_RUNS_SCRIPT. */
+    enum script_lookup (*traits)(struct worker *worker, const struct queued_command *command,
+                                 struct script_traits *traits);
 };
 
 /* Figures of a slot that each request needs. */

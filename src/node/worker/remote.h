@@ -133,7 +133,7 @@ struct remote_step {
     bool runs_queue;      /* executes the queued commands */
     bool writes_records;  /* may write to the WAL, whatever is queued */
     bool is_running;      /* is being executed now */
-    bool is_orphan;       /* is committing for the resolver now, so nothing may refuse a script */
+    bool runs_part;       /* is running a queue that PIN has admitted */
 };
 
 struct remote_functions {

@@ -4,6 +4,8 @@
 #include "base/io/mutex_ranks.h"
 #include "base/io/thread.h"
 #include "base/memory.h"
+#include "base/units.h"
+#include "node/worker/slots/pin_waits.h"
 
 #include <string.h>
 
@@ -53,6 +55,7 @@ void migrate_job_set_keys(struct migrate_job *job, const struct span *keys, uint
     for (uint32_t i = 0; i < count; i++) {
         struct migrate_key *key = &job->keys[i];
         key->hold = (struct key_hold){.key = text_copy(&place, keys[i], false), .owner = job};
+        key->hold.is_unsharded = keyspace_keeps_whole(keyspace, job->plan.database);
         list_init(&key->hold.link);
         key->version = WATCH_NO_MEMORY;
         key->slot = slot_of_key(key->hold.key);
@@ -203,13 +206,28 @@ static bool wait_for_release(struct migrate *migrate, uint64_t releases) {
     return !atomic_load(&migrate->is_stopping);
 }
 
+/* Sleeps until the slot locks are due to be checked again. Returns false at shutdown. */
+static bool wait_for_slots(struct migrate *migrate) {
+    const int64_t until_us = clock_monotonic_us() + PIN_WAITS_LOOK_MS * US_PER_MS;
+    mutex_lock(&migrate->mutex);
+    while (clock_monotonic_us() < until_us) {
+        clock_condition_wait(&migrate->changed, &migrate->mutex, until_us);
+    }
+    mutex_unlock(&migrate->mutex);
+    return !atomic_load(&migrate->is_stopping);
+}
+
 enum migrate_result migrate_begin(struct migrate_job *job, enum migrate_step step) {
     struct migrate *migrate = job->migrate;
+    job->ticket_us = clock_monotonic_us();
     for (;;) {
         mutex_lock(&migrate->mutex);
         uint64_t releases = migrate->releases;
         mutex_unlock(&migrate->mutex);
         enum migrate_result result = migrate_step(job, step);
+        if (result == MIGRATE_LOCKED && wait_for_slots(migrate)) {
+            continue;
+        }
         if (result != MIGRATE_CLASH || job->worker != NULL ||
             !wait_for_release(migrate, releases)) {
             return result;
@@ -246,6 +264,10 @@ static void run(struct migrate_job *job) {
         return;
     case MIGRATE_NO_KEYS:
         buffer_append_string(&job->answer, "NOKEY");
+        break;
+    case MIGRATE_LOCKED:
+    case MIGRATE_STUCK:
+        buffer_append_string(&job->answer, "-" PIN_WAITS_TOO_LONG);
         break;
     case MIGRATE_NO_MEMORY:
         buffer_append_string(&job->answer, "-OOM there is not enough memory to move these keys");

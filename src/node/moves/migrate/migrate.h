@@ -108,6 +108,8 @@ enum migrate_result {
     MIGRATE_DONE,
     MIGRATE_NO_KEYS,   /* START: none of them is here; COLLECT: no more */
     MIGRATE_CLASH,     /* START, COLLECT: one of them is held by another job */
+    MIGRATE_LOCKED,    /* START: a cross-shard transaction has locked one of them ... */
+    MIGRATE_STUCK,     /* ... for cluster-forward-timeout */
     MIGRATE_NO_MEMORY, /* START */
     MIGRATE_PAUSED,    /* FINISH: nothing may be changed now */
     MIGRATE_COLD,      /* PIECE: goes on after migrate_cold_read() */
@@ -139,6 +141,7 @@ struct migrate_job {
     bool is_led;        /* FINISH: the node has become a replica */
 
     /* The steps. */
+    int64_t ticket_us; /* monotonic: the first attempt at START */
     enum migrate_step step;
     enum migrate_result result;
     bool step_is_done; /* with the mutex */

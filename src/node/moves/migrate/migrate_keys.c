@@ -439,8 +439,27 @@ static enum migrate_result finish(struct migrate_job *job, struct worker *worker
     return MIGRATE_DONE;
 }
 
+/* Checks for slot locks that were taken while the job waited for a thread. A job inside EXEC or a
+ * script has not waited, and may itself belong to the transaction that holds the locks. */
+static enum pin_wait check_slot_locks(const struct migrate_job *job) {
+    const struct node *node = job->migrate->node;
+    if (node->cluster == NULL || job->worker != NULL) {
+        return PIN_WAIT_NONE;
+    }
+    struct slot_set slots = {{0}};
+    for (uint32_t i = 0; i < job->plan.keys_count; i++) {
+        slot_set_add(&slots,
+                     cluster_owning_slot(node->cluster, job->plan.database, job->keys[i].slot));
+    }
+    return pin_waits_admit_job(node, &slots, job->ticket_us);
+}
+
 /* START, and for a node of this cluster the first piece, if that is there after one go. */
 static enum migrate_result start_with_piece(struct migrate_job *job, struct worker *worker) {
+    const enum pin_wait wait = check_slot_locks(job);
+    if (wait != PIN_WAIT_NONE) {
+        return wait == PIN_WAIT_GOES_ON ? MIGRATE_LOCKED : MIGRATE_STUCK;
+    }
     enum migrate_result result = start(job, worker);
     if (result == MIGRATE_DONE && job->plan.is_to_node) {
         job->sends_moments = job->has_expiry;

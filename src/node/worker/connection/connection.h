@@ -82,6 +82,7 @@ struct request {
     bool is_step;      /* it is EXEC now, but came as a step of a transaction over shards */
     bool is_trusted;   /* the front has checked the user for it */
     bool awaits_pins;  /* has waited for one: pin_waits.h */
+    bool needs_shard;  /* waits for all slot locks, and then runs in a stop: pin_waits.h */
     uint8_t tries;     /* how often it has failed to get all its stores: route.h */
     uint64_t first_hash;
     size_t bytes; /* of the request on the wire */
@@ -201,6 +202,8 @@ struct connection {
     uint64_t last_change;       /* log position behind the last change of its own */
     struct quorum_gate *quorum; /* NULL until it waits for a quorum; see quorum_gate.h */
     int64_t pin_ticket_us;      /* since when a request with awaits_pins waits */
+    bool had_memory;            /* the running request was admitted below maxmemory */
+    bool has_write_permit;      /* the node's state has admitted a write of the running EXEC */
     struct outlet *outlet;      /* with FACE_TUNNEL, else NULL */
     struct tracker *tracker;    /* NULL until it takes part in tracking; see trackers.h */
 

@@ -3,6 +3,7 @@
 #include "base/io/mutex_ranks.h"
 #include "base/memory.h"
 #include "node/worker/cluster.h"
+#include "node/worker/route.h"
 #include "node/worker/session/transactions.h"
 #include "node/worker/worker.h"
 
@@ -98,7 +99,8 @@ static bool has_served(const struct node *node) {
     mutex_lock(&holds->mutex);
     for (size_t i = 0; i < KEY_HOLDS_BUCKETS && !is_held; i++) {
         LIST_FOR_EACH(link, &holds->buckets[i]) {
-            uint16_t slot = slot_of_key(LIST_ENTRY(link, struct key_hold, link)->key);
+            const struct key_hold *hold = LIST_ENTRY(link, struct key_hold, link);
+            const uint16_t slot = hold->is_unsharded ? SLOT_ANCHOR : slot_of_key(hold->key);
             is_held |= map_slot_owner(cluster->map, slot) == cluster->myself ||
                        cluster->map->slots[slot].importer == cluster->myself;
         }
@@ -117,12 +119,10 @@ static bool may_write(const struct command *command) {
     return (command->flags & COMMAND_WRITE) != 0 || (command->keys[0].flags & KEY_RW) != 0;
 }
 
-bool key_holds_has(const struct node *node, const struct queued_command *queued) {
+/* Whether the command may use a held key. */
+static bool uses_held_key(const struct node *node, const struct queued_command *queued) {
     const struct command *command = queued->command->command;
     const struct span *args = queued->args;
-    if (!may_write(command)) {
-        return false;
-    }
     if ((command->rules & RULE_RUNS_SCRIPT) != 0) {
         return has_served(node);
     }
@@ -139,6 +139,23 @@ bool key_holds_has(const struct node *node, const struct queued_command *queued)
     bool waits = has_any(node, args, indexes, count);
     memory_free(indexes);
     return waits;
+}
+
+bool key_holds_has(const struct node *node, const struct queued_command *queued) {
+    return may_write(queued->command->command) && uses_held_key(node, queued);
+}
+
+/* Whether a part of a cross-shard transaction reads, writes or watches a held key. */
+static bool part_uses_held_key(const struct node *node, const struct transaction *part) {
+    bool uses = false;
+    for (uint32_t i = 0; i < part->commands_count && !uses; i++) {
+        uses = route_is_about_data(part->commands[i].command->command) &&
+               uses_held_key(node, &part->commands[i]);
+    }
+    for (uint32_t i = 0; i < part->watched_count && !uses; i++) {
+        uses = key_holds_has_key(node, part->watched[i].key);
+    }
+    return uses;
 }
 
 bool key_holds_wait(const struct node *node, const struct connection *connection,
@@ -158,6 +175,9 @@ bool key_holds_wait(const struct node *node, const struct connection *connection
         return !is_queued && key_holds_has(node, &asked);
     }
     const struct transaction *transaction = connection->transaction;
+    if (request->is_step && remote_step_of(connection).will_pin) {
+        return part_uses_held_key(node, transaction);
+    }
     for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
         if (key_holds_has(node, &transaction->commands[i])) {
             return true;

@@ -27,6 +27,7 @@ struct key_hold {
     uint64_t hash;
     struct span key;   /* stays the holder's */
     const void *owner; /* who holds it */
+    bool is_unsharded; /* the key is in an unsharded database, so its slot is SLOT_ANCHOR */
 };
 
 struct key_holds {
@@ -53,7 +54,8 @@ static inline bool key_holds_any(const struct node *node) {
 bool key_holds_has_key(const struct node *node, struct span key);
 /* The command writes what is held. */
 bool key_holds_has(const struct node *node, const struct queued_command *queued);
-/* The request does, or its queue. */
+/* The request does, or its queue. PIN also waits for the keys that it reads or watches, because
+ * they must not change while their slots are locked. */
 bool key_holds_wait(const struct node *node, const struct connection *connection,
                     const struct request *request);
 

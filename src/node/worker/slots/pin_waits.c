@@ -1,10 +1,12 @@
 #include "node/worker/slots/pin_waits.h"
 
 #include "base/io/clock.h"
+#include "core/store/pinned_slots.h"
 #include "node/worker/cluster.h"
 #include "node/worker/databases.h"
 #include "node/worker/deadlines.h"
 #include "node/worker/route.h"
+#include "node/worker/script_needs.h"
 
 /* A mark has the ticket, in microseconds, above the low bits of the milliseconds of its renewal. */
 #define RENEWAL_BITS 16
@@ -116,73 +118,146 @@ struct wait {
     const struct node *node;
     uint64_t mark; /* the request's own */
     bool will_pin;
+    bool needs_shard;
     bool is_barred;
+    bool is_too_long;
+    bool has_unmarked; /* a mark was removed, so a younger PIN may proceed */
 };
 
-/* Whether the slot has a mark in force that is older than the request's own. */
-static bool has_older_mark(const struct wait *wait, uint16_t slot) {
-    const uint64_t mark =
-        atomic_load_explicit(&wait->node->cluster->pin_waits.marks[slot], memory_order_relaxed);
+/* Begins one attempt of a request that has waited since `ticket_us`. */
+static struct wait wait_of(const struct node *node, int64_t ticket_us, int64_t now_us) {
+    return (struct wait){
+        .node = node,
+        .mark =
+            (uint64_t)ticket_us << RENEWAL_BITS | ((uint64_t)(now_us / US_PER_MS) & RENEWAL_MASK),
+        .is_too_long = (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout,
+    };
+}
+
+/* Whether the place has a mark in force that is older than the request's own. */
+static bool has_older_mark(const struct wait *wait, const atomic_uint_least64_t *place) {
+    const uint64_t mark = atomic_load_explicit(place, memory_order_relaxed);
     return mark != 0 && mark >> RENEWAL_BITS < wait->mark >> RENEWAL_BITS &&
            ((wait->mark - mark + PIN_WAITS_LOOK_MS) & RENEWAL_MASK) < PIN_WAITS_MARK_MS;
 }
 
-static void look_at_slot(void *context, uint16_t slot) {
-    struct wait *wait = context;
-    wait->is_barred |= pins_has(wait->node->keyspace->pins, slot) ||
-                       (wait->will_pin && has_older_mark(wait, slot));
+/* Returns the result of the attempt. */
+static enum pin_wait result_of(const struct wait *wait) {
+    return !wait->is_barred    ? PIN_WAIT_NONE
+           : wait->is_too_long ? PIN_WAIT_IS_TOO_LONG
+                               : PIN_WAIT_GOES_ON;
 }
 
-static void mark_slot(void *context, uint16_t slot) {
-    const struct wait *wait = context;
-    if (!has_older_mark(wait, slot)) {
-        atomic_store_explicit(&wait->node->cluster->pin_waits.marks[slot], wait->mark,
-                              memory_order_relaxed);
+/* Sets or renews the request's mark while the wait goes on, and removes the mark afterwards. */
+static void update_mark(struct wait *wait, atomic_uint_least64_t *place) {
+    if (result_of(wait) == PIN_WAIT_GOES_ON) {
+        if (!has_older_mark(wait, place)) {
+            atomic_store_explicit(place, wait->mark, memory_order_relaxed);
+        }
+    } else if (atomic_load_explicit(place, memory_order_relaxed) >> RENEWAL_BITS ==
+               wait->mark >> RENEWAL_BITS) {
+        atomic_store_explicit(place, 0, memory_order_relaxed);
+        wait->has_unmarked = true;
     }
 }
 
-static void unmark_slot(void *context, uint16_t slot) {
-    const struct wait *wait = context;
-    atomic_uint_least64_t *mark = &wait->node->cluster->pin_waits.marks[slot];
-    if (atomic_load_explicit(mark, memory_order_relaxed) >> RENEWAL_BITS ==
-        wait->mark >> RENEWAL_BITS) {
-        atomic_store_explicit(mark, 0, memory_order_relaxed);
+/* Bars the request if the slot is locked, or a PIN if an older request waits for the slot. */
+static void look_at_slot(void *context, uint16_t slot) {
+    struct wait *wait = context;
+    wait->is_barred |=
+        pins_has(wait->node->keyspace->pins, slot) ||
+        (wait->will_pin && has_older_mark(wait, &wait->node->cluster->pin_waits.marks[slot]));
+}
+
+/* Applies update_mark() to one slot. */
+static void mark_slot(void *context, uint16_t slot) {
+    struct wait *wait = context;
+    update_mark(wait, &wait->node->cluster->pin_waits.marks[slot]);
+}
+
+/* Bars the request for the reasons that do not depend on its slots. */
+static void look_at_shard(struct wait *wait, bool is_step) {
+    const struct pins *pins = wait->node->keyspace->pins;
+    const struct pin_waits *waits = &wait->node->cluster->pin_waits;
+    wait->is_barred |= wait->needs_shard ? pins_any(pins) : is_step && pins_is_reserved(pins);
+    wait->is_barred |=
+        wait->will_pin &&
+        has_older_mark(wait, wait->needs_shard ? &waits->oldest_mark : &waits->shard_mark);
+}
+
+/* Applies update_mark() to the marks of the whole shard. */
+static void mark_shard(struct wait *wait) {
+    struct pin_waits *waits = &wait->node->cluster->pin_waits;
+    update_mark(wait, &waits->oldest_mark);
+    if (wait->needs_shard && !pins_has_orphan(wait->node->keyspace->pins)) {
+        update_mark(wait, &waits->shard_mark);
     }
 }
 
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin) {
     const struct node *node = worker->node;
+    struct request *noted = &connection->requests->items[connection->requests->next];
     const int64_t now_us = clock_monotonic_us();
-    const bool has_waited = request->awaits_pins;
-    const int64_t ticket_us = has_waited ? connection->pin_ticket_us : now_us;
-    struct wait wait = {
-        .node = node,
-        .mark =
-            (uint64_t)ticket_us << RENEWAL_BITS | ((uint64_t)(now_us / US_PER_MS) & RENEWAL_MASK),
-        .will_pin = will_pin,
-    };
+    const int64_t ticket_us = request->awaits_pins ? connection->pin_ticket_us : now_us;
+    noted->needs_shard =
+        node->cluster->is_primary &&
+        (request->needs_shard || script_needs_of(worker, connection, request).shard);
+    struct wait wait = wait_of(node, ticket_us, now_us);
+    wait.will_pin = will_pin;
+    wait.needs_shard = noted->needs_shard;
     struct walk walk = {
         .connection = connection, .pins = will_pin, .visit = look_at_slot, .context = &wait};
     walk_request(&walk, request);
-    const bool is_too_long =
-        (now_us - ticket_us) / US_PER_MS >= node->options->cluster_forward_timeout;
-    if (!wait.is_barred || is_too_long) {
-        if (has_waited) {
-            walk.visit = unmark_slot;
-            walk_request(&walk, request);
+    look_at_shard(&wait, request->is_step);
+    /* A request that is on its way to a stop keeps its marks until it is admitted there. */
+    const bool keeps_marks = wait.needs_shard && !worker_is_alone(worker);
+    if (!wait.is_barred && (!request->awaits_pins || keeps_marks)) {
+        return PIN_WAIT_NONE;
+    }
+    if (!wait.needs_shard) {
+        walk.visit = mark_slot;
+        walk_request(&walk, request);
+    }
+    mark_shard(&wait);
+    if (result_of(&wait) != PIN_WAIT_GOES_ON) {
+        if (wait.has_unmarked) {
             pin_waits_wake(node);
         }
-        return wait.is_barred ? PIN_WAIT_IS_TOO_LONG : PIN_WAIT_NONE;
+        return result_of(&wait);
     }
-    connection->requests->items[connection->requests->next].awaits_pins = true;
+    noted->awaits_pins = true;
     connection->pin_ticket_us = ticket_us;
-    walk.visit = mark_slot;
-    walk_request(&walk, request);
     /* A pin that ends just before this is seen at the next look. */
     atomic_fetch_or(&node->cluster->pin_waits.sleepers, worker_bit(worker));
     deadlines_add(worker, now_us + PIN_WAITS_LOOK_MS * US_PER_MS);
     return PIN_WAIT_GOES_ON;
+}
+
+bool pin_waits_is_overtaken(struct worker *worker, const struct connection *connection) {
+    const struct node *node = worker->node;
+    if (!pins_any(node->keyspace->pins) || !node->cluster->is_primary) {
+        return false;
+    }
+    const struct request *request = &connection->requests->items[connection->requests->next];
+    if (request->is_step || request->is_for_node) {
+        return false;
+    }
+    struct wait wait = {.node = node};
+    walk_request(&(struct walk){.connection = connection, .visit = look_at_slot, .context = &wait},
+                 request);
+    return wait.is_barred || script_needs_of(worker, connection, request).shard;
+}
+
+enum pin_wait pin_waits_admit_job(const struct node *node, const struct slot_set *slots,
+                                  int64_t ticket_us) {
+    struct wait wait = wait_of(node, ticket_us, clock_monotonic_us());
+    wait.is_barred = pins_first_needed(node->keyspace->pins, slots) < SLOTS;
+    for (uint32_t slot = 0; (slot = slot_set_next(slots, slot)) < SLOTS; slot++) {
+        mark_slot(&wait, (uint16_t)slot);
+    }
+    mark_shard(&wait);
+    return result_of(&wait);
 }
 
 void pin_waits_wake(const struct node *node) {

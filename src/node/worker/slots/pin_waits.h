@@ -8,6 +8,10 @@
  *     leaves, need not take its marks back.
  *  4. A request that has waited for cluster-forward-timeout gets an error. That happens only while
  *     the shard that decides a transaction is down.
+ *  5. A request that may use any slot (script_needs.h) waits until the shard has no slot locks, and
+ *     marks the whole shard. It then runs in a stop, so that no PIN can overtake it. It sets no
+ *     such mark while a part is orphaned, because one stuck transaction would then stop all others.
+ *  6. PIN takes the write token, so no slot is locked while a script that has written is running.
  *
  * Thread: the worker that has the connection.
  */
@@ -29,12 +33,15 @@ struct connection;
 struct node;
 struct queued_command;
 struct request;
+struct slot_set;
 struct worker;
 
 /* Of a node. Zeroed at first. */
 struct pin_waits {
     atomic_uint_least64_t sleepers;     /* bits: workers with requests that wait */
     atomic_uint_least64_t marks[SLOTS]; /* a ticket, and when it was renewed; 0: none */
+    atomic_uint_least64_t shard_mark;   /* of the oldest request that waits for the whole shard */
+    atomic_uint_least64_t oldest_mark;  /* of the oldest request that waits for anything */
     atomic_uint_least64_t last_holder;
     atomic_bool needs_resolver; /* resolver.h */
     /* As of the resolver's last round: open_transactions.h. */
@@ -60,6 +67,13 @@ enum pin_wait { PIN_WAIT_NONE, PIN_WAIT_GOES_ON, PIN_WAIT_IS_TOO_LONG };
 /* Whether the request must wait. `will_pin`: it is a PIN, which also waits behind older marks. */
 enum pin_wait pin_waits_admit(struct worker *worker, struct connection *connection,
                               const struct request *request, bool will_pin);
+/* Whether another worker has locked a slot that the running request needs, since its admission. The
+ * caller holds the write token, so no further slot can be locked. */
+bool pin_waits_is_overtaken(struct worker *worker, const struct connection *connection);
+/* Whether a job that removes keys from these slots must wait. `ticket_us` is the monotonic time of
+ * its first attempt. The job repeats the call every PIN_WAITS_LOOK_MS, with its stores locked. */
+enum pin_wait pin_waits_admit_job(const struct node *node, const struct slot_set *slots,
+                                  int64_t ticket_us);
 /* Whether a command that cannot wait needs a pinned slot that is not the connection's own: a
  * command of a script, or a blocked one. `connection` is NULL for the latter. */
 bool pin_waits_bar(const struct node *node, const struct connection *connection, uint32_t database,

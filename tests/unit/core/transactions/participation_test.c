@@ -164,6 +164,29 @@ START_TEST(pin_needs_a_valid_queue_a_coordinator_and_unchanged_keys) {
 }
 END_TEST
 
+START_TEST(a_reservation_excludes_other_parts_until_its_record_is_deleted) {
+    struct scene *scene = scene_new();
+    const char slot[] = {LOW_SLOT, 0};
+    pin(scene);
+    scene->input.reserves_shard = true;
+    ck_assert(!run(scene, &scene->resolver, STEP_PIN, NONE));
+    participation_release(&scene->tunnel, &scene->pins);
+    pin(scene);
+    scene->input.reserves_shard = false;
+    ck_assert(!run(scene, &scene->resolver, STEP_PIN, NONE));
+    ck_assert(run(scene, &scene->tunnel, STEP_PREPARE, NONE));
+    ck_assert(!pins_has_orphan(&scene->pins));
+    participation_release(&scene->tunnel, &scene->pins);
+    ck_assert(pins_has_orphan(&scene->pins));
+    ck_assert(!run(scene, &scene->tunnel, STEP_PIN, NONE));
+    ck_assert(run(scene, &scene->resolver, STEP_COMMIT, span_of(slot, sizeof(slot))));
+    pin(scene);
+    ck_assert(!pins_is_reserved(&scene->pins));
+    ck_assert(!pins_has_orphan(&scene->pins));
+    scene_free(scene);
+}
+END_TEST
+
 START_TEST(locks_do_not_count_in_the_same_epoch_of_another_group) {
     static const enum step steps[] = {STEP_LOOK, STEP_RUN, STEP_PREPARE, STEP_DECIDE};
     struct scene *scene = scene_new();
@@ -290,6 +313,7 @@ int main(void) {
     const TTest *tests[] = {
         pin_locks_each_slot_once_and_names_the_lowest,
         pin_needs_a_valid_queue_a_coordinator_and_unchanged_keys,
+        a_reservation_excludes_other_parts_until_its_record_is_deleted,
         locks_do_not_count_in_the_same_epoch_of_another_group,
         no_record_names_an_unknown_shard_epoch_or_holder,
         an_abandoned_part_stays_locked_and_commits_once_at_the_time_of_its_pin,

@@ -1,0 +1,380 @@
+#include "core/execute/script_traits.h"
+
+#include "base/buffer.h"
+#include "core/execute/lua_tokens.h"
+#include "core/store/features.h"
+
+/* What a name stands for. */
+enum role {
+    ROLE_NONE,
+    ROLE_REDIS,    /* the table `redis` */
+    ROLE_CALL,     /* an alias of redis.call or redis.pcall */
+    ROLE_ESCAPE,   /* gives access to globals without naming them */
+    ROLE_KEYS,     /* the table of declared keys */
+    ROLE_KEY,      /* one declared key */
+    ROLE_READER,   /* a built-in function that does not modify its table argument */
+    ROLE_CALLBACK, /* a registered function */
+};
+
+struct token {
+    struct span text;
+    enum token_kind kind;
+    size_t next;      /* the following token; for an opening bracket, the one after its partner */
+    bool is_declared; /* a name that `local`, `for` or `function` introduces */
+    bool is_accepted; /* this occurrence gives a name its role */
+};
+
+struct analysis {
+    const struct command_table *commands;
+    struct script_traits traits;
+    struct token *tokens;
+    size_t count;
+    struct span names[SCRIPT_TRAITS_NAMES_MAX];
+    enum role roles[SCRIPT_TRAITS_NAMES_MAX];
+    size_t names_count;
+};
+
+/* ---- tokens: an index outside the source is allowed, and matches nothing ---- */
+
+/* Returns the kind of a token. */
+static enum token_kind kind_at(const struct analysis *self, size_t at) {
+    return at < self->count ? self->tokens[at].kind : TOKEN_END;
+}
+
+/* Whether the token is this word or symbol. */
+static bool is(const struct analysis *self, size_t at, const char *text) {
+    return at < self->count && self->tokens[at].kind != TOKEN_STRING &&
+           span_equal(self->tokens[at].text, span_of_string(text));
+}
+
+/* Whether the token is one of these single-character symbols. */
+static bool is_any(const struct analysis *self, size_t at, const char *symbols) {
+    return kind_at(self, at) == TOKEN_SYMBOL && self->tokens[at].text.length == 1 &&
+           memchr(symbols, self->tokens[at].text.bytes[0], strlen(symbols)) != NULL;
+}
+
+/* Skips one token, or a pair of brackets with its contents. */
+static size_t skip(const struct analysis *self, size_t at) {
+    return at < self->count ? self->tokens[at].next : at + 1;
+}
+
+/* Sets token.next of all tokens. Works backwards, so that inner brackets are matched first. */
+static void match_brackets(struct analysis *self) {
+    for (size_t at = self->count; at-- > 0;) {
+        size_t last = at;
+        if (is_any(self, at, "([{")) {
+            last++;
+            while (last < self->count && !is_any(self, last, ")]}")) {
+                last = skip(self, last);
+            }
+        }
+        self->tokens[at].next = last + 1;
+    }
+}
+
+/* Whether the variable that ends before this token is the target of an assignment. */
+static bool is_assigned(const struct analysis *self, size_t at) {
+    while (is(self, at, ",")) {
+        at = skip(self, at + 1);
+        while (is_any(self, at, ".:([{") || kind_at(self, at) == TOKEN_STRING) {
+            at = is_any(self, at, ".:") ? at + 2 : skip(self, at);
+        }
+    }
+    return is(self, at, "=");
+}
+
+/* Whether the token cannot continue the preceding expression. */
+static bool ends_expression(const struct analysis *self, size_t at) {
+    return at >= self->count || is_any(self, at, ",;)}") ||
+           (kind_at(self, at) == TOKEN_WORD && !is(self, at, "and") && !is(self, at, "or"));
+}
+
+/* ---- names ---- */
+
+/* Returns the role of a variable. The name of a field has none. */
+static enum role role_at(const struct analysis *self, size_t at) {
+    if (kind_at(self, at) != TOKEN_WORD || is_any(self, at - 1, ".:")) {
+        return ROLE_NONE;
+    }
+    for (size_t i = 0; i < self->names_count; i++) {
+        if (span_equal(self->names[i], self->tokens[at].text)) {
+            return self->roles[i];
+        }
+    }
+    return ROLE_NONE;
+}
+
+/* Gives a new name its role, if there is space. */
+static void add_name(struct analysis *self, struct span name, enum role role) {
+    if (self->names_count < SCRIPT_TRAITS_NAMES_MAX) {
+        self->names[self->names_count] = name;
+        self->roles[self->names_count++] = role;
+    }
+}
+
+/* Accepts an occurrence that gives a name this role. Returns false if the name cannot have it. */
+static bool bind_name(struct analysis *self, size_t at, enum role role) {
+    if (kind_at(self, at) != TOKEN_WORD) {
+        return false;
+    }
+    if (role_at(self, at) == ROLE_NONE) {
+        add_name(self, self->tokens[at].text, role);
+    }
+    self->tokens[at].is_accepted = role_at(self, at) == role;
+    return self->tokens[at].is_accepted;
+}
+
+/* Whether the whole expression that begins here is a declared key. */
+static bool is_key(const struct analysis *self, size_t at) {
+    if (role_at(self, at) == ROLE_KEYS && is(self, at + 1, "[")) {
+        return ends_expression(self, skip(self, at + 1));
+    }
+    return role_at(self, at) == ROLE_KEY && ends_expression(self, at + 1);
+}
+
+/* Whether the whole expression that begins here is `function(KEYS, ...)`. */
+static bool reads_keys(const struct analysis *self, size_t at, const char *function) {
+    return is(self, at, function) && is(self, at + 1, "(") && role_at(self, at + 2) == ROLE_KEYS &&
+           is_any(self, at + 3, ",)") && ends_expression(self, skip(self, at + 1));
+}
+
+/* Whether `redis.call` or `redis.pcall` begins here. */
+static bool is_redis_call(const struct analysis *self, size_t at) {
+    return is(self, at, "redis") && is(self, at + 1, ".") &&
+           (is(self, at + 2, "call") || is(self, at + 2, "pcall"));
+}
+
+/* ---- declarations ---- */
+
+/* Marks a list of names as declared, and returns the token after the list. */
+static size_t declare(struct analysis *self, size_t at) {
+    while (kind_at(self, at) == TOKEN_WORD) {
+        self->tokens[at++].is_declared = true;
+        if (!is(self, at, ",")) {
+            break;
+        }
+        at++;
+    }
+    return at;
+}
+
+/* Reads `local a, b = ...` from its first name on. */
+static void read_local(struct analysis *self, size_t name) {
+    const size_t end = declare(self, name);
+    if (!is(self, end, "=")) {
+        return;
+    }
+    size_t value = end + 1;
+    if (is_redis_call(self, value) && ends_expression(self, value + 3)) {
+        self->tokens[value].is_accepted = bind_name(self, name, ROLE_CALL);
+    }
+    for (; name < end && is_any(self, value - 1, "=,") && is_key(self, value); name += 2) {
+        bind_name(self, name, ROLE_KEY);
+        value = (is(self, value + 1, "[") ? skip(self, value + 1) : value + 1) + 1;
+    }
+}
+
+/* Reads the head of a loop from its first name on. */
+static void read_for(struct analysis *self, size_t name) {
+    const size_t end = declare(self, name);
+    if (end == name + 3 && is(self, end, "in") &&
+        (reads_keys(self, end + 1, "ipairs") || reads_keys(self, end + 1, "pairs"))) {
+        bind_name(self, name + 2, ROLE_KEY);
+    }
+}
+
+/* Reads the name and the parameters that follow the keyword `function`. */
+static void read_function(struct analysis *self, size_t name) {
+    size_t open = declare(self, name);
+    if (role_at(self, name) == ROLE_CALLBACK && is(self, open, "(")) {
+        bind_name(self, name, ROLE_CALLBACK);
+        bind_name(self, open + 1, ROLE_KEYS);
+    }
+    while (is_any(self, open, ".:")) {
+        open += 2;
+    }
+    declare(self, open + 1);
+}
+
+/* Finds the callback in the arguments of redis.register_function, which begin at `open`. */
+static void read_registration(struct analysis *self, size_t open) {
+    size_t callback = open + 3;
+    if (kind_at(self, open + 1) != TOKEN_STRING) {
+        size_t field = is(self, open, "(") ? open + 2 : open + 1;
+        while (field < skip(self, open) && !is(self, field, "callback")) {
+            field = skip(self, field);
+        }
+        callback = field + 2;
+    }
+    if (callback >= skip(self, open) || !is_any(self, callback - 1, ",=")) {
+        return;
+    }
+    if (is(self, callback, "function")) {
+        bind_name(self, callback + 2, ROLE_KEYS);
+    } else if (ends_expression(self, callback + 1)) {
+        bind_name(self, callback, ROLE_CALLBACK);
+    }
+}
+
+/* Gives roles to the predefined names and to those that the source declares. */
+static void find_roles(struct analysis *self) {
+    static const struct {
+        const char *name;
+        enum role role;
+    } predefined[] = {
+        {"redis", ROLE_REDIS},   {"KEYS", ROLE_KEYS},         {"unpack", ROLE_READER},
+        {"ipairs", ROLE_READER}, {"pairs", ROLE_READER},      {"_G", ROLE_ESCAPE},
+        {"load", ROLE_ESCAPE},   {"loadstring", ROLE_ESCAPE},
+    };
+    for (size_t i = 0; i < sizeof(predefined) / sizeof(predefined[0]); i++) {
+        add_name(self, span_of_string(predefined[i].name), predefined[i].role);
+    }
+    for (size_t at = 0; at < self->count; at++) {
+        if (is(self, at, "register_function") && is(self, at - 2, "redis")) {
+            read_registration(self, at + 1);
+        }
+    }
+    for (size_t at = 0; at < self->count; at++) {
+        if (is(self, at, "local")) {
+            read_local(self, at + 1);
+        } else if (is(self, at, "for")) {
+            read_for(self, at + 1);
+        } else if (is(self, at, "function")) {
+            read_function(self, at + 1);
+        }
+    }
+}
+
+/* ---- calls ---- */
+
+/* Whether the argument at this position may be a key. With `or_later`, all later arguments count,
+ * too. If the positions of keys depend on other arguments, any argument may be one. */
+static bool may_be_key(const struct command *row, int position, bool or_later) {
+    bool may_be = row->find_keys != NULL;
+    for (size_t i = 0; i < COMMAND_KEY_SPECS_MAX && row->keys[i].flags != 0; i++) {
+        const struct key_spec *spec = &row->keys[i];
+        const int offset = position - spec->begin;
+        if (spec->keyword != NULL || spec->step == 0) {
+            return true;
+        }
+        may_be |= (spec->flags & KEY_NOT_KEY) == 0 && (spec->last < 0 || offset <= spec->last) &&
+                  (or_later || (offset >= 0 && offset % spec->step == 0));
+    }
+    return may_be;
+}
+
+/* Whether all keys are declared in the argument list that begins at `open`. */
+static bool has_declared_keys(const struct analysis *self, const struct command *row, size_t open) {
+    const size_t close = skip(self, open) - 1;
+    int position = 1;
+    for (size_t first = open + 3; first < close; position++) {
+        size_t end = first;
+        while (end < close && !is(self, end, ",")) {
+            end = skip(self, end);
+        }
+        /* A function call or `...` at the end expands to any number of arguments. */
+        const bool is_single = end < close || is(self, end - 1, "]") ||
+                               kind_at(self, end - 1) == TOKEN_WORD ||
+                               (end == first + 1 && kind_at(self, first) == TOKEN_STRING);
+        if (may_be_key(row, position, !is_single) && !is_key(self, first) &&
+            !reads_keys(self, first, "unpack")) {
+            return false;
+        }
+        first = end + 1;
+    }
+    return true;
+}
+
+/* Accounts for a use of redis.call. `open` is the token after it. */
+static void check_call(struct analysis *self, size_t open) {
+    const bool is_literal = is(self, open, "(") && kind_at(self, open + 1) == TOKEN_STRING &&
+                            is_any(self, open + 2, ",)");
+    const struct command_entry *entry =
+        is_literal ? command_table_find(self->commands, self->tokens[open + 1].text) : NULL;
+    if (entry == NULL || entry->command->subcommands != NULL) {
+        script_traits_add_unknown(&self->traits);
+        return;
+    }
+    const struct command *row = entry->command;
+    const bool writes = (row->flags & COMMAND_WRITE) != 0;
+    self->traits.flags |= row->flags & (COMMAND_WRITE | COMMAND_DENY_OOM);
+    self->traits.adds_data |= writes && (row->rules & RULE_DELETES) == 0;
+    self->traits.has_undeclared_keys |= (writes && row->keys[0].flags == 0) ||
+                                        row->reads_any_key != NULL || row->databases.first != 0 ||
+                                        !has_declared_keys(self, row, open);
+}
+
+/* Whether this occurrence of KEYS neither modifies the table nor passes it on. */
+static bool only_reads_table(const struct analysis *self, size_t at) {
+    if (is(self, at + 1, "[")) {
+        return !is_assigned(self, skip(self, at + 1));
+    }
+    return is(self, at - 1, "#") || (is(self, at - 1, "(") && role_at(self, at - 2) == ROLE_READER);
+}
+
+/* Accounts for one occurrence of a name that has a role. */
+static void check_use(struct analysis *self, size_t at, enum role role) {
+    if (role == ROLE_ESCAPE || (role == ROLE_REDIS && !is(self, at + 1, "."))) {
+        script_traits_add_unknown(&self->traits);
+    } else if (role == ROLE_CALL) {
+        check_call(self, at + 1);
+    } else if (is_redis_call(self, at)) {
+        check_call(self, at + 3);
+    }
+    self->traits.has_undeclared_keys |= self->tokens[at].is_declared || is_assigned(self, at + 1) ||
+                                        role == ROLE_CALLBACK ||
+                                        (role == ROLE_KEYS && !only_reads_table(self, at));
+}
+
+/* ---- the source ---- */
+
+void script_traits_add_unknown(struct script_traits *traits) {
+    traits->has_unknown_commands = true;
+    traits->has_undeclared_keys = true;
+    traits->adds_data = true;
+    traits->flags |= COMMAND_WRITE | COMMAND_DENY_OOM;
+}
+
+void script_traits_add_word(struct script_traits *traits, const struct command_table *commands,
+                            struct span word) {
+    const struct command_entry *entry = command_table_find(commands, word);
+    unsigned level = 0;
+    if (entry != NULL) {
+        const struct command *row = entry->command;
+        traits->leaves_database |=
+            row->databases.first != 0 || (row->rules & RULE_FLUSHES_ALL) != 0;
+        level = row->databases.is_selected ? FEATURES_ONE_SERVER : row->features;
+    } else if (span_is(word, "idmp") || span_is(word, "idmpauto")) {
+        level = FEATURES_STREAMS_8_8; /* Options of XADD. */
+    }
+    traits->features = level > traits->features ? level : traits->features;
+}
+
+struct script_traits script_traits_of(const struct command_table *commands, struct span source) {
+    struct analysis self = {.commands = commands};
+    struct buffer tokens = BUFFER_EMPTY;
+    struct token token = {.kind = TOKEN_END};
+    while ((token.kind = lua_tokens_take(&source, &token.text)) != TOKEN_END) {
+        if (token.kind == TOKEN_STRING) {
+            script_traits_add_word(&self.traits, commands, token.text);
+        }
+        if (self.count++ < SCRIPT_TRAITS_TOKENS_MAX) {
+            buffer_append(&tokens, &token, sizeof(token));
+        }
+    }
+    if (self.count > SCRIPT_TRAITS_TOKENS_MAX) {
+        script_traits_add_unknown(&self.traits);
+        self.count = 0;
+    }
+    self.tokens = (void *)tokens.bytes;
+    match_brackets(&self);
+    find_roles(&self);
+    for (size_t at = 0; at < self.count; at++) {
+        const enum role role = role_at(&self, at);
+        if (role != ROLE_NONE && !self.tokens[at].is_accepted) {
+            check_use(&self, at, role);
+        }
+    }
+    buffer_free(&tokens);
+    return self.traits;
+}

@@ -1,0 +1,82 @@
+#include "node/worker/script_needs.h"
+
+#include "core/execute/script_traits.h"
+#include "node/worker/cluster.h"
+#include "node/worker/databases.h"
+
+/* The first argument of EVAL or FCALL after the number of keys. */
+#define FIRST_SCRIPT_ARGUMENT 3
+
+struct needs_walk {
+    struct worker *worker;
+    uint32_t database;
+    bool is_queue;
+    struct script_needs needs;
+};
+
+/* Returns the traits of the command's script, given the command's arguments. */
+static struct script_traits traits_of(struct needs_walk *walk,
+                                      const struct queued_command *command) {
+    const struct node *node = walk->worker->node;
+    struct script_traits traits = {.flags = 0};
+    const enum script_lookup lookup = node->script_texts->traits(walk->worker, command, &traits);
+    walk->needs.stop |= lookup == SCRIPT_NEEDS_STOP;
+    if (lookup == SCRIPT_IS_MISSING && walk->is_queue) {
+        script_traits_add_unknown(&traits); /* The script may be loaded before its turn. */
+    }
+    for (uint32_t i = FIRST_SCRIPT_ARGUMENT; traits.has_unknown_commands && i < command->args_count;
+         i++) {
+        script_traits_add_word(&traits, node->commands, command->args[i]);
+    }
+    return traits;
+}
+
+/* Adds the needs of one command. */
+static void add_command(struct needs_walk *walk, const struct queued_command *command) {
+    const struct cluster *cluster = walk->worker->node->cluster;
+    const struct command *row = command->command->command;
+    struct script_needs *needs = &walk->needs;
+    if ((row->rules & RULE_RUNS_SCRIPT) == 0) {
+        const bool changes_functions =
+            (row->categories & CATEGORY_SCRIPTING) != 0 && (row->flags & COMMAND_WRITE) != 0;
+        needs->shard |= changes_functions;
+        return;
+    }
+    const struct script_traits traits = traits_of(walk, command);
+    /* All keys of an unsharded database have the same lock. */
+    const bool is_unsharded = cluster != NULL && cluster_keeps_whole(cluster, walk->database);
+    needs->shard |= traits.has_undeclared_keys && (!is_unsharded || traits.leaves_database);
+    if ((row->flags & COMMAND_READONLY) != 0) {
+        return;
+    }
+    needs->features = traits.features > needs->features ? traits.features : needs->features;
+    if (walk->is_queue) {
+        const unsigned declared = queued_command_flags(walk->worker, command);
+        needs->flags |= (declared & COMMAND_MAY_REPLICATE) != 0 ? traits.flags : 0;
+        needs->adds_data |=
+            traits.adds_data && (declared & (COMMAND_WRITE | COMMAND_MAY_REPLICATE)) != 0;
+    }
+}
+
+struct script_needs script_needs_of_queue(struct worker *worker,
+                                          const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    struct needs_walk walk = {.worker = worker, .database = connection->database, .is_queue = true};
+    for (uint32_t i = 0; transaction != NULL && i < transaction->commands_count; i++) {
+        const struct queued_command *command = &transaction->commands[i];
+        add_command(&walk, command);
+        walk.database = databases_behind(connection, command, walk.database);
+    }
+    return walk.needs;
+}
+
+struct script_needs script_needs_of(struct worker *worker, const struct connection *connection,
+                                    const struct request *request) {
+    if ((request->command->command->rules & RULE_RUNS_QUEUE) != 0) {
+        return script_needs_of_queue(worker, connection);
+    }
+    const struct queued_command command = request_command(connection, request);
+    struct needs_walk walk = {.worker = worker, .database = connection->database};
+    add_command(&walk, &command);
+    return walk.needs;
+}

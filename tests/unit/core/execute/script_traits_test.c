@@ -1,0 +1,131 @@
+#include "core/execute/script_traits.h"
+
+#include "core/store/features.h"
+#include "node/server/server.h"
+#include "tests/unit/unit.h"
+
+#define LIBRARY "#!lua name=library\n"
+#define GET_KEY " redis.call('get', key) "
+
+/* Analyzes the source. Each prefix is analyzed, too, since a source need not compile. */
+static struct script_traits traits_of(const char *source) {
+    struct command_table *commands =
+        command_table_new(server_command_families, server_command_families_count);
+    for (size_t length = 0; length < strlen(source) && length < UINT8_MAX; length++) {
+        script_traits_of(commands, span_of(source, length));
+    }
+    const struct script_traits traits = script_traits_of(commands, span_of_string(source));
+    command_table_free(commands);
+    return traits;
+}
+
+START_TEST(common_uses_of_declared_keys_are_recognized) {
+    static const char *const sources[] = {
+        "return 1",
+        "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.pcall(\"del\", KEYS[1]) end",
+        "#!lua flags=allow-oom\nredis.call('set', KEYS[1], tostring(1.5), 'px', f(1, 2))",
+        "local key = KEYS[1]" GET_KEY "return {key, 1}",
+        "local a, key, n = KEYS[1], KEYS[2], 5; redis.call('lmove', a, key, 'left', 'left')",
+        "for i = 1, #KEYS do redis.call('incr', KEYS[i]) end",
+        "for _, key in ipairs(KEYS) do" GET_KEY "end",
+        "redis.call('del', unpack(KEYS)) redis.call('rpush', KEYS[1], unpack(ARGV))",
+        "redis.call('mset', KEYS[1], 'a', KEYS[2], 'b') redis.call('publish', 'c', 'd')",
+        "local call = redis.call; call('incr', KEYS[1]) call('time') redis.log(1, 'KEYS')",
+        "-- redis.call(x)\n--[=[ ]] \n redis.call(x) ]=] return [[redis]], 'a\\'redis'",
+        LIBRARY "redis.register_function('f', function(k) redis.call('incr', k[1]) end)",
+        LIBRARY "local function f(k, a) local key = k[1]" GET_KEY
+                "end redis.register_function{function_name = 'f', callback = f}",
+    };
+    for (size_t i = 0; i < UNIT_COUNT(sources); i++) {
+        ck_assert_msg(!traits_of(sources[i]).has_undeclared_keys, "%s", sources[i]);
+    }
+}
+END_TEST
+
+START_TEST(any_other_key_counts_as_undeclared) {
+    static const char *const sources[] = {
+        "redis.call('incr', 'c')",
+        "redis.call('incr', ARGV[1])",
+        "redis.call('incr', KEYS[1] .. 'x')",
+        "redis.call('incr', KEYS[2] or 'c')",
+        "redis.call('incr', KEYS[1]:upper())",
+        "redis.call('rename', KEYS[1], 'c')",
+        "redis.call('mset', KEYS[1], 1, 'c', 2)",
+        "redis.call('mset', KEYS[1], unpack(ARGV))",
+        "redis.call('zunionstore', KEYS[1], 1, 'c')",
+        "redis.call('sort', KEYS[1], KEYS[2], KEYS[3])",
+        "redis.call('move', KEYS[1], 1)",
+        "redis.call('select', 1)",
+        "redis.call('flushdb')",
+        "redis.call('xgroup', 'create', 'c', 'g', 0)",
+        "redis.call('get' .. 'set', KEYS[1])",
+        "redis.call(unpack(ARGV))",
+        "pcall(redis.call, 'incr', 'c')",
+        "local r = redis r.call('incr', 'c')",
+        "local call = redis.call call('incr', 'c')",
+        "local call = redis.call f(call)",
+        "redis['call']('incr', 'c')",
+        "_G.redis.call('incr', 'c')",
+        "loadstring(ARGV[1])()",
+        "local n = 1. redis.call('incr', 'c')",
+        "-- comment\rredis.call('incr', 'c')",
+        "KEYS[1] = 'c'",
+        "KEYS[1], t.a[1] = 'c', 1",
+        "table.insert(KEYS, 'c')",
+        "local KEYS = ARGV",
+        "local function unpack() return 'c' end",
+        "local key = KEYS[1] key = 'c'" GET_KEY,
+        "local key = KEYS[1]\n.. 'x'" GET_KEY,
+        "local a, key = KEYS[1], 'c'" GET_KEY,
+        "local key = KEYS[1] for _, key in ipairs(ARGV) do" GET_KEY "end",
+        "local key = KEYS[1] local function f(a, key)" GET_KEY "end",
+        "for key in ipairs(KEYS) do" GET_KEY "end",
+        LIBRARY "redis.register_function('f', function(k, a) redis.call('incr', a[1]) end)",
+        LIBRARY "local function f(k) redis.call('incr', k[1]) f({'c'}) end "
+                "redis.register_function('f', f)",
+    };
+    for (size_t i = 0; i < UNIT_COUNT(sources); i++) {
+        ck_assert_msg(traits_of(sources[i]).has_undeclared_keys, "%s", sources[i]);
+    }
+}
+END_TEST
+
+START_TEST(the_commands_determine_what_a_script_needs) {
+    ck_assert_uint_eq(traits_of("redis.call('get', 'c')").flags, 0);
+    ck_assert_uint_eq(traits_of("redis.call('del', 'c')").flags, COMMAND_WRITE);
+    ck_assert_uint_eq(traits_of("redis.call(ARGV[1])").flags, COMMAND_WRITE | COMMAND_DENY_OOM);
+    ck_assert(!traits_of("redis.call('del', 'c')").adds_data);
+    ck_assert(traits_of("redis.call('incr', 'c')").adds_data);
+    ck_assert(!traits_of("redis.call(name, '')").leaves_database);
+    ck_assert(traits_of("local name = 'SELECT'").leaves_database);
+    ck_assert_uint_eq(traits_of("f('JSON.SET')").features, FEATURES_DOCUMENTS);
+}
+END_TEST
+
+START_TEST(the_worst_case_is_assumed_beyond_the_limits) {
+    struct buffer source = BUFFER_EMPTY;
+    for (int i = 0; i < SCRIPT_TRAITS_NAMES_MAX; i++) {
+        buffer_format(&source, "local key%d = KEYS[1] ", i);
+    }
+    buffer_format(&source, "local call = redis.call%c", '\0');
+    ck_assert(traits_of(source.bytes).has_unknown_commands);
+    buffer_clear(&source);
+    for (int i = 0; i < SCRIPT_TRAITS_TOKENS_MAX; i++) {
+        buffer_append_byte(&source, '(');
+    }
+    buffer_format(&source, "'move'%c", '\0');
+    const struct script_traits traits = traits_of(source.bytes);
+    ck_assert(traits.has_unknown_commands && traits.leaves_database);
+    buffer_free(&source);
+}
+END_TEST
+
+int main(void) {
+    const TTest *tests[] = {
+        common_uses_of_declared_keys_are_recognized,
+        any_other_key_counts_as_undeclared,
+        the_commands_determine_what_a_script_needs,
+        the_worst_case_is_assumed_beyond_the_limits,
+    };
+    return unit_run(unit_suite("script_traits", tests, UNIT_COUNT(tests)));
+}
