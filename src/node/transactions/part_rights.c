@@ -113,7 +113,7 @@ void part_rights_run(const struct part_rights *rights, struct session *session) 
         set_restricted(connection, rights->user != NULL);
     }
     transaction_run(session);
-    if (connection->user == rights->user) {
+    if (rights->user != NULL && connection->user == rights->user) {
         connection->user = current;
     }
     set_restricted(connection, !connection->user->is_unrestricted);
