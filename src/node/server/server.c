@@ -38,6 +38,7 @@
 #include "node/transactions/resolver.h"
 #include "node/undo/undo.h"
 #include "node/worker/cold/cold_threads.h"
+#include "node/worker/connection/client_ids.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/hot/hot_tracking.h"
@@ -123,6 +124,9 @@ static void node_init(struct server *server) {
     node->tls_options = &options->tls;
     node->tls = tls_new();
     node->server = server;
+    if (options->cluster.enabled) {
+        client_ids_randomize(node);
+    }
     users_init(&node_state_writable(node)->users);
     denial_log_init(&node->denials);
     node_state_writable(node)->protected_mode = options->server.protected_mode;

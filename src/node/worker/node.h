@@ -207,6 +207,7 @@ struct node {
     struct hot_keys *hot_keys;    /* NULL: keys are not sampled */
     struct key_holds *key_holds;  /* keys whose writes wait; NULL: none ever do */
     struct slot_load *slot_loads; /* what clients cost in each slot; NULL: not counted */
+    uint64_t client_id_base;      /* client_ids.h */
     struct client_links links;    /* without read: there are none */
 
     /* The server layer's functions. Any worker may call them, unless the comment names one. */

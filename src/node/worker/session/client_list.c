@@ -2,6 +2,7 @@
  * still. */
 #include "base/memory.h"
 #include "node/worker/blocking.h"
+#include "node/worker/connection/client_ids.h"
 #include "node/worker/session/client_commands.h"
 #include "node/worker/session/client_filter.h"
 #include "node/worker/session/transactions.h"
@@ -171,12 +172,23 @@ static void kill_client(const struct session *session, const struct client *clie
     }
 }
 
+/* Replies with an error and returns true if the filter selects an ID of another node. */
+static bool reject_foreign_ids(struct session *session, const struct client_filter *filter) {
+    const struct client_condition *condition = &filter->conditions[CLIENT_ID][0];
+    for (int64_t i = 0; i < condition->number; i++) {
+        if (client_ids_reject_foreign(session, condition->ids[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* With a single argument, the old form, that argument is the client's address. */
 void client_kill_command(struct session *session) {
     struct client_filter filter = {.skips_me = session->args_count > 3};
     if (session->args_count == 3) {
         filter.conditions[CLIENT_ADDRESS][0].value = &session->args[2];
-    } else if (!client_filter_parse(session, &filter)) {
+    } else if (!client_filter_parse(session, &filter) || reject_foreign_ids(session, &filter)) {
         client_filter_free(&filter);
         return;
     }
@@ -231,7 +243,7 @@ void client_unblock_command(struct session *session) {
         reply_error(session->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         return;
     }
-    if (session_integer(session, 2, &id, NULL)) {
+    if (session_integer(session, 2, &id, NULL) && !client_ids_reject_foreign(session, id)) {
         reply_integer(session->reply, id > 0 && unblock(session_node(session), id, error));
     }
 }
