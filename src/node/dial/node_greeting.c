@@ -21,6 +21,7 @@ void node_greeting_begin(struct node_greeting *greeting, struct node_dial *dial,
         node_dial_send_nonce(dial);
         greeting->stage = NODE_GREETING_NONCE;
     } else if (dial->identity->password[0] != '\0') {
+        buffer_append_string(&dial->stream->out, NODE_GREETING_MARK);
         node_dial_send_auth(dial);
         greeting->stage = NODE_GREETING_AUTH;
     } else {

@@ -34,6 +34,10 @@ struct node_greeting {
     size_t line_bytes; /* of that line */
 };
 
+/* An empty request, which every version ignores. It precedes AUTH, so that a node at maxclients can
+ * tell the greeting from a client's login. */
+#define NODE_GREETING_MARK "*0\r\n"
+
 enum node_greeting_status {
     NODE_GREETING_GOES_ON,
     NODE_GREETING_DONE,     /* `text` is the answer to the request */

@@ -244,6 +244,7 @@ void option_changes_register(struct server *server) {
     } changes[] = {
         {"protected-mode", change_access},
         {"maxclients", change_maxclients},
+        {"sentinel-maxclients", change_maxclients},
         {"loglevel", change_log},
         {"dir", change_dir},
         {"appendonly", change_appendonly},

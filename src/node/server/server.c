@@ -38,6 +38,7 @@
 #include "node/transactions/resolver.h"
 #include "node/undo/undo.h"
 #include "node/worker/cold/cold_threads.h"
+#include "node/worker/connection/budgets.h"
 #include "node/worker/connection/client_ids.h"
 #include "node/worker/connection/listeners.h"
 #include "node/worker/connection/quorum_gate.h"
@@ -58,9 +59,6 @@
 
 /* While data is loaded, signals are looked for so often. */
 #define LOADING_LOOK_MS 50
-
-/* Descriptors beyond the clients' that the process may need. */
-#define RESERVED_DESCRIPTORS 32
 
 /* ---- new and free ---- */
 
@@ -263,20 +261,19 @@ bool server_configure_logger(const struct server_options *options) {
 }
 
 int64_t server_reserve_descriptors(const struct server *server) {
-    int64_t wanted = server->options->worker.maxclients;
-    /* Two nodes may dial each other at once. Most clusters are small, so maxclients is not lowered
-     * for these links. */
-    uint64_t links = server->options->cluster.enabled ? 2 * MAP_NODES_MAX : 0;
+    const struct options *options = server->options;
+    const bool has_sentinel = options->cluster.sentinel_port != 0 || options->tls.sentinel_port != 0;
+    struct budgets_demand demand = {
+        .clients = (uint64_t)options->worker.maxclients,
+        .sentinel_clients = has_sentinel ? (uint64_t)options->worker.sentinel_maxclients : 0,
+        .nodes = options->cluster.enabled ? MAP_NODES_MAX : 0,
+        .workers = server->node.worker_count,
+    };
     uint64_t cold_files = node_cold(&server->node) == NULL
                               ? 0
                               : (uint64_t)server->node.worker_count * COLD_SETUP_WORKER_DESCRIPTORS;
-    uint64_t limit =
-        network_raise_descriptor_limit((uint64_t)wanted + RESERVED_DESCRIPTORS + links +
-                                       cold_files + web_descriptors(server->options));
-    if (limit >= (uint64_t)wanted + RESERVED_DESCRIPTORS) {
-        return wanted;
-    }
-    return limit > RESERVED_DESCRIPTORS ? (int64_t)limit - RESERVED_DESCRIPTORS : 1;
+    demand.descriptors = network_raise_descriptor_limit(budgets_descriptors(&demand) + cold_files + web_descriptors(options));
+    return (int64_t)budgets_divide(&demand).clients;
 }
 
 static void fit_maxclients(struct server *server) {

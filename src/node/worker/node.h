@@ -159,6 +159,8 @@ struct node_counters {
     atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
     atomic_uint_least64_t next_client_id;
     atomic_uint_least32_t clients; /* connected */
+    atomic_uint_least32_t sentinel_clients; /* not part of `clients`: budgets.h */
+    atomic_uint_least32_t link_candidates; /* likewise */
     atomic_uint_least64_t connections_received;
     atomic_uint_least64_t connections_rejected;
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */

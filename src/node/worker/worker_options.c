@@ -221,7 +221,17 @@ static const struct option rows[] = {
         .max = UINT32_MAX,
         .default_text = "10000",
         .help = "Maximum number of simultaneous client connections. Further connections receive an "
-                "error and are closed.",
+                "error and are closed. Links between nodes and Sentinel clients do not count.",
+    },
+    {
+        .name = "sentinel-maxclients",
+        .type = OPTION_INTEGER,
+        .offset = offsetof(struct worker_options, sentinel_maxclients),
+        .min = 1,
+        .max = UINT32_MAX,
+        .default_text = "10000",
+        .help = "Maximum number of simultaneous connections to the Sentinel ports. Fewer are "
+                "accepted if the open file limit is too low for both this option and maxclients.",
     },
     {
         .name = "timeout",

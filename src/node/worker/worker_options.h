@@ -28,6 +28,7 @@ struct latency_percentiles {
 
 struct worker_options {
     int64_t maxclients;
+    int64_t sentinel_maxclients;
     int64_t timeout;                   /* seconds of idleness; 0 is never */
     int64_t tcp_keepalive;             /* seconds; 0 is off */
     int64_t client_query_buffer_limit; /* bytes */

@@ -22,6 +22,7 @@ struct handshake {
     struct handshake_thread *thread;
     struct transport transport;
     struct loop_timer timeout;
+    uint64_t timeout_ms;
     char peer[NETWORK_ADDRESS_BYTES]; /* A broken socket does not tell it any more. */
     handshake_done done;
     void *context;
@@ -111,7 +112,7 @@ static void begin(void *owner, void *argument) {
     network_set_no_delay(handshake->transport.fd);
     tls_begin(thread->owner->tls, &handshake->transport, TLS_ACCEPTS_CLIENT);
     transport_watch(&handshake->transport, thread->loop, LOOP_WRITE, has_ended, handshake);
-    loop_timer_start(thread->loop, &handshake->timeout, thread->owner->timeout_ms, 0, is_overdue,
+    loop_timer_start(thread->loop, &handshake->timeout, handshake->timeout_ms, 0, is_overdue,
                      handshake);
 }
 
@@ -173,10 +174,14 @@ void handshakes_free(struct handshakes *handshakes) {
     memory_free(handshakes);
 }
 
+void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms) {
+    handshakes->timeout_ms = timeout_ms;
+}
+
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context) {
     struct handshake_thread *thread = &handshakes->threads[handshakes->next_thread];
     handshakes->next_thread = (handshakes->next_thread + 1) % handshakes->thread_count;
-    struct handshake handshake = {.thread = thread, .done = done, .context = context};
+    struct handshake handshake = {.thread = thread, .timeout_ms = handshakes->timeout_ms, .done = done, .context = context};
     transport_open(&handshake.transport, fd);
     atomic_fetch_add(&handshakes->count, 1);
     inbox_send(&thread->arrivals, begin, &handshake, sizeof(handshake));

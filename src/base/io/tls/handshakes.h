@@ -28,6 +28,8 @@ typedef void (*handshake_done)(void *context, struct transport *transport);
 struct handshakes *handshakes_new(struct tls *tls, uint64_t timeout_ms);
 void handshakes_free(struct handshakes *handshakes);
 
+/* Sets the timeout of the handshakes that are added from now on. */
+void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms);
 /* Takes the socket. */
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context);
 /* The handshakes that have not ended yet. */

@@ -5,6 +5,7 @@
 #include "base/units.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
+#include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
@@ -70,6 +71,7 @@ void connection_free(struct connection *connection) {
     if (connection->detachment != NULL) {
         connection->detachment->take(connection->detachment, NULL);
     }
+    link_candidate_free(connection);
     memory_free(connection->replica_words);
     connection_input_free(connection);
     connection_pieces_free(connection);
@@ -93,7 +95,11 @@ void connection_close(struct connection *connection) {
     list_remove(&connection->link);
     list_push_back(&home->closing, &connection->link);
     home->connections_count--;
-    atomic_fetch_sub(&home->node->counters.clients, connection->face != FACE_TUNNEL);
+    if (connection->face == FACE_SENTINEL) {
+        atomic_fetch_sub(&home->node->counters.sentinel_clients, 1);
+    } else if (connection->face != FACE_TUNNEL && connection->candidate == NULL) {
+        atomic_fetch_sub(&home->node->counters.clients, 1);
+    }
 }
 
 void connection_detach(struct connection *connection, struct detachment *detachment) {

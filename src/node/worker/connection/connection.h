@@ -224,6 +224,8 @@ struct connection {
     uint32_t turn; /* requests parsed since others had their turn */
     uint64_t id;
 
+    struct link_candidate *candidate; /* NULL unless it was accepted beyond maxclients */
+
     /* Input. */
     char *input;
     size_t input_length;

@@ -4,6 +4,7 @@
 #include "base/protocol/http.h"
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
+#include "node/worker/connection/link_candidate.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/worker.h"
 
@@ -485,7 +486,7 @@ bool connection_parse(struct connection *connection) {
         }
     }
     connection->turn += list->count;
-    return list->count > 0;
+    return list->count > 0 && (LIKELY(connection->candidate == NULL) || link_candidate_screen(connection));
 }
 
 void connection_requests_done(struct connection *connection) {

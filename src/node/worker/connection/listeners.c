@@ -3,6 +3,8 @@
 #include "base/io/tls/handshakes.h"
 #include "base/logger.h"
 #include "base/memory.h"
+#include "node/worker/cluster.h"
+#include "node/worker/connection/link_candidate.h"
 
 #include <errno.h>
 
@@ -12,21 +14,21 @@ struct adoption {
     bool is_unix;
     struct listener_face face;
     struct worker *target;
+    uint64_t candidates_max; /* the budget, if the connection is a link candidate; otherwise 0 */
     const char *refusal; /* what a TLS client is told after its handshake; NULL: it is let in */
 };
 
 static const struct listener_face own_face = {.face = FACE_OWN};
 
-/* Gives a new connection the face of its port. */
-static void give_face(struct connection *connection, struct listener_face face) {
-    connection->face = face.face;
-    connection->poses_as_replica = face.poses_as_replica;
-}
-
 /* Makes the connection of a new client, on the thread of its home. */
 static void adopt(struct worker *worker, struct post *post) {
     struct adoption *adoption = (struct adoption *)post;
-    give_face(worker_adopt(worker, &adoption->transport, adoption->is_unix), adoption->face);
+    struct connection *connection = worker_adopt(worker, &adoption->transport, adoption->is_unix);
+    connection->face = adoption->face.face;
+    connection->poses_as_replica = adoption->face.poses_as_replica;
+    if (adoption->candidates_max != 0) {
+        link_candidate_begin(connection, adoption->candidates_max);
+    }
     memory_free(adoption);
 }
 
@@ -42,11 +44,42 @@ static bool is_protected(const struct node *node, int fd, bool is_unix) {
            !is_unix && !network_peer_is_local(fd);
 }
 
-/* The error for a new client that may not come in, or NULL. */
-static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
-    if (atomic_load(&node->counters.clients) >= (uint64_t)node->options->maxclients) {
-        return "-ERR max number of clients reached\r\n";
-    }
+/* Recomputes the budgets. The options, the cluster and the open file limit can all change. */
+static void renew_budgets(struct listeners *listeners) {
+    const struct node *node = listeners->worker->node;
+    listeners->budgets = budgets_divide(&(struct budgets_demand){
+        .descriptors = network_raise_descriptor_limit(0),
+        .clients = (uint64_t)node->options->maxclients,
+        .sentinel_clients =
+            listeners->has_sentinel_port ? (uint64_t)node->options->sentinel_maxclients : 0,
+        .nodes = node->cluster == NULL ? 0 : node->cluster->map->nodes_count,
+        .workers = node->worker_count,
+    });
+}
+
+/* Whether the budget of the listener's clients has no place for this socket. */
+static bool is_full(const struct listener *listener, int fd) {
+    const struct budgets *budgets = &listener->owner->budgets;
+    const struct node_counters *counters = &listener->owner->worker->node->counters;
+    return (uint64_t)fd >= budgets->first_reserved_fd ||
+           (listener->face.face == FACE_SENTINEL
+                ? atomic_load(&counters->sentinel_clients) >= budgets->sentinel_clients
+                : atomic_load(&counters->clients) >= budgets->clients);
+}
+
+/* Whether other nodes connect to this listener. */
+static bool takes_links(const struct listener *listener) {
+    return listener->face.face == FACE_OWN && listener->kind != LISTENER_UNIX;
+}
+
+/* Whether the budget of link candidates has a free place. */
+static bool has_place_for_candidate(const struct listeners *listeners) {
+    return atomic_load(&listeners->worker->node->counters.link_candidates) <
+           listeners->budgets.candidates;
+}
+
+/* Returns the error for a new client that protected mode keeps out, or NULL. */
+static const char *denial_of(const struct node *node, int fd, bool is_unix) {
     if (is_protected(node, fd, is_unix)) {
         return "-DENIED Redis is running in protected mode: no password is set for the default "
                "user, so only local connections are accepted. To accept remote clients, set a "
@@ -57,14 +90,39 @@ static const char *refusal_of(const struct node *node, int fd, bool is_unix) {
     return NULL;
 }
 
-/* Counts a new client, and answers its home: the workers take turns. */
-static struct worker *admit(struct listeners *listeners) {
+/* Returns the counter of the budget to which a new connection belongs. */
+static atomic_uint_least32_t *counter_of(const struct adoption *adoption) {
+    struct node_counters *counters = &adoption->target->node->counters;
+    if (adoption->candidates_max != 0) {
+        return &counters->link_candidates;
+    }
+    return adoption->face.face == FACE_SENTINEL ? &counters->sentinel_clients : &counters->clients;
+}
+
+/* Decides on a new connection. Unless it is refused, it is counted and gets a home: the workers
+ * take turns. The caller owns the result. */
+static struct adoption *admit(const struct listener *listener, int fd) {
+    struct listeners *listeners = listener->owner;
     struct node *node = listeners->worker->node;
-    atomic_fetch_add(&node->counters.clients, 1);
-    atomic_fetch_add(&node->counters.connections_received, 1);
-    struct worker *target = node->workers[listeners->next_worker];
-    listeners->next_worker = (listeners->next_worker + 1) % node->worker_count;
-    return target;
+    const bool is_unix = listener->kind == LISTENER_UNIX;
+    struct adoption *adoption = memory_alloc(sizeof(*adoption));
+    *adoption = (struct adoption){.is_unix = is_unix,
+                                  .face = listener->face,
+                                  .target = node->workers[listeners->next_worker],
+                                  .refusal = denial_of(node, fd, is_unix)};
+    if (is_full(listener, fd)) {
+        if (adoption->refusal == NULL && takes_links(listener) && has_place_for_candidate(listeners)) {
+            adoption->candidates_max = listeners->budgets.candidates;
+        } else {
+            adoption->refusal = MAXCLIENTS_ERROR;
+        }
+    }
+    if (adoption->refusal == NULL) {
+        atomic_fetch_add(counter_of(adoption), 1);
+        atomic_fetch_add(&node->counters.connections_received, adoption->candidates_max == 0);
+        listeners->next_worker = (listeners->next_worker + 1) % node->worker_count;
+    }
+    return adoption;
 }
 
 /* Sends a connection to its home. Any thread. */
@@ -79,25 +137,20 @@ static void send_home(struct adoption *adoption, struct transport *transport) {
 
 /* Lets a new client without TLS in, or refuses it. */
 static void welcome(const struct listener *listener, int fd) {
-    struct listeners *listeners = listener->owner;
-    const bool is_unix = listener->kind == LISTENER_UNIX;
-    struct node *node = listeners->worker->node;
+    const struct worker *worker = listener->owner->worker;
+    struct adoption *adoption = admit(listener, fd);
     struct transport transport;
     transport_open(&transport, fd);
-    const char *refusal = refusal_of(node, fd, is_unix);
-    if (refusal != NULL) {
-        refuse(node, &transport, refusal);
-        return;
+    if (adoption->refusal != NULL) {
+        refuse(worker->node, &transport, adoption->refusal);
+        memory_free(adoption);
+    } else if (adoption->target == worker || node_state(worker->node)->busy_error != NULL) {
+        /* While a script runs long, its thread is that of all workers. */
+        adoption->transport = transport;
+        adopt(adoption->target, &adoption->post);
+    } else {
+        send_home(adoption, &transport);
     }
-    struct worker *target = admit(listeners);
-    /* While a script runs long, its thread is that of all workers. */
-    if (target == listeners->worker || node_state(node)->busy_error != NULL) {
-        give_face(worker_adopt(target, &transport, is_unix), listener->face);
-        return;
-    }
-    struct adoption *adoption = memory_alloc(sizeof(*adoption));
-    *adoption = (struct adoption){.is_unix = is_unix, .face = listener->face, .target = target};
-    send_home(adoption, &transport);
 }
 
 /* Called on a thread of the handshakes. transport is NULL if the handshake has failed. */
@@ -109,7 +162,7 @@ static void handshake_has_ended(void *context, struct transport *transport) {
         return;
     }
     if (adoption->refusal == NULL) {
-        atomic_fetch_sub(&node->counters.clients, 1);
+        atomic_fetch_sub(counter_of(adoption), 1);
     } else if (transport != NULL) {
         refuse(node, transport, adoption->refusal);
     }
@@ -120,18 +173,20 @@ static void handshake_has_ended(void *context, struct transport *transport) {
 static void welcome_tls(const struct listener *listener, int fd) {
     struct listeners *listeners = listener->owner;
     struct node *node = listeners->worker->node;
-    const char *refusal = refusal_of(node, fd, false);
-    if (refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
+    struct adoption *adoption = admit(listener, fd);
+    if (adoption->refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
         network_close(fd);
         atomic_fetch_add(&node->counters.connections_rejected, 1);
+        memory_free(adoption);
         return;
     }
-    struct adoption *adoption = memory_alloc(sizeof(*adoption));
-    *adoption = (struct adoption){
-        .target = refusal == NULL ? admit(listeners) : listeners->worker,
-        .face = listener->face,
-        .refusal = refusal,
-    };
+    uint64_t timeout_ms = LISTENERS_HANDSHAKE_MS;
+    if (adoption->candidates_max != 0) {
+        timeout_ms = link_candidates_are_crowded(node, adoption->candidates_max)
+                         ? LISTENERS_CROWDED_HANDSHAKE_MS
+                         : LISTENERS_CANDIDATE_HANDSHAKE_MS;
+    }
+    handshakes_set_timeout(listeners->handshakes, timeout_ms);
     handshakes_add(listeners->handshakes, fd, handshake_has_ended, adoption);
 }
 
@@ -152,6 +207,26 @@ void listeners_resume(struct listeners *listeners) {
     listeners->is_paused = false;
 }
 
+/* Timer callback: ends the pause of pause_for_candidates(). */
+static void retry_is_due(void *context) {
+    listeners_resume(context);
+}
+
+/* Leaves connections in the listen queue while a link among them would have to be refused. Returns
+ * whether the listener was paused. No place becomes free while a script is busy. */
+static bool pause_for_candidates(struct listener *listener) {
+    struct listeners *listeners = listener->owner;
+    const struct worker *worker = listeners->worker;
+    if (!takes_links(listener) || has_place_for_candidate(listeners) ||
+        node_state(worker->node)->busy_error != NULL) {
+        return false;
+    }
+    listeners->is_paused = true;
+    loop_watch_change(worker->loop, &listener->watch, 0);
+    loop_timer_start(worker->loop, &listeners->retry_timer, LISTENERS_RETRY_MS, 0, retry_is_due, listeners);
+    return true;
+}
+
 /* Accepts the clients that wait at a listener, up to its share of the tick. */
 static void acceptable(void *context, unsigned events) {
     struct listener *listener = context;
@@ -159,7 +234,8 @@ static void acceptable(void *context, unsigned events) {
     const uint32_t count = listener->owner->count;
     const uint32_t share = count < TICK_ACCEPTS_MAX ? TICK_ACCEPTS_MAX / count : 1;
     (void)events;
-    for (uint32_t i = 0; i < share; i++) {
+    renew_budgets(listener->owner);
+    for (uint32_t i = 0; i < share && !pause_for_candidates(listener); i++) {
         int fd = -1;
         switch (network_accept(listener->fd, &fd)) {
         case NETWORK_ACCEPTED:
@@ -190,6 +266,7 @@ static void add(enum listener_kind kind, struct listener_face face, struct liste
     listener->fd = fd;
     listener->kind = kind;
     listener->face = face;
+    listeners->has_sentinel_port |= face.face == FACE_SENTINEL;
     loop_watch_start(listeners->worker->loop, &listener->watch, fd, LOOP_READ, acceptable,
                      listener);
 }
@@ -272,6 +349,7 @@ void worker_listen_stop(struct worker *worker) {
     if (listeners->handshakes != NULL) {
         handshakes_free(listeners->handshakes);
     }
+    loop_timer_stop(worker->loop, &listeners->retry_timer);
     memory_free(listeners);
     worker->listeners = NULL;
 }

@@ -1,17 +1,23 @@
 /* Listeners: worker 0 accepts, and spreads the connections over the workers in turn. The
  * listeners share TICK_ACCEPTS_MAX evenly, and each may accept at least one client in a tick. A
- * client of the TLS port first goes through base/io/tls/handshakes.h, and counts against maxclients
- * meanwhile.
+ * client of the TLS port first goes through base/io/tls/handshakes.h, and counts against its budget
+ * (budgets.h) meanwhile.
  */
 #ifndef TARN_WORKER_LISTENERS_H
 #define TARN_WORKER_LISTENERS_H
 
 #include "base/io/network.h"
+#include "node/worker/connection/budgets.h"
 #include "node/worker/worker.h"
 
 /* Each address with a plain and a TLS port for each of four uses, and the unix socket. */
 #define LISTENERS_MAX (8 * NETWORK_LISTENERS_MAX + 1)
 #define LISTENERS_HANDSHAKE_MS 30000
+/* The same for a link candidate, and for one that finds its budget crowded. */
+#define LISTENERS_CANDIDATE_HANDSHAKE_MS 3000
+#define LISTENERS_CROWDED_HANDSHAKE_MS 250
+/* How long a port waits before it checks again for a place among the link candidates. */
+#define LISTENERS_RETRY_MS 2
 /* A TLS client that is refused hears why only while there are fewer handshakes than this, since it
  * takes a descriptor beyond those of maxclients. */
 #define LISTENERS_REFUSALS_MAX 8
@@ -38,7 +44,10 @@ struct listeners {
     struct handshakes *handshakes; /* NULL until there is a TLS port */
     uint32_t count;
     uint32_t next_worker;
-    bool is_paused; /* out of descriptors: goes on with the next period */
+    bool is_paused; /* a listener lacks descriptors, or a place for a link candidate */
+    bool has_sentinel_port;
+    struct budgets budgets; /* as of the current round of accepts */
+    struct loop_timer retry_timer;
 };
 
 /* Takes TCP sockets whose clients get this face. Otherwise as worker_listen(). */

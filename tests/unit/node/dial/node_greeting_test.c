@@ -39,7 +39,7 @@ START_TEST(the_request_follows_the_login_and_later_bytes_are_the_links) {
     struct scene scene;
     scene_begin(&scene,
                 (struct replica_identity){.user = "u", .password = "p", .cluster_secret = ""});
-    ck_assert(has_sent(&scene, "*3\r\n$4\r\nAUTH\r\n$1\r\nu\r\n$1\r\np\r\n"));
+    ck_assert(has_sent(&scene, "*0\r\n*3\r\n$4\r\nAUTH\r\n$1\r\nu\r\n$1\r\np\r\n"));
     ck_assert_int_eq(answer(&scene, "+OK\r"), NODE_GREETING_GOES_ON);
     ck_assert(has_sent(&scene, ""));
     ck_assert_int_eq(answer(&scene, "\n"), NODE_GREETING_GOES_ON);

@@ -1,0 +1,36 @@
+/* Link candidate: a connection to `port` or `tls-port` that was accepted although the node is at
+ * maxclients, because it may come from another node. Only its first bytes can tell.
+ *
+ *   silent -> greeting -> a link for replication, forwarding or migration
+ *        \----------\---> the error for maxclients, and the connection is closed
+ *
+ * Invariants
+ *  1. A candidate runs nothing unless its first input looks like a node's greeting. So an ordinary
+ *     client gets the error in reply to its first command.
+ *  2. A candidate runs only AUTH, PING and REPLCONF, with the usual authentication.
+ *  3. A candidate has a deadline, which is shorter while the budget is crowded. When the budget is
+ *     used up, connections wait in the listen queue. So clients can delay a link, but cannot keep
+ *     it out.
+ *
+ * Thread: the connection's home.
+ */
+#ifndef TARN_WORKER_LINK_CANDIDATE_H
+#define TARN_WORKER_LINK_CANDIDATE_H
+
+#include "node/worker/worker.h"
+
+#define MAXCLIENTS_ERROR "-ERR max number of clients reached\r\n"
+
+/* Whether more than half of the budget for candidates is in use. */
+static inline bool link_candidates_are_crowded(const struct node *node, uint64_t budget) {
+    return atomic_load(&node->counters.link_candidates) > budget / 2;
+}
+
+/* Makes a new connection a candidate. The caller has counted it in `link_candidates`. */
+void link_candidate_begin(struct connection *connection, uint64_t budget);
+/* Checks the requests that have just been parsed. Returns false if the connection was refused. */
+bool link_candidate_screen(struct connection *connection);
+/* Returns the candidate's place to the budget. Call this when the connection is freed. */
+void link_candidate_free(struct connection *connection);
+
+#endif
