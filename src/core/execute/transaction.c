@@ -37,6 +37,7 @@ void transaction_free(struct transaction *transaction) {
     transaction_close(transaction);
     transaction_unwatch(transaction);
     memory_free(transaction->tunnels);
+    buffer_free(&transaction->messages);
     if (transaction->answers != NULL) {
         reply_free(transaction->answers);
         memory_free(transaction->answers);

@@ -43,6 +43,7 @@ struct transaction {
     uint32_t tunnels_count;
     bool has_lost_watch;   /* EXEC cannot run where the keys are watched */
     struct reply *answers; /* the owner's replies to the queue, once it has run it; or NULL */
+    struct buffer messages; /* what those commands have published: message_batch.h */
 };
 
 void transaction_init(struct transaction *transaction);

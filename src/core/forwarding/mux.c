@@ -31,6 +31,7 @@ void mux_free(struct mux *mux) {
     }
     memory_free(mux->places);
     buffer_free(&mux->free_ids);
+    buffer_free(&mux->batch);
     mux_init(mux, mux->functions, mux->out);
 }
 
@@ -69,6 +70,9 @@ static void attach(struct mux *mux, struct tunnel *tunnel, uint32_t id) {
 
 bool mux_open(struct mux *mux, struct tunnel *tunnel) {
     uint32_t id = mux->places_count;
+    if (id == 0 && mux->functions->take_messages != NULL) {
+        send_word(mux, MUX_PONG, MUX_EXTENSIONS_ID);
+    }
     if (mux->free_ids.length > 0) {
         mux->free_ids.length -= sizeof(id);
         memcpy(&id, mux->free_ids.bytes + mux->free_ids.length, sizeof(id));
@@ -85,6 +89,9 @@ bool mux_open(struct mux *mux, struct tunnel *tunnel) {
 size_t mux_write(struct tunnel *tunnel, struct span bytes) {
     struct mux *mux = tunnel->mux;
     size_t taken = 0;
+    if (UNLIKELY(tunnel->is_paused) && mux->functions->open != NULL) {
+        return 0;
+    }
     if (LIKELY(mux->room_bytes > 0)) {
         taken = bytes.length < MUX_FRAME_BYTES_MAX ? bytes.length : MUX_FRAME_BYTES_MAX;
         send_frame(mux, MUX_DATA, tunnel->id, span_of(bytes.bytes, taken));
@@ -109,6 +116,26 @@ void mux_close(struct tunnel *tunnel, enum mux_frame frame) {
         mux->places[tunnel->id].is_closing = true;
         send_word(mux, frame, tunnel->id);
     }
+}
+
+void mux_set_paused(struct tunnel *tunnel, bool is_paused) {
+    if (tunnel->is_paused != is_paused && tunnel->mux != NULL && tunnel->mux->has_extensions) {
+        tunnel->is_paused = is_paused;
+        send_word(tunnel->mux, is_paused ? MUX_PAUSE : MUX_RESUME, tunnel->id);
+    }
+}
+
+void mux_send_messages(struct tunnel *tunnel, struct span batch) {
+    struct mux *mux = tunnel->mux;
+    ASSERT(mux->has_extensions);
+    ASSERT(batch.length <= MUX_MESSAGES_BYTES_MAX);
+    for (size_t at = 0; at < batch.length; at += MUX_FRAME_BYTES_MAX) {
+        const size_t left = batch.length - at;
+        send_frame(mux, MUX_MESSAGES, tunnel->id,
+                   span_of(batch.bytes + at, left < MUX_FRAME_BYTES_MAX ? left : MUX_FRAME_BYTES_MAX));
+    }
+    send_word(mux, MUX_MESSAGES, tunnel->id);
+    mux->room_bytes -= batch.length < mux->room_bytes ? batch.length : mux->room_bytes;
 }
 
 void mux_ping(struct mux *mux) {
@@ -174,18 +201,48 @@ static void take_end(struct mux *mux, uint32_t id, enum mux_frame frame) {
     }
 }
 
+/* Notes that the peer has the extensions. An owner answers with its own announcement. */
+static void take_announcement(struct mux *mux) {
+    if (!mux->has_extensions && mux->functions->open != NULL) {
+        send_word(mux, MUX_PONG, MUX_EXTENSIONS_ID);
+    }
+    mux->has_extensions = true;
+}
+
+/* Acts on the header of an extension frame. The tunnel is NULL if this end has closed it. Returns
+ * false if the frame is invalid at this end. */
+static bool take_extension(struct mux *mux, struct tunnel *tunnel, enum mux_frame frame) {
+    const struct mux_functions *functions = mux->functions;
+    if (frame == MUX_MESSAGES ? functions->take_messages == NULL : functions->open == NULL) {
+        return false;
+    }
+    if (frame == MUX_MESSAGES && mux->bytes_left == 0) {
+        functions->take_messages(mux, tunnel, buffer_span(&mux->batch));
+        buffer_free(&mux->batch);
+    } else if (frame != MUX_MESSAGES && tunnel != NULL) {
+        tunnel->is_paused = frame == MUX_PAUSE;
+        if (!tunnel->is_paused) {
+            functions->has_room(tunnel);
+        }
+    }
+    return mux->batch.length + mux->bytes_left <= MUX_MESSAGES_BYTES_MAX;
+}
+
 /* Acts on a complete header. False: the frame breaks the format. */
 static bool take_header(struct mux *mux) {
     const uint32_t id = bytes_load_u32(mux->header);
     const uint32_t rest = bytes_load_u32(mux->header + sizeof(id));
     const uint32_t frame = rest >> LENGTH_BITS;
     mux->bytes_left = rest & (((uint32_t)1 << LENGTH_BITS) - 1);
-    if (frame >= MUX_FRAMES || mux->bytes_left > (frame == MUX_DATA ? MUX_FRAME_BYTES_MAX : 0)) {
+    const bool has_bytes = frame == MUX_DATA || frame == MUX_MESSAGES;
+    if (frame >= MUX_FRAMES || mux->bytes_left > (has_bytes ? MUX_FRAME_BYTES_MAX : 0)) {
         return false;
     }
     if (frame == MUX_PING || frame == MUX_PONG) {
         if (frame == MUX_PING) {
             send_word(mux, MUX_PONG, 0);
+        } else if (id == MUX_EXTENSIONS_ID) {
+            take_announcement(mux);
         }
         return true;
     }
@@ -195,6 +252,9 @@ static bool take_header(struct mux *mux) {
     if (id >= mux->places_count ||
         (mux->places[id].tunnel == NULL && !mux->places[id].is_closing)) {
         return false;
+    }
+    if (UNLIKELY(frame > MUX_PONG)) {
+        return mux->has_extensions && take_extension(mux, mux->places[id].tunnel, (enum mux_frame)frame);
     }
     if (frame == MUX_CLOSE || frame == MUX_BREAK) {
         take_end(mux, id, (enum mux_frame)frame);
@@ -223,7 +283,9 @@ bool mux_receive(struct mux *mux, struct span bytes) {
         }
         mux->bytes_left -= part.length;
         struct tunnel *tunnel = mux->places[bytes_load_u32(mux->header)].tunnel;
-        if (tunnel != NULL) {
+        if (UNLIKELY(mux->header[MUX_HEADER_BYTES - 1] == MUX_MESSAGES)) {
+            buffer_append_span(&mux->batch, part);
+        } else if (tunnel != NULL) {
             mux->functions->take(tunnel, part);
         }
     }

@@ -9,9 +9,13 @@
  * Invariants
  *  1. Both ends always read the link, so a tunnel whose reader is slow holds up no other tunnel.
  *  2. The link's queue stays below MUX_QUEUE_BYTES and one frame. When it is full, the tunnels add
- *     one frame each in turn. So a large value delays other tunnels by about one queue.
+ *     one frame each in turn. So a large value delays other tunnels by about one queue. Only a
+ *     batch of messages is added whole.
  *  3. An id is used again only when both ends have sent an end for it. So a late frame never
  *     reaches another client's tunnel.
+ *  4. The frames after MUX_PONG are extensions, and go only to a peer that has announced them. The
+ *     announcement is a MUX_PONG with the id MUX_EXTENSIONS_ID, which earlier versions ignore. The
+ *     entry node sends it before its first tunnel, and the owner answers with its own.
  *
  * Lifecycle: mux_init(); mux_receive() with what the link brings; mux_refill() after each write to
  * the link; mux_free(). A pure step: the owner moves the bytes. Thread: the owner's.
@@ -26,8 +30,10 @@
 #define MUX_FRAME_BYTES_MAX ((size_t)64 * 1024)
 #define MUX_QUEUE_BYTES ((size_t)256 * 1024)
 #define MUX_TUNNELS_MAX ((uint32_t)1 << 20)
+#define MUX_EXTENSIONS_ID 1
+#define MUX_MESSAGES_BYTES_MAX ((size_t)64 * 1024 * 1024) /* in one batch */
 
-/* Only MUX_DATA has bytes. */
+/* Only MUX_DATA and MUX_MESSAGES have bytes. */
 enum mux_frame {
     MUX_DATA,
     MUX_OPEN,          /* from the front */
@@ -37,6 +43,9 @@ enum mux_frame {
     MUX_UNBLOCK_ERROR, /* likewise, with ERROR */
     MUX_PING,          /* the id is 0, as for the next one */
     MUX_PONG,
+    MUX_PAUSE, /* from the entry node: send no more MUX_DATA in this tunnel */
+    MUX_RESUME, /* from the entry node: ends the pause */
+    MUX_MESSAGES, /* from the owner: part of a batch of Pub/Sub messages. An empty frame ends it */
     MUX_FRAMES,
 };
 
@@ -44,6 +53,7 @@ enum mux_frame {
 struct tunnel {
     struct mux *mux; /* NULL: the tunnel has ended */
     uint32_t id;
+    bool is_paused; /* the entry node has paused the owner's direction */
     struct list turn_link; /* while the tunnel waits for room in the link's queue */
 };
 
@@ -59,6 +69,9 @@ struct mux_functions {
     void (*has_room)(struct tunnel *tunnel);
     /* The front has none. */
     void (*unblock)(struct tunnel *tunnel, bool is_error);
+    /* Takes a whole batch of messages. The tunnel is NULL if this end has closed it. Only an entry
+     * node has this function. Without it, the link uses no extensions. */
+    void (*take_messages)(struct mux *mux, struct tunnel *tunnel, struct span batch);
 };
 
 struct mux_place {
@@ -78,6 +91,8 @@ struct mux {
     uint32_t places_capacity;
     struct buffer free_ids; /* of uint32_t; only the front has any */
     uint32_t tunnels_count;
+    bool has_extensions; /* the peer has announced them */
+    struct buffer batch; /* the messages that are being received */
 
     /* The frame that is being received. */
     unsigned char header[MUX_HEADER_BYTES];
@@ -98,6 +113,11 @@ size_t mux_write(struct tunnel *tunnel, struct span bytes);
 void mux_signal(struct tunnel *tunnel, enum mux_frame frame);
 /* Ends the tunnel with MUX_CLOSE or MUX_BREAK, unless it has ended. ended() is not called. */
 void mux_close(struct tunnel *tunnel, enum mux_frame frame);
+/* On the entry node: pauses or resumes the owner's writes. Bytes that are already in the link still
+ * arrive. Does nothing if the tunnel has ended, or if the owner lacks the extensions. */
+void mux_set_paused(struct tunnel *tunnel, bool is_paused);
+/* On an owner with has_extensions: sends a batch of messages ahead of the tunnel's later bytes. */
+void mux_send_messages(struct tunnel *tunnel, struct span batch);
 /* Asks the peer for a sign of life. */
 void mux_ping(struct mux *mux);
 

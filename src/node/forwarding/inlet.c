@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/pubsub/returned_messages.h"
 
 /* Room for putting flights together that a worker keeps. */
 #define REQUESTS_KEPT_BYTES ((size_t)256 * 1024)
@@ -34,7 +35,17 @@ struct inlet *inlet_to(struct connection *connection, struct forward_link *link)
     return inlet;
 }
 
+void inlet_publish(struct inlet *inlet) {
+    struct worker *worker = inlet->connection->home;
+    struct span batch = buffer_span(&inlet->messages);
+    if (!worker->forwarding->is_over) {
+        returned_messages_publish(worker, &batch, MESSAGE_BATCH_ALL);
+    }
+    buffer_free(&inlet->messages);
+}
+
 void inlet_free(struct inlet *inlet) {
+    inlet_publish(inlet);
     if (inlet->tunnel.mux != NULL) {
         mux_close(&inlet->tunnel, MUX_CLOSE);
         loop_wake(inlet->connection->home->loop); /* The tick may have written its links already. */
@@ -293,6 +304,9 @@ static void take(struct tunnel *tunnel, struct span bytes) {
         }
     }
     reply_reader_trim(&inlet->reader);
+    if (UNLIKELY(inlet->messages.length != 0) && !remote_is_in_transaction(&connection->remote)) {
+        inlet_publish(inlet);
+    }
     if (UNLIKELY(inlet->reader.collected != NULL) && !connection->is_away &&
         connection->reply.bytes_max != 0 &&
         reply_reader_bytes(&inlet->reader) > connection->reply.bytes_max) {
@@ -300,4 +314,14 @@ static void take(struct tunnel *tunnel, struct span bytes) {
     }
 }
 
-const struct mux_functions inlet_functions = {.take = take, .ended = ended, .has_room = has_room};
+/* Keeps returned messages until the reply that follows them, so that a client that subscribes to
+ * its own channel gets the reply first. The messages of a client that has left do not wait. */
+static void take_messages(struct mux *mux, struct tunnel *tunnel, struct span batch) {
+    if (tunnel != NULL) {
+        buffer_append_span(&LIST_ENTRY(tunnel, struct inlet, tunnel)->messages, batch);
+    } else {
+        returned_messages_publish(LIST_ENTRY(mux, struct forward_link, mux)->forwarding->worker, &batch, MESSAGE_BATCH_ALL);
+    }
+}
+
+const struct mux_functions inlet_functions = {.take = take, .ended = ended, .has_room = has_room, .take_messages = take_messages};

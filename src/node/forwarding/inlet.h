@@ -55,6 +55,7 @@ struct inlet {
     const struct inlet_listener *listener;
     struct outbox outbox;
     struct reply_reader reader;
+    struct buffer messages; /* that wait for their reply: returned_messages.h */
     int64_t used_ms;          /* steady_ms of the last landing */
     uint64_t written_version; /* of the map under which a write was noted: written_shards.h */
     int64_t sent_us;          /* of a flight that is timed, else 0 */
@@ -77,6 +78,9 @@ struct inlet *inlet_to(struct connection *connection, struct forward_link *link)
 struct inlet *inlet_find(const struct connection *connection, uint32_t number);
 /* Closes the tunnel, and frees the inlet. No listener is called. */
 void inlet_free(struct inlet *inlet);
+/* Publishes the messages that the owner has returned. During a cross-shard transaction the inlet
+ * leaves that to the coordinator. */
+void inlet_publish(struct inlet *inlet);
 /* Whether the owner keeps watched keys that the client still needs. */
 bool inlet_watches(const struct inlet *inlet);
 /* Whether the inlet may be closed for want of use. */

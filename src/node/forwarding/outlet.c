@@ -5,6 +5,7 @@
 #include "node/forwarding/forward_link.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
+#include "node/worker/pubsub/returned_messages.h"
 
 #include <errno.h>
 #include <sys/uio.h>
@@ -60,6 +61,19 @@ static void count_served(struct outlet *outlet) {
     outlet->counted = outlet->connection->commands;
 }
 
+/* Returns the messages of the tunnel's requests to the entry node. If the tunnel has ended, this
+ * node publishes them. */
+static void return_messages(struct outlet *outlet) {
+    struct worker *worker = outlet->connection->home;
+    struct span batch = buffer_span(&outlet->messages);
+    if (outlet->tunnel.mux != NULL) {
+        mux_send_messages(&outlet->tunnel, batch);
+    } else if (!worker->forwarding->is_over) {
+        returned_messages_publish(worker, &batch, MESSAGE_BATCH_ALL);
+    }
+    buffer_free(&outlet->messages);
+}
+
 /* Adds output to the link's queue, up to the first part that does not fit whole. */
 static struct network_result write_parts(struct transport *transport, const struct iovec *parts,
                                          size_t count) {
@@ -68,6 +82,9 @@ static struct network_result write_parts(struct transport *transport, const stru
         return (struct network_result){.status = NETWORK_ERROR, .error = EPIPE};
     }
     count_served(outlet);
+    if (UNLIKELY(outlet->messages.length != 0) && outlet->tunnel.mux->room_bytes > 0) {
+        return_messages(outlet);
+    }
     size_t written = 0;
     for (size_t i = 0; i < count; i++) {
         const size_t taken =
@@ -112,6 +129,9 @@ static void close_outlet(struct transport *transport) {
     struct outlet *outlet = outlet_of(transport);
     struct connection *connection = outlet->connection;
     connection->home->node->cross_shard->close_outlet(connection);
+    if (outlet->messages.length != 0) {
+        return_messages(outlet);
+    }
     /* After MUX_BREAK, the entry node may send its reads again. */
     mux_close(&outlet->tunnel, connection->remote.has_lost_lease ? MUX_BREAK : MUX_CLOSE);
     list_remove(&outlet->link);
@@ -160,6 +180,7 @@ static struct tunnel *open_outlet(struct mux *mux) {
     list_init(&outlet->link);
     connection->face = FACE_TUNNEL;
     connection->outlet = outlet;
+    connection->remote.messages = mux->has_extensions ? &outlet->messages : NULL;
     connection->is_diverted = true;
     login_as(connection, connection->user);
     outlet_assume_write(connection);

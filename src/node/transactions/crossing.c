@@ -10,6 +10,7 @@
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/session/transactions.h"
 
 /* What the front knows of one part's shard during a try. */
@@ -51,9 +52,13 @@ static struct crossing *crossing_of(const struct connection *connection) {
     return LIST_ENTRY(operation, struct crossing, operation);
 }
 
+/* Frees the crossing. If it has failed after a script ran, that script's messages still leave. */
 static void release(struct connection *connection) {
     struct crossing *crossing = crossing_of(connection);
     remote_operation_end(connection, &crossing->operation);
+    LIST_FOR_EACH(link, &connection->forwarder->inlets) {
+        inlet_publish(LIST_ENTRY(link, struct inlet, link));
+    }
     carrying_free(crossing->carrying);
     plan_free(&crossing->plan);
     buffer_free(&crossing->error);
@@ -348,6 +353,17 @@ static void note_watches(const struct crossing *crossing) {
     }
 }
 
+/* Moves the messages that the shards have returned from the inlets to the parts. */
+static void collect_messages(struct crossing *crossing) {
+    for (uint32_t i = 0; crossing->plan.has_script && i < crossing->plan.parts_count; i++) {
+        struct inlet *inlet = inlet_find(crossing->connection, crossing->legs[i].inlet);
+        if (inlet != NULL) {
+            crossing->plan.parts[i].messages = inlet->messages;
+            inlet->messages = BUFFER_EMPTY;
+        }
+    }
+}
+
 /* Makes the reply of EXEC. If the queue has commands for the front, the shards' replies wait for
  * them in the transaction. Returns whether the client's output has the reply. */
 static bool answer_exec(struct crossing *crossing) {
@@ -355,6 +371,7 @@ static bool answer_exec(struct crossing *crossing) {
     struct transaction *transaction = connection->transaction;
     struct plan *plan = &crossing->plan;
     bool needs_front = false;
+    collect_messages(crossing);
     for (uint32_t i = 0; i < plan->commands_count; i++) {
         needs_front |= plan->commands[i].merge == MERGE_FRONT;
         connection->home->node->script_texts->note_run(connection->home->node,
@@ -367,6 +384,7 @@ static bool answer_exec(struct crossing *crossing) {
     for (uint32_t i = 0; i < plan->commands_count; i++) {
         if (plan->commands[i].merge != MERGE_FRONT) {
             plan_merge(plan, &plan->commands[i], out);
+            plan_merge_messages(plan, i, &transaction->messages);
         }
     }
     for (uint32_t i = 0; needs_front && i < plan->commands_count; i++) {
@@ -375,6 +393,8 @@ static bool answer_exec(struct crossing *crossing) {
         }
     }
     if (!needs_front) {
+        struct span messages = buffer_span(&transaction->messages);
+        returned_messages_publish(connection->home, &messages, MESSAGE_BATCH_ALL);
         transaction_drop(connection->home, connection);
     }
     return !needs_front;

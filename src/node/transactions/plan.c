@@ -161,6 +161,7 @@ void plan_free(struct plan *plan) {
     for (uint32_t i = 0; i < plan->parts_count; i++) {
         reply_free(&plan->parts[i].commands);
         reply_free(&plan->parts[i].answers);
+        buffer_free(&plan->parts[i].messages);
         buffer_free(&plan->parts[i].shown);
     }
     for (uint32_t i = 0; i < plan->commands_count; i++) {

@@ -57,6 +57,8 @@ struct plan_part {
     struct reply answers;   /* the shard's replies to the commands */
     struct reply_mark next; /* the first of them that has not been taken ... */
     size_t taken;           /* ... and how many have */
+    struct buffer messages; /* that its scripts have published: message_batch.h */
+    size_t messages_at; /* the offset of the first one that has not been merged */
 };
 
 struct plan {
@@ -119,5 +121,8 @@ char plan_take_string(struct plan_part *part, struct buffer *out);
 /* Appends the reply of a command. Commands are merged in their order. A command of EXEC is
  * shown to the monitors here. */
 void plan_merge(struct plan *plan, const struct plan_command *command, struct reply *out);
+
+/* Appends the messages of the command with this index to a batch, after its plan_merge(). */
+void plan_merge_messages(struct plan *plan, uint32_t index, struct buffer *batch);
 
 #endif

@@ -1,5 +1,6 @@
 /* How the reply of a command is made of the replies to its pieces. */
 #include "base/memory.h"
+#include "core/forwarding/message_batch.h"
 #include "node/transactions/plan.h"
 #include "node/worker/pubsub/monitor.h"
 
@@ -176,4 +177,19 @@ void plan_merge(struct plan *plan, const struct plan_command *planned, struct re
         merge_counts(plan, planned->merge, pieces, out);
     }
     memory_free(pieces);
+}
+
+void plan_merge_messages(struct plan *plan, uint32_t index, struct buffer *batch) {
+    const struct plan_command *planned = &plan->commands[index];
+    /* Only scripts publish in a part, and a script is one piece. */
+    struct plan_part *part = planned->pieces_count == 1 ? part_of_piece(plan, planned, 0) : NULL;
+    if (part == NULL || part->messages.length == 0) {
+        return;
+    }
+    struct span rest = span_of(part->messages.bytes + part->messages_at, part->messages.length - part->messages_at);
+    for (struct batched_message message; message_batch_take(&rest, part->taken, &message);) {
+        message.command = index;
+        message_batch_add(batch, &message);
+    }
+    part->messages_at = part->messages.length - rest.length;
 }

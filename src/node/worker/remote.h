@@ -66,6 +66,8 @@ struct remote_client {
     /* In a tunnel. These fields travel with the connection. */
     bool only_counts;            /* PUBLISH counts subscribers, but delivers nothing */
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
+    struct buffer *messages; /* the worker adds returned_messages.h here; NULL: none return */
+    uint32_t queue_index; /* set by the worker: the command of EXEC that is running */
 
     /* Set by the home worker when it closes the connection because the node's lease has expired. */
     bool has_lost_lease;

@@ -1,6 +1,7 @@
 #include "node/worker/pubsub/notices.h"
 
 #include "base/buffer.h"
+#include "base/logger.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "node/worker/gate.h"
@@ -71,6 +72,12 @@ static void arrived(struct worker *worker, struct notices_post *arrival) {
         case NOTICE_LOGGED_EVENT:
             pubsub_deliver_event(worker, channel, text, header.kind == NOTICE_LOGGED_EVENT);
             break;
+        case NOTICE_PUBLISH:
+            pubsub_deliver(worker, PUBSUB_CHANNEL, channel, text);
+            break;
+        case NOTICE_SPUBLISH:
+            pubsub_deliver(worker, PUBSUB_SHARD_CHANNEL, channel, text);
+            break;
         case NOTICE_MONITOR_LINE:
             monitor_deliver(worker, text);
             break;
@@ -98,6 +105,10 @@ void notices_settle_losses(struct worker *worker) {
     unsigned kinds = atomic_exchange(lost, 0);
     if ((kinds & (1U << NOTICE_MESSAGE | 1U << NOTICE_LOGGED_EVENT)) != 0) {
         pubsub_close_event_listeners(worker);
+    }
+    if ((kinds & (1U << NOTICE_PUBLISH | 1U << NOTICE_SPUBLISH)) != 0) {
+        log_warning("Some subscribers missed messages because their worker thread could not keep "
+                    "up. Publish smaller or fewer messages.");
     }
     if ((kinds >> NOTICE_MONITOR_LINE & 1) != 0) {
         monitor_close_all(worker);

@@ -9,7 +9,8 @@
  * A worker that is slow to take its mail is told of no more than NOTICES_BYTES_MAX bytes at a time.
  * What is beyond that is lost, and all of its connections that would have been told of that kind
  * are closed, as those that read too slowly are: no receiver ever misses a line without knowing.
- * Clients that cache are told to drop everything instead.
+ * Clients that cache are told to drop everything instead. Lost messages of PUBLISH are only logged,
+ * as on the cluster bus.
  *
  * Thread: the worker's, or who makes it stand still.
  */
@@ -30,6 +31,8 @@ struct worker;
 enum notice {
     NOTICE_MESSAGE,      /* a keyspace event, for pubsub_deliver_event() */
     NOTICE_LOGGED_EVENT, /* likewise, from the log of a primary */
+    NOTICE_PUBLISH, /* a message of returned_messages.h, for pubsub_deliver() */
+    NOTICE_SPUBLISH, /* likewise, for a shard channel */
     NOTICE_MONITOR_LINE, /* for monitor_deliver(); it has no channel */
     NOTICE_INVALIDATION, /* a key and its readers, for invalidation_deliver() */
     NOTICE_BROADCAST,    /* a key and its author, for broadcast_collect() */

@@ -1,6 +1,7 @@
 #include "node/worker/pubsub/pubsub.h"
 
 #include "base/glob.h"
+#include "node/worker/pubsub/returned_messages.h"
 
 /* ---- subscribing ---- */
 
@@ -105,11 +106,16 @@ static void sunsubscribe_command(struct session *session) {
 
 /* ---- publishing: one part per worker that has subscribers ---- */
 
+/* Runs one worker's part of PUBLISH or SPUBLISH. The last part passes the message on. */
 static void publish(struct session *session, enum pubsub_kind kind) {
     struct gather *gather = session->gather;
-    if (UNLIKELY(session->connection->remote.only_counts)) {
+    const bool is_returned = returned_messages_fit(session);
+    if (UNLIKELY(session->connection->remote.only_counts || is_returned)) {
         gather->count += pubsub_receivers(session->worker, kind, session->args[1]);
         if (gather_is_last(gather)) {
+            if (is_returned) {
+                returned_messages_add(session, kind);
+            }
             reply_integer(session->reply, (int64_t)gather->count);
         }
         return;

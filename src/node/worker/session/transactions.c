@@ -5,6 +5,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/cluster.h"
 #include "node/worker/dispatch.h"
+#include "node/worker/pubsub/returned_messages.h"
 
 /* ---- what EXEC needs ---- */
 
@@ -199,6 +200,7 @@ static void run_queue(struct session *session, const struct transaction *transac
     struct reply_mark mark = reply_mark_here(session->reply);
     reply_array(session->reply, transaction->commands_count);
     struct reply_mark answered = {.at = 0};
+    struct span messages = buffer_span(&transaction->messages);
     bool was_killed = false;
     for (uint32_t i = 0;; i++) {
         if (UNLIKELY(connection_is_silent(connection) || was_killed)) {
@@ -210,10 +212,12 @@ static void run_queue(struct session *session, const struct transaction *transac
         mark = reply_mark_here(session->reply);
         was_killed = (connection->flags & CONNECTION_CLOSE_AFTER_REPLY) != 0;
         const struct queued_command *queued = &transaction->commands[i];
+        connection->remote.queue_index = i;
         if (UNLIKELY(queued->args_count == 0)) { /* Another node has run it: forwarded_exec.h. */
             const struct reply_mark begin = answered;
             answered = reply_skip(transaction->answers, begin);
             reply_append_part(session->reply, transaction->answers, begin, answered);
+            returned_messages_publish(session->worker, &messages, i + 1);
         } else if (transaction->is_part ||
                    admission_for_user(session->worker, connection, queued)) {
             dispatch_queued(session->worker, connection, queued);

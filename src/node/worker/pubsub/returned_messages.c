@@ -1,0 +1,35 @@
+#include "node/worker/pubsub/returned_messages.h"
+
+#include "core/forwarding/mux.h"
+#include "node/worker/pubsub/notices.h"
+
+bool returned_messages_fit(const struct session *session) {
+    const struct connection *connection = session->connection;
+    const size_t bytes = MESSAGE_BATCH_HEADER_BYTES + session->args[1].length + session->args[2].length;
+    /* Outside of transactions and scripts, PUBLISH always runs on the entry node. */
+    return connection->remote.messages != NULL && (connection->flags & CONNECTION_IN_GROUP) != 0 &&
+           connection->remote.messages->length + bytes <= MUX_MESSAGES_BYTES_MAX;
+}
+
+void returned_messages_add(struct session *session, enum pubsub_kind kind) {
+    const struct remote_client *remote = &session->connection->remote;
+    message_batch_add(remote->messages,
+                      &(struct batched_message){.command = remote->queue_index,
+                                                .is_sharded = kind == PUBSUB_SHARD_CHANNEL,
+                                                .channel = session->args[1],
+                                                .text = session->args[2]});
+}
+
+void returned_messages_publish(struct worker *worker, struct span *batch, size_t commands_count) {
+    const struct node *node = worker->node;
+    for (struct batched_message message; message_batch_take(batch, commands_count, &message);) {
+        if (node_is_stopped(node)) {
+            notices_exchange(node); /* Another worker may still hold the client's earlier messages. */
+        }
+        pubsub_deliver(worker, message.is_sharded ? PUBSUB_SHARD_CHANNEL : PUBSUB_CHANNEL,
+                       message.channel, message.text);
+        notices_add(worker, atomic_load(&node->counters.subscriber_workers),
+                    message.is_sharded ? NOTICE_SPUBLISH : NOTICE_PUBLISH, message.channel, message.text);
+        node->publish(worker, message.is_sharded, message.channel, message.text);
+    }
+}
