@@ -32,6 +32,7 @@ void forwarder_make(struct connection *connection) {
     if (UNLIKELY(connection->forwarder == NULL)) {
         connection->forwarder = memory_alloc_zeroed(sizeof(struct forwarder));
         list_init(&connection->forwarder->inlets);
+        list_init(&connection->forwarder->backpressure.link);
     }
 }
 
@@ -70,6 +71,7 @@ void forwarder_free(struct connection *connection) {
     if (connection->remote.operation != NULL) {
         connection->remote.operation->kind->release(connection);
     }
+    list_remove(&forwarder->backpressure.link);
     written_shards_free(&forwarder->written);
     while (!list_is_empty(&forwarder->inlets)) {
         inlet_free(LIST_ENTRY(forwarder->inlets.next, struct inlet, link));
@@ -522,6 +524,9 @@ void forwarder_depart(struct connection *connection) {
     }
     if (UNLIKELY(operation != NULL)) {
         operation->kind->advance(connection);
+        return;
+    }
+    if (backpressure_hold(connection)) {
         return;
     }
     const struct attempt *attempt = &connection->forwarder->attempt;

@@ -20,6 +20,7 @@
 #ifndef TARN_FORWARDING_FORWARDER_H
 #define TARN_FORWARDING_FORWARDER_H
 
+#include "node/forwarding/backpressure.h"
 #include "node/forwarding/forwarding.h"
 #include "node/forwarding/written_shards.h"
 
@@ -53,6 +54,7 @@ struct forwarder {
     bool repeats_over_shards;  /* several shards have run that EXEC, unseen by monitors */
     bool is_dismissed;         /* a request has failed, and the client must go: dismissal.h */
     struct written_shards written;
+    struct backpressure backpressure;
 };
 
 /* Makes the forwarder of a client that has none. */

@@ -7,6 +7,7 @@
 #include "node/forwarding/outlet.h"
 #include "node/forwarding/standing.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/transit.h"
 
 /* ---- lifecycle ---- */
 
@@ -21,6 +22,8 @@ struct forwarding *forwarding_of(struct worker *worker) {
     list_init(&forwarding->gated);
     list_init(&forwarding->waiting);
     list_init(&forwarding->paused);
+    list_init(&forwarding->behind);
+    list_init(&forwarding->throttled);
     list_init(&forwarding->standings);
     list_init(&forwarding->standings_due);
     list_init(&forwarding->participants);
@@ -142,7 +145,9 @@ void forwarding_depart(struct worker *worker) {
     while (!list_is_empty(&forwarding->departing)) {
         struct connection *connection =
             connection_dequeue(&forwarding->departing, CONNECTION_DEPARTING, CONNECTION_SENDING);
+        transit_set_undeclared(worker, connection->remote.transit_bound != 0);
         forwarder_depart(connection);
+        transit_set_undeclared(worker, false);
         ASSERT(connection->closes || connection_state_has_queue(connection_state(connection)));
     }
     forward_links_write(forwarding);
@@ -157,6 +162,7 @@ void forwarding_flush(struct worker *worker) {
             forwarder_go_on(connection);
         }
     }
+    backpressure_step(forwarding);
     forward_links_write(forwarding);
     if (!list_is_empty(&forwarding->outlets)) {
         loop_wake(worker->loop);
@@ -170,7 +176,9 @@ void forwarding_cron(struct worker *worker) {
     /* An owner may hold a request for long. The client gets the replies before it. */
     LIST_FOR_EACH(link, &worker->forwarding->waiting) {
         struct connection *connection = connection_at(link);
-        connection->last_active_ms = worker->steady_ms;
+        if (!list_is_linked(&connection->forwarder->backpressure.link)) {
+            connection->last_active_ms = worker->steady_ms;
+        }
         if (connection_output_bytes(connection) != 0) {
             connection_mark_output(connection);
         }

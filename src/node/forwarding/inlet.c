@@ -5,6 +5,7 @@
 #include "base/memory.h"
 #include "node/forwarding/forwarder.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 /* Room for putting flights together that a worker keeps. */
@@ -52,6 +53,9 @@ void inlet_free(struct inlet *inlet) {
     }
     list_remove(&inlet->link);
     outbox_free(&inlet->outbox);
+    if (inlet->arriving_bytes != 0) {
+        inlet->connection->remote.arriving_bytes -= inlet->arriving_bytes;
+    }
     reply_reader_free(&inlet->reader);
     memory_free(inlet);
 }
@@ -132,6 +136,7 @@ void inlet_begin(struct inlet *inlet, const struct inlet_listener *listener, uns
     ASSERT(flight_has_landed(&inlet->flight));
     inlet->flight = (struct flight){.requests = 0};
     inlet->listener = listener;
+    inlet->is_ahead = false;
     inlet_begin_words(inlet);
     if (UNLIKELY(inlet->connection->forwarder->standing != NULL) && (mode & TUNNEL_ANY_NODE) == 0) {
         mirror_add(inlet);
@@ -175,6 +180,12 @@ struct reply *inlet_begin_request(struct inlet *inlet, uint32_t count, bool may_
 void inlet_send(struct inlet *inlet) {
     const bool is_timed = inlet->to->figures.flights++ % INLET_TIMED_FLIGHTS == 0;
     inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
+    const size_t bytes = reply_bytes(requests_of(inlet));
+    if (UNLIKELY(bytes >= TRANSIT_BYTES_MIN)) {
+        struct remote_client *remote = &inlet->connection->remote;
+        remote->operation_bytes += remote->operation == NULL ? 0 : requests_of(inlet)->buffer.length;
+        transit_declare(inlet->connection, bytes);
+    }
     inlet_send_words(inlet);
 }
 
@@ -264,6 +275,8 @@ static bool take_whole(struct inlet *inlet, const struct reply *reply) {
         inlet->to->figures.requests++;
     }
     if (LIKELY(kind != FLIGHT_IS_REFUSED)) {
+        struct remote_client *remote = &inlet->connection->remote;
+        remote->operation_bytes += remote->operation == NULL ? 0 : reply_bytes(reply);
         inlet->listener->reply(inlet, reply, kind == FLIGHT_ANSWERS_PRELUDE);
     }
     if (flight_has_landed(&inlet->flight)) {
@@ -287,11 +300,30 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
     inlet_free(inlet);
 }
 
+/* Accounts for `length` bytes that have arrived for a flight, and applies backpressure. */
+static void account(struct inlet *inlet, size_t length) {
+    struct connection *connection = inlet->connection;
+    struct remote_client *remote = &connection->remote;
+    const bool is_large = length + inlet->arriving_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
+    connection->forwarder->backpressure.has_large_replies = is_large;
+    if (LIKELY(!is_large && inlet->reader.collected == NULL && inlet->arriving_bytes == 0 &&
+               !inlet->tunnel.is_paused && connection_output_bytes(connection) < TRANSIT_BYTES_MIN)) {
+        return;
+    }
+    remote->arriving_bytes -= inlet->arriving_bytes;
+    inlet->arriving_bytes = flight_has_landed(&inlet->flight) ? 0 : reply_reader_bytes(&inlet->reader);
+    remote->arriving_bytes += inlet->arriving_bytes;
+    transit_declare(connection, 0);
+    backpressure_update(connection);
+}
+
 /* Takes the owner's bytes, reply by reply. A reply that is being collected counts for the client's
  * output limit. */
 static void take(struct tunnel *tunnel, struct span bytes) {
     struct inlet *inlet = LIST_ENTRY(tunnel, struct inlet, tunnel);
     struct connection *connection = inlet->connection;
+    const size_t flight_bytes = flight_has_landed(&inlet->flight) ? 0 : bytes.length;
+    transit_set_undeclared(connection->home, true);
     while (bytes.length > 0 && !connection->closes) {
         struct reply reply;
         const enum reply_reader_status status = reply_reader_take(&inlet->reader, &bytes, &reply);
@@ -304,6 +336,10 @@ static void take(struct tunnel *tunnel, struct span bytes) {
         }
     }
     reply_reader_trim(&inlet->reader);
+    if (LIKELY(flight_bytes != 0 && !connection->is_away)) {
+        account(inlet, flight_bytes);
+    }
+    transit_set_undeclared(connection->home, false);
     if (UNLIKELY(inlet->messages.length != 0) && !remote_is_in_transaction(&connection->remote)) {
         inlet_publish(inlet);
     }

@@ -5,6 +5,7 @@
 #include "node/forwarding/forward_link.h"
 #include "node/worker/access/login.h"
 #include "node/worker/blocking.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 
 #include <errno.h>
@@ -43,6 +44,7 @@ static struct network_result read_input(struct transport *transport, void *bytes
         buffer_clear(&outlet->input);
         if (outlet->input.capacity > INPUT_KEPT_BYTES) {
             buffer_free(&outlet->input);
+            outlet->connection->remote.arriving_bytes = 0;
         }
     } else if (outlet->input_at > there) {
         buffer_consume(&outlet->input, outlet->input_at);
@@ -194,6 +196,11 @@ static struct tunnel *open_outlet(struct mux *mux) {
  * them. */
 static void take(struct tunnel *tunnel, struct span bytes) {
     struct outlet *outlet = LIST_ENTRY(tunnel, struct outlet, tunnel);
+    const size_t length = outlet->input.length + bytes.length;
+    if (UNLIKELY(length >= TRANSIT_BYTES_MIN) && !outlet->connection->is_away) {
+        outlet->connection->remote.arriving_bytes = length;
+        transit_declare(outlet->connection, 0);
+    }
     buffer_append_span(&outlet->input, bytes);
     follow_input(outlet);
 }

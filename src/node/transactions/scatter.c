@@ -5,6 +5,7 @@
 #include "node/forwarding/forwarder.h"
 #include "node/forwarding/inlet.h"
 #include "node/transactions/plan.h"
+#include "node/worker/dispatch.h"
 
 struct share {
     uint32_t key;  /* the index of its key among the arguments */
@@ -29,9 +30,12 @@ struct scatter {
     struct share *shares; /* in the order of the requests and their keys */
     uint32_t shares_count;
     uint32_t first_open;               /* all shares before this one are answered */
+    uint32_t first_kept; /* the client has the replies of all shares before this one */
+    bool is_large; /* the replies are too large to be kept until the end */
     struct key_cut cuts[REQUESTS_MAX]; /* by request; step 0: the request is one share */
     struct reply answers;
     struct leg *legs;            /* by shard of the round's map */
+    uint32_t legs_count;
     uint32_t flights_count;      /* under way */
     enum flight_refusal refusal; /* of the last round */
     enum inlet_loss loss;        /* the worst one so far */
@@ -43,8 +47,9 @@ struct scatter {
 
 static void advance(struct connection *connection);
 static void release(struct connection *connection);
+static void regulate(struct connection *connection);
 
-static const struct remote_operation_kind operation_kind = {.advance = advance, .release = release};
+static const struct remote_operation_kind operation_kind = {.advance = advance, .release = release, .may_pause = true};
 
 /* Returns the connection's operation, which must be of this kind. */
 static struct scatter *scatter_of(const struct connection *connection) {
@@ -168,11 +173,14 @@ static void take_reply(struct inlet *inlet, const struct reply *reply, bool is_p
         leg->count--;
     }
     inlet->to->outage.since_ms = 0;
+    scatter->is_large |= reply_bytes(answers) > BACKPRESSURE_OUTPUT_BYTES;
+    regulate(inlet->connection);
 }
 
 /* Counts a flight as over. Behind the round's last flight, the scatter goes on in this tick. */
 static void end_flight(struct connection *connection) {
     ASSERT(scatter_of(connection)->flights_count > 0);
+    regulate(connection);
     if (--scatter_of(connection)->flights_count == 0) {
         connection_move(connection, CONNECTION_DEPARTING, &connection->home->forwarding->departing);
     }
@@ -265,6 +273,7 @@ static void send_round(struct connection *connection) {
     const struct map *map = connection->home->forwarding->map;
     memory_free(scatter->legs);
     scatter->legs = memory_alloc_zeroed((map->shards_count + 1) * sizeof(*scatter->legs));
+    scatter->legs_count = map->shards_count;
     scatter->has_failed = false;
     scatter->refusal = FLIGHT_NOT_REFUSED;
     const uint32_t end = scatter->goes_singly ? scatter->first_open + 1 : scatter->shares_count;
@@ -353,37 +362,92 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
     }
 }
 
+/* Moves first_open past the shares that have been answered. */
+static void skip_answered(struct scatter *scatter) {
+    while (scatter->first_open < scatter->shares_count && scatter->shares[scatter->first_open].is_answered) {
+        scatter->first_open++;
+        scatter->asks = false;
+    }
+}
+
 /* Gives the client the replies of all requests before the first open share. */
 static void answer(struct connection *connection) {
-    const struct scatter *scatter = scatter_of(connection);
-    for (uint32_t first = 0, end = 0; !connection->closes && first < scatter->first_open;
-         first = end) {
+    struct scatter *scatter = scatter_of(connection);
+    while (!connection->closes && scatter->first_kept < scatter->first_open) {
+        const uint32_t first = scatter->first_kept;
         const uint8_t request = scatter->shares[first].request;
+        uint32_t end = first;
         while (end < scatter->shares_count && scatter->shares[end].request == request) {
             end++;
         }
-        if (end <= scatter->first_open) {
-            const struct reply_mark mark = reply_mark_here(&connection->reply);
-            merge(scatter, &scatter->shares[first], end - first, &connection->reply);
-            connection->last_command = connection->requests->items[request].command;
-            forwarder_finish(connection, &mark);
+        if (end > scatter->first_open) {
+            return;
+        }
+        const struct reply_mark mark = reply_mark_here(&connection->reply);
+        merge(scatter, &scatter->shares[first], end - first, &connection->reply);
+        connection->last_command = connection->requests->items[request].command;
+        connection_count_command(connection, connection->last_command);
+        dispatch_end_reply(connection->home, connection, mark);
+        connection->requests->next++;
+        scatter->first_kept = end;
+    }
+}
+
+/* Frees the replies that the client has been given. */
+static void drop_given(struct scatter *scatter) {
+    struct reply kept;
+    reply_init(&kept, scatter->answers.protocol);
+    for (uint32_t i = scatter->first_kept; i < scatter->shares_count; i++) {
+        struct share *share = &scatter->shares[i];
+        if (share->is_answered) {
+            const struct reply_mark begin = reply_mark_here(&kept);
+            reply_append_part(&kept, &scatter->answers, share->begin, share->end);
+            share->begin = begin;
+            share->end = reply_mark_here(&kept);
         }
     }
+    reply_free(&scatter->answers);
+    scatter->answers = kept;
+}
+
+/* Bounds the memory of large replies during a round: delivers those that are due, and pauses the
+ * legs that are ahead. After a failure no leg is ahead, because the retry waits for all of them. */
+static void regulate(struct connection *connection) {
+    struct scatter *scatter = scatter_of(connection);
+    const uint32_t first_kept = scatter->first_kept;
+    if (LIKELY(!scatter->is_large)) {
+        return;
+    }
+    skip_answered(scatter);
+    answer(connection);
+    if (scatter->first_kept != first_kept) {
+        drop_given(scatter);
+        connection_mark_output(connection);
+    }
+    connection->remote.operation_bytes = reply_bytes(&scatter->answers);
+    const bool is_full = reply_bytes(&scatter->answers) > BACKPRESSURE_OUTPUT_BYTES;
+    for (const struct leg *leg = scatter->legs; leg < scatter->legs + scatter->legs_count; leg++) {
+        struct inlet *inlet = inlet_find(connection, leg->inlet);
+        if (inlet != NULL) {
+            inlet->is_ahead = is_full && !scatter->has_failed && leg->count > 0 &&
+                scatter->shares[leg->first].request != scatter->shares[scatter->first_open].request;
+        }
+    }
+    backpressure_update(connection);
 }
 
 /* Sends the next round, or ends the scatter. */
 static void advance(struct connection *connection) {
     struct scatter *scatter = scatter_of(connection);
     while (scatter->flights_count == 0) {
-        while (scatter->first_open < scatter->shares_count &&
-               scatter->shares[scatter->first_open].is_answered) {
-            scatter->first_open++;
-            scatter->asks = false;
-        }
+        skip_answered(scatter);
         if (scatter->first_open == scatter->shares_count || scatter->loss != INLET_MAY_RETRY) {
             answer(connection);
             if (scatter->loss != INLET_MAY_RETRY && !connection->closes) {
                 forwarder_hang_up(connection, scatter->loss == INLET_IS_UNKNOWN);
+            } else if (!connection->closes) {
+                connection_check_reply(connection->home, connection);
+                forwarder_finish(connection, NULL);
             }
             release(connection);
             return;

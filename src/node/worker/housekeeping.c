@@ -7,6 +7,7 @@
 #include "node/worker/cold/spilling.h"
 #include "node/worker/connection/client_eviction.h"
 #include "node/worker/connection/listeners.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/databases.h"
 #include "node/worker/hot/hot_keys.h"
 #include "node/worker/notes.h"
@@ -56,6 +57,7 @@ static void sweep_one(struct worker *worker, struct connection *connection) {
         return;
     }
     trim(connection);
+    transit_review(connection);
     fetching_sweep(connection);
     remote_notify(connection, &(struct remote_event){.kind = REMOTE_SWEPT});
 }

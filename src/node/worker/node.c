@@ -6,6 +6,7 @@
 #include "base/io/memory_disk.h"
 #include "base/memory.h"
 #include "core/store/cold/cold_space.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/worker.h"
 
 #include <errno.h>
@@ -100,6 +101,16 @@ static int64_t thread_bytes(const struct node *node) {
     return bytes;
 }
 
+/* Returns how much of the measured memory counts toward maxmemory. Growth since the last
+ * measurement is left out as far as memory in transit can explain it. */
+static uint64_t without_transit(const struct node *node, uint64_t measured, uint64_t bound_before) {
+    const uint64_t bound_after = transit_bound(node);
+    const uint64_t bound = bound_before > bound_after ? bound_before : bound_after;
+    const uint64_t last = atomic_load(&node->counters.memory_counted_bytes);
+    const uint64_t growth = measured > last ? measured - last : 0;
+    return measured - (growth < bound ? growth : bound);
+}
+
 /* With the mutex. Other threads free images and log buffers meanwhile. What the allocator has still
  * counted must not seem to be data: that would evict keys. So the server's own bytes are read
  * before and after the allocator's figures, and the higher number is left out. */
@@ -111,6 +122,7 @@ static void measure_memory(struct node *node) {
     for (uint32_t i = 0; i < node->worker_count; i++) {
         held += atomic_load_explicit(&node->workers[i]->heap_held_bytes, memory_order_relaxed);
     }
+    uint64_t transit_before = transit_bound(node);
     uint64_t own_before = own_bytes_of_workers(node);
     struct memory_totals totals;
     memory_totals_read(&totals);
@@ -118,7 +130,7 @@ static void measure_memory(struct node *node) {
     uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
     atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
-    atomic_store_explicit(&node->counters.memory_counted_bytes, other > own ? other - own : 0,
+    atomic_store_explicit(&node->counters.memory_counted_bytes, without_transit(node, other > own ? other - own : 0, transit_before),
                           memory_order_relaxed);
     /* Last, since these two make others believe the figures. */
     atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);

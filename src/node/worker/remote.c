@@ -14,6 +14,7 @@ void remote_operation_begin(struct connection *connection, struct remote_operati
 void remote_operation_end(struct connection *connection, const struct remote_operation *operation) {
     ASSERT(connection->remote.operation == operation);
     connection->remote.operation = NULL;
+    connection->remote.operation_bytes = 0;
 }
 
 void remote_notify(struct connection *connection, const struct remote_event *event) {

@@ -48,6 +48,8 @@ struct remote_operation_kind {
     bool awaits_gates;
     /* The operation is a transaction. Its tunnels stay open, and invalidations wait for its end. */
     bool is_transaction;
+    /* The operation delivers replies as they arrive, so a slow client may pause its tunnels. */
+    bool may_pause;
 };
 
 /* The remainder of a blocking command's wait on another node. */
@@ -68,6 +70,11 @@ struct remote_client {
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
     struct buffer *messages; /* the worker adds returned_messages.h here; NULL: none return */
     uint32_t queue_index; /* set by the worker: the command of EXEC that is running */
+
+    /* Memory, on both sides. These fields travel with the connection. */
+    size_t arriving_bytes; /* taken from links, and not yet a whole reply or request */
+    size_t operation_bytes; /* replies and large requests that the operation keeps */
+    uint64_t transit_bound; /* belongs to node/worker/connection/transit.h */
 
     /* Set by the home worker when it closes the connection because the node's lease has expired. */
     bool has_lost_lease;

@@ -7,6 +7,7 @@
 #include "node/worker/blocking.h"
 #include "node/worker/connection/link_candidate.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/monitor.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/session/transactions.h"
@@ -77,6 +78,7 @@ void connection_free(struct connection *connection) {
     connection_pieces_free(connection);
     reply_free(&connection->reply);
     reply_free(&connection->deferred);
+    transit_forget(connection);
     memory_free(connection->peer);
     memory_free(connection->own);
     memory_free(connection->name);
@@ -204,6 +206,7 @@ size_t connection_memory_bytes(const struct connection *connection) {
                    connection->parser.arguments.capacity * sizeof(struct span) +
                    quorum_gate_bytes(connection) + pubsub_memory_bytes(connection) +
                    tls_transport_ahead_bytes(&connection->transport);
+    bytes += connection->remote.arriving_bytes + connection->remote.operation_bytes;
     if (connection->tracker != NULL) {
         bytes += sizeof(struct tracker) + connection->tracker->prefixes_bytes;
     }

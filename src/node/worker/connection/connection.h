@@ -316,6 +316,9 @@ bool connection_parse(struct connection *connection);
 void connection_requests_done(struct connection *connection);
 /* Gives back the unused room of the input, while parsed requests wait for long. At home. */
 void connection_shrink_input(struct connection *connection);
+/* Reads more input while parsed requests wait. Returns false if no more can be buffered: the input
+ * has reached `bytes_max`, has ended, or is in the middle of a large argument. At home. */
+bool connection_buffer_input(struct connection *connection, size_t bytes_max);
 /* Writes what there is, within the tick's budget. */
 void connection_write(struct connection *connection);
 /* The connection has output: queue it for the write stage. At home. */

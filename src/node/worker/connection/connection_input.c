@@ -5,6 +5,7 @@
 #include "node/worker/cold/fetching.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/link_candidate.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/slots/long_restore.h"
 #include "node/worker/worker.h"
 
@@ -143,6 +144,7 @@ static bool input_make_room(struct connection *connection) {
         }
         size_t doubled = connection->input_capacity * 2;
         size_t capacity = doubled < limit ? doubled : limit;
+        transit_declare(connection, capacity);
         char *grown = memory_try_alloc(capacity);
         if (grown == NULL) {
             close_without_memory(connection, capacity);
@@ -327,6 +329,7 @@ static bool large_begin(struct connection *connection) {
     size_t there = connection->input_length - (size_t)(start - connection->input);
     size_t length = connection->parser.large_length;
     size_t taken = there < length ? there : length;
+    transit_declare(connection, length);
     struct block *block = block_try_new(large_first_bytes(connection, length, taken));
     if (block == NULL) {
         return false;
@@ -499,14 +502,12 @@ void connection_requests_done(struct connection *connection) {
     }
 }
 
-void connection_shrink_input(struct connection *connection) {
+/* Moves the input to a buffer of this capacity. Parsed requests stay valid. */
+static void input_move(struct connection *connection, size_t capacity) {
     const char *old_input = connection->input;
     const size_t length = connection->input_length;
     const size_t parsed = connection->parsed;
-    if (connection->input_capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
-        return;
-    }
-    char *input = memory_alloc(length);
+    char *input = memory_alloc(capacity);
     memcpy(input, old_input, length);
     struct request_list *list = connection->requests;
     for (uint32_t i = 0; list != NULL && i < list->spans_count; i++) {
@@ -516,7 +517,35 @@ void connection_shrink_input(struct connection *connection) {
     parser_rebase(&connection->parser, old_input + parsed, input + parsed);
     input_release(connection);
     connection->input = input;
-    connection->input_capacity = length;
+    connection->input_capacity = capacity;
     connection->input_length = length;
     connection->parsed = parsed;
+}
+
+void connection_shrink_input(struct connection *connection) {
+    const size_t length = connection->input_length;
+    if (connection->input_capacity != INPUT_BYTES || length == 0 || length > INPUT_BYTES / 2) {
+        return;
+    }
+    input_move(connection, length);
+}
+
+bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
+    const size_t length = connection->input_length;
+    if (connection->input == NULL || connection->large != NULL || length >= bytes_max ||
+        (connection->flags & CONNECTION_PARSE_FAILED) != 0) {
+        return false;
+    }
+    if (length == connection->input_capacity) {
+        transit_declare(connection, 2 * length);
+        input_move(connection, 2 * length < bytes_max ? 2 * length : bytes_max);
+    }
+    const struct network_result result = transport_read(&connection->transport, connection->input + length, connection->input_capacity - length);
+    if (result.status != NETWORK_MOVED) {
+        return result.status == NETWORK_WOULD_BLOCK;
+    }
+    connection->input_length += result.bytes;
+    connection->flags |= CONNECTION_INPUT_LEFT;
+    count_read(connection, result.bytes);
+    return true;
 }

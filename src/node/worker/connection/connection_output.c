@@ -5,6 +5,7 @@
 #include "node/worker/access/sentinel_face.h"
 #include "node/worker/connection/client_info.h"
 #include "node/worker/connection/quorum_gate.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/pubsub.h"
 #include "node/worker/worker.h"
 
@@ -392,6 +393,9 @@ void connection_end_over_limit(const struct worker *worker, struct connection *c
                                   ? connection_class(connection)
                                   : connection->away_class;
     int64_t most = worker->node->options->client_output_buffer_limit[class].hard_bytes;
+    if (connection->face == FACE_TUNNEL) {
+        transit_declare(connection, 0);
+    }
     if (connection->reply.is_cut ||
         (most != 0 && connection_output_bytes(connection) >= (size_t)most)) {
         connection->flags |= CONNECTION_CLOSE_AFTER_REPLY;

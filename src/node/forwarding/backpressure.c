@@ -1,0 +1,90 @@
+#include "node/forwarding/backpressure.h"
+
+#include "node/forwarding/forwarder.h"
+#include "node/forwarding/inlet.h"
+#include "node/worker/connection/client_eviction.h"
+
+/* Whether a configured limit disconnects the client if its output keeps growing. */
+static bool has_limit(const struct connection *connection) {
+    const struct node *node = connection->home->node;
+    const struct client_output_limit *limit =
+        &node->options->client_output_buffer_limit[connection_class(connection)];
+    return limit->hard_bytes != 0 || limit->soft_bytes != 0 ||
+           (client_memory_limit(node) != 0 && (connection->flags & CONNECTION_NO_EVICT) == 0);
+}
+
+/* Whether the client must read some of its output before it gets more. */
+static bool is_behind(const struct connection *connection) {
+    const struct backpressure *state = &connection->forwarder->backpressure;
+    return state->has_large_replies && !state->is_lifted &&
+           connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES && !has_limit(connection);
+}
+
+/* Whether the connection waits for replies in tunnels that may be paused. */
+static bool may_pause(const struct connection *connection) {
+    const struct remote_operation *operation = connection->remote.operation;
+    return connection_state(connection) == CONNECTION_REMOTE_WAITING &&
+           connection->forwarder->standing == NULL && (operation == NULL || operation->kind->may_pause);
+}
+
+bool backpressure_hold(struct connection *connection) {
+    if (LIKELY(!is_behind(connection))) {
+        return false;
+    }
+    connection->forwarder->backpressure.holds_request = true;
+    connection_move(connection, CONNECTION_REMOTE_GATED, &connection->home->forwarding->throttled);
+    connection_mark_output(connection);
+    backpressure_update(connection);
+    return true;
+}
+
+void backpressure_update(struct connection *connection) {
+    struct backpressure *state = &connection->forwarder->backpressure;
+    state->is_lifted &= connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES;
+    const bool is_pausable = may_pause(connection);
+    const bool is_held = (is_pausable || state->holds_request) && is_behind(connection);
+    LIST_FOR_EACH(link, &connection->forwarder->inlets) {
+        struct inlet *inlet = LIST_ENTRY(link, struct inlet, link);
+        mux_set_paused(&inlet->tunnel, is_pausable && !flight_has_landed(&inlet->flight) &&
+                                           (is_held || inlet->is_ahead));
+    }
+    if (!is_held) {
+        list_remove(&state->link);
+    } else if (!list_is_linked(&state->link)) {
+        state->connection = connection;
+        list_push_back(&connection->home->forwarding->behind, &state->link);
+    }
+    if (!is_held && state->holds_request) {
+        state->holds_request = false;
+        forwarder_go_on(connection);
+    }
+}
+
+/* Buffers the requests of a client that is held back, or lifts the hold if that is impossible. A
+ * waiting connection stops watching its socket when input arrives. */
+static void buffer_input(struct connection *connection) {
+    if (connection->is_reading) {
+        return;
+    }
+    if (connection_buffer_input(connection, BACKPRESSURE_INPUT_BYTES)) {
+        connection_resume_reading(connection);
+    } else {
+        connection->forwarder->backpressure.is_lifted = true;
+    }
+}
+
+void backpressure_step(struct forwarding *forwarding) {
+    for (struct list *link = forwarding->behind.next; link != &forwarding->behind;) {
+        struct backpressure *state = LIST_ENTRY(link, struct backpressure, link);
+        struct connection *connection = state->connection;
+        link = link->next;
+        if (connection->is_away || connection->closes) {
+            list_remove(&state->link);
+            continue;
+        }
+        if (state->holds_request || may_pause(connection)) {
+            buffer_input(connection);
+        }
+        backpressure_update(connection);
+    }
+}

@@ -1,0 +1,73 @@
+#include "node/worker/connection/transit.h"
+
+#include "node/worker/connection/quorum_gate.h"
+
+/* A reply is collected, kept for merging and copied to the output, in buffers with spare room. */
+#define COPIES_MAX 4
+
+/* Returns the size of the connection's buffers, without the large arguments of a parsed request. */
+static size_t buffered_bytes(const struct connection *connection) {
+    const struct transaction *transaction = connection->transaction;
+    size_t bytes = connection->input_capacity + connection->large_bytes +
+                   (connection->large == NULL ? 0 : connection->large_length) +
+                   connection->remote.arriving_bytes + connection->remote.operation_bytes +
+                   connection->reply.buffer.capacity + connection->reply.blocks_bytes +
+                   connection->pieces_bytes + quorum_gate_bytes(connection);
+    if (transaction != NULL) {
+        bytes += transaction->queued_bytes +
+                 (transaction->answers == NULL ? 0 : reply_bytes(transaction->answers));
+    }
+    return bytes;
+}
+
+/* Returns the size of the last parsed request if it has large arguments. No other request can. */
+static size_t argument_bytes(const struct connection *connection) {
+    const struct request_list *list = connection->requests;
+    if (list == NULL || list->count == 0) {
+        return 0;
+    }
+    const struct request *last = &list->items[list->count - 1];
+    size_t bytes = 0;
+    for (uint32_t i = 0; last->has_blocks && i < last->args_count; i++) {
+        bytes += request_args(connection, last)[i].length;
+    }
+    return bytes;
+}
+
+/* Sets the bound for buffers of this size. */
+static void set_bound(struct connection *connection, size_t bytes) {
+    const uint64_t bound = bytes < TRANSIT_BYTES_MIN ? 0 : (uint64_t)bytes * COPIES_MAX;
+    if (bound != connection->remote.transit_bound) {
+        atomic_fetch_add(&connection->home->node->counters.transit_bound,
+                         bound - connection->remote.transit_bound);
+        connection->remote.transit_bound = bound;
+    }
+}
+
+void transit_declare(struct connection *connection, size_t more_bytes) {
+    if (connection_sees_one_server(connection)) {
+        const size_t bytes = buffered_bytes(connection) + more_bytes;
+        if (bytes > connection->remote.transit_bound / COPIES_MAX) {
+            set_bound(connection, bytes);
+        }
+    }
+}
+
+void transit_review(struct connection *connection) {
+    if (connection->remote.transit_bound != 0) {
+        set_bound(connection, buffered_bytes(connection) + argument_bytes(connection));
+    }
+}
+
+void transit_forget(struct connection *connection) {
+    set_bound(connection, 0);
+}
+
+uint64_t transit_bound(const struct node *node) {
+    for (uint32_t i = 0; i < node->worker_count; i++) {
+        if (atomic_load(&node->workers[i]->has_undeclared_transit)) {
+            return UINT64_MAX;
+        }
+    }
+    return atomic_load(&node->counters.transit_bound);
+}

@@ -1,0 +1,36 @@
+/* Transit memory: large requests and replies that pass through this node on their way to or from
+ * another one. They are not this node's data, so they must not cause evictions or OOM errors.
+ *
+ * maxmemory applies to what the allocator reports, and a value in transit is copied several times.
+ * The copies are not tracked one by one. Each connection declares an upper bound, and the counted
+ * memory does not rise for growth that these bounds can explain. A bound never lowers the counted
+ * memory, so a generous bound makes no room for additional keys.
+ *
+ * Thread: the worker that has the connection.
+ */
+#ifndef TARN_WORKER_TRANSIT_H
+#define TARN_WORKER_TRANSIT_H
+
+#include "node/worker/worker.h"
+
+/* Smaller buffers count like those of any client. */
+#define TRANSIT_BYTES_MIN ((size_t)64 * 1024)
+
+/* Raises the bound of a tunnel, or of a client of the standalone port, to cover its buffers and
+ * `more_bytes` that it is about to allocate. Ignores other connections. */
+void transit_declare(struct connection *connection, size_t more_bytes);
+/* Lowers the bound to what the connection still holds. Called about once a second. */
+void transit_review(struct connection *connection);
+/* Withdraws the bound of a connection whose buffers have been freed. */
+void transit_forget(struct connection *connection);
+
+/* Brackets code that cannot declare its allocations in advance. Other workers may measure the
+ * memory meanwhile. */
+static inline void transit_set_undeclared(struct worker *worker, bool is_undeclared) {
+    atomic_store_explicit(&worker->has_undeclared_transit, is_undeclared, memory_order_release);
+}
+
+/* Returns the sum of all bounds, or UINT64_MAX while a worker has undeclared memory. Any thread. */
+uint64_t transit_bound(const struct node *node);
+
+#endif
