@@ -41,8 +41,8 @@ struct transaction {
     /* Of a transaction that another node runs: node/forwarding/forwarded_exec.h. */
     struct watching_tunnel *tunnels; /* in which keys are watched */
     uint32_t tunnels_count;
-    bool has_lost_watch;   /* EXEC cannot run where the keys are watched */
-    struct reply *answers; /* the owner's replies to the queue, once it has run it; or NULL */
+    bool has_lost_watch;    /* EXEC cannot run where the keys are watched */
+    struct reply *answers;  /* the owner's replies to the queue, once it has run it; or NULL */
     struct buffer messages; /* what those commands have published: message_batch.h */
 };
 

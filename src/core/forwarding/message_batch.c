@@ -15,7 +15,8 @@ void message_batch_add(struct buffer *batch, const struct batched_message *messa
     buffer_append_span(batch, message->text);
 }
 
-bool message_batch_take(struct span *batch, size_t commands_count, struct batched_message *message) {
+bool message_batch_take(struct span *batch, size_t commands_count,
+                        struct batched_message *message) {
     const char *header = batch->bytes;
     if (batch->length < MESSAGE_BATCH_HEADER_BYTES || bytes_load_u32(header) >= commands_count) {
         return false;

@@ -131,8 +131,9 @@ void mux_send_messages(struct tunnel *tunnel, struct span batch) {
     ASSERT(batch.length <= MUX_MESSAGES_BYTES_MAX);
     for (size_t at = 0; at < batch.length; at += MUX_FRAME_BYTES_MAX) {
         const size_t left = batch.length - at;
-        send_frame(mux, MUX_MESSAGES, tunnel->id,
-                   span_of(batch.bytes + at, left < MUX_FRAME_BYTES_MAX ? left : MUX_FRAME_BYTES_MAX));
+        send_frame(
+            mux, MUX_MESSAGES, tunnel->id,
+            span_of(batch.bytes + at, left < MUX_FRAME_BYTES_MAX ? left : MUX_FRAME_BYTES_MAX));
     }
     send_word(mux, MUX_MESSAGES, tunnel->id);
     mux->room_bytes -= batch.length < mux->room_bytes ? batch.length : mux->room_bytes;
@@ -254,7 +255,8 @@ static bool take_header(struct mux *mux) {
         return false;
     }
     if (UNLIKELY(frame > MUX_PONG)) {
-        return mux->has_extensions && take_extension(mux, mux->places[id].tunnel, (enum mux_frame)frame);
+        return mux->has_extensions &&
+               take_extension(mux, mux->places[id].tunnel, (enum mux_frame)frame);
     }
     if (frame == MUX_CLOSE || frame == MUX_BREAK) {
         take_end(mux, id, (enum mux_frame)frame);

@@ -43,8 +43,8 @@ enum mux_frame {
     MUX_UNBLOCK_ERROR, /* likewise, with ERROR */
     MUX_PING,          /* the id is 0, as for the next one */
     MUX_PONG,
-    MUX_PAUSE, /* from the entry node: send no more MUX_DATA in this tunnel */
-    MUX_RESUME, /* from the entry node: ends the pause */
+    MUX_PAUSE,    /* from the entry node: send no more MUX_DATA in this tunnel */
+    MUX_RESUME,   /* from the entry node: ends the pause */
     MUX_MESSAGES, /* from the owner: part of a batch of Pub/Sub messages. An empty frame ends it */
     MUX_FRAMES,
 };
@@ -53,7 +53,7 @@ enum mux_frame {
 struct tunnel {
     struct mux *mux; /* NULL: the tunnel has ended */
     uint32_t id;
-    bool is_paused; /* the entry node has paused the owner's direction */
+    bool is_paused;        /* the entry node has paused the owner's direction */
     struct list turn_link; /* while the tunnel waits for room in the link's queue */
 };
 

@@ -17,14 +17,16 @@ static bool has_limit(const struct connection *connection) {
 static bool is_behind(const struct connection *connection) {
     const struct backpressure *state = &connection->forwarder->backpressure;
     return state->has_large_replies && !state->is_lifted &&
-           connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES && !has_limit(connection);
+           connection_output_bytes(connection) > BACKPRESSURE_OUTPUT_BYTES &&
+           !has_limit(connection);
 }
 
 /* Whether the connection waits for replies in tunnels that may be paused. */
 static bool may_pause(const struct connection *connection) {
     const struct remote_operation *operation = connection->remote.operation;
     return connection_state(connection) == CONNECTION_REMOTE_WAITING &&
-           connection->forwarder->standing == NULL && (operation == NULL || operation->kind->may_pause);
+           connection->forwarder->standing == NULL &&
+           (operation == NULL || operation->kind->may_pause);
 }
 
 bool backpressure_hold(struct connection *connection) {

@@ -20,7 +20,7 @@
 #include "node/forwarding/forwarding.h"
 
 #define BACKPRESSURE_OUTPUT_BYTES ((size_t)1024 * 1024)
-#define BACKPRESSURE_INPUT_BYTES ((size_t)1024 * 1024)
+#define BACKPRESSURE_INPUT_BYTES ((size_t)4 * 1024 * 1024)
 /* Replies are small if fewer bytes than this arrive together. */
 #define BACKPRESSURE_REPLY_BYTES_MIN ((size_t)512)
 

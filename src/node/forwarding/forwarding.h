@@ -45,7 +45,7 @@ struct forwarding {
     bool pauses_are_due;
 
     /* Clients that read their replies too slowly: backpressure.h. */
-    struct list behind; /* of struct backpressure */
+    struct list behind;    /* of struct backpressure */
     struct list throttled; /* the connections among them whose next request has not been sent */
 
     /* Clients that track, listen to events or monitor: standing.h. */

@@ -183,7 +183,8 @@ void inlet_send(struct inlet *inlet) {
     const size_t bytes = reply_bytes(requests_of(inlet));
     if (UNLIKELY(bytes >= TRANSIT_BYTES_MIN)) {
         struct remote_client *remote = &inlet->connection->remote;
-        remote->operation_bytes += remote->operation == NULL ? 0 : requests_of(inlet)->buffer.length;
+        remote->operation_bytes +=
+            remote->operation == NULL ? 0 : requests_of(inlet)->buffer.length;
         transit_declare(inlet->connection, bytes);
     }
     inlet_send_words(inlet);
@@ -304,14 +305,17 @@ static void ended(struct tunnel *tunnel, enum mux_frame frame) {
 static void account(struct inlet *inlet, size_t length) {
     struct connection *connection = inlet->connection;
     struct remote_client *remote = &connection->remote;
-    const bool is_large = length + inlet->arriving_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
+    const bool is_large =
+        length + inlet->arriving_bytes + remote->operation_bytes >= BACKPRESSURE_REPLY_BYTES_MIN;
     connection->forwarder->backpressure.has_large_replies = is_large;
     if (LIKELY(!is_large && inlet->reader.collected == NULL && inlet->arriving_bytes == 0 &&
-               !inlet->tunnel.is_paused && connection_output_bytes(connection) < TRANSIT_BYTES_MIN)) {
+               !inlet->tunnel.is_paused &&
+               connection_output_bytes(connection) < TRANSIT_BYTES_MIN)) {
         return;
     }
     remote->arriving_bytes -= inlet->arriving_bytes;
-    inlet->arriving_bytes = flight_has_landed(&inlet->flight) ? 0 : reply_reader_bytes(&inlet->reader);
+    inlet->arriving_bytes =
+        flight_has_landed(&inlet->flight) ? 0 : reply_reader_bytes(&inlet->reader);
     remote->arriving_bytes += inlet->arriving_bytes;
     transit_declare(connection, 0);
     backpressure_update(connection);
@@ -356,8 +360,10 @@ static void take_messages(struct mux *mux, struct tunnel *tunnel, struct span ba
     if (tunnel != NULL) {
         buffer_append_span(&LIST_ENTRY(tunnel, struct inlet, tunnel)->messages, batch);
     } else {
-        returned_messages_publish(LIST_ENTRY(mux, struct forward_link, mux)->forwarding->worker, &batch, MESSAGE_BATCH_ALL);
+        returned_messages_publish(LIST_ENTRY(mux, struct forward_link, mux)->forwarding->worker,
+                                  &batch, MESSAGE_BATCH_ALL);
     }
 }
 
-const struct mux_functions inlet_functions = {.take = take, .ended = ended, .has_room = has_room, .take_messages = take_messages};
+const struct mux_functions inlet_functions = {
+    .take = take, .ended = ended, .has_room = has_room, .take_messages = take_messages};

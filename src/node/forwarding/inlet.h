@@ -55,9 +55,9 @@ struct inlet {
     const struct inlet_listener *listener;
     struct outbox outbox;
     struct reply_reader reader;
-    size_t arriving_bytes; /* the reader's part of remote_client.arriving_bytes */
-    bool is_ahead; /* its next reply would have to wait for those of other inlets */
-    struct buffer messages; /* that wait for their reply: returned_messages.h */
+    size_t arriving_bytes;    /* the reader's part of remote_client.arriving_bytes */
+    bool is_ahead;            /* its next reply would have to wait for those of other inlets */
+    struct buffer messages;   /* that wait for their reply: returned_messages.h */
     int64_t used_ms;          /* steady_ms of the last landing */
     uint64_t written_version; /* of the map under which a write was noted: written_shards.h */
     int64_t sent_us;          /* of a flight that is timed, else 0 */

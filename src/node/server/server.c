@@ -262,7 +262,8 @@ bool server_configure_logger(const struct server_options *options) {
 
 int64_t server_reserve_descriptors(const struct server *server) {
     const struct options *options = server->options;
-    const bool has_sentinel = options->cluster.sentinel_port != 0 || options->tls.sentinel_port != 0;
+    const bool has_sentinel =
+        options->cluster.sentinel_port != 0 || options->tls.sentinel_port != 0;
     struct budgets_demand demand = {
         .clients = (uint64_t)options->worker.maxclients,
         .sentinel_clients = has_sentinel ? (uint64_t)options->worker.sentinel_maxclients : 0,
@@ -272,7 +273,8 @@ int64_t server_reserve_descriptors(const struct server *server) {
     uint64_t cold_files = node_cold(&server->node) == NULL
                               ? 0
                               : (uint64_t)server->node.worker_count * COLD_SETUP_WORKER_DESCRIPTORS;
-    demand.descriptors = network_raise_descriptor_limit(budgets_descriptors(&demand) + cold_files + web_descriptors(options));
+    demand.descriptors = network_raise_descriptor_limit(budgets_descriptors(&demand) + cold_files +
+                                                        web_descriptors(options));
     return (int64_t)budgets_divide(&demand).clients;
 }
 

@@ -58,7 +58,7 @@ struct plan_part {
     struct reply_mark next; /* the first of them that has not been taken ... */
     size_t taken;           /* ... and how many have */
     struct buffer messages; /* that its scripts have published: message_batch.h */
-    size_t messages_at; /* the offset of the first one that has not been merged */
+    size_t messages_at;     /* the offset of the first one that has not been merged */
 };
 
 struct plan {

@@ -186,7 +186,8 @@ void plan_merge_messages(struct plan *plan, uint32_t index, struct buffer *batch
     if (part == NULL || part->messages.length == 0) {
         return;
     }
-    struct span rest = span_of(part->messages.bytes + part->messages_at, part->messages.length - part->messages_at);
+    struct span rest = span_of(part->messages.bytes + part->messages_at,
+                               part->messages.length - part->messages_at);
     for (struct batched_message message; message_batch_take(&rest, part->taken, &message);) {
         message.command = index;
         message_batch_add(batch, &message);

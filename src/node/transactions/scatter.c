@@ -29,12 +29,12 @@ struct scatter {
     struct remote_operation operation;
     struct share *shares; /* in the order of the requests and their keys */
     uint32_t shares_count;
-    uint32_t first_open;               /* all shares before this one are answered */
+    uint32_t first_open; /* all shares before this one are answered */
     uint32_t first_kept; /* the client has the replies of all shares before this one */
-    bool is_large; /* the replies are too large to be kept until the end */
+    bool is_large;       /* the replies are too large to be kept until the end */
     struct key_cut cuts[REQUESTS_MAX]; /* by request; step 0: the request is one share */
     struct reply answers;
-    struct leg *legs;            /* by shard of the round's map */
+    struct leg *legs; /* by shard of the round's map */
     uint32_t legs_count;
     uint32_t flights_count;      /* under way */
     enum flight_refusal refusal; /* of the last round */
@@ -49,7 +49,8 @@ static void advance(struct connection *connection);
 static void release(struct connection *connection);
 static void regulate(struct connection *connection);
 
-static const struct remote_operation_kind operation_kind = {.advance = advance, .release = release, .may_pause = true};
+static const struct remote_operation_kind operation_kind = {
+    .advance = advance, .release = release, .may_pause = true};
 
 /* Returns the connection's operation, which must be of this kind. */
 static struct scatter *scatter_of(const struct connection *connection) {
@@ -364,7 +365,8 @@ static void merge(const struct scatter *scatter, const struct share *shares, uin
 
 /* Moves first_open past the shares that have been answered. */
 static void skip_answered(struct scatter *scatter) {
-    while (scatter->first_open < scatter->shares_count && scatter->shares[scatter->first_open].is_answered) {
+    while (scatter->first_open < scatter->shares_count &&
+           scatter->shares[scatter->first_open].is_answered) {
         scatter->first_open++;
         scatter->asks = false;
     }
@@ -429,7 +431,8 @@ static void regulate(struct connection *connection) {
     for (const struct leg *leg = scatter->legs; leg < scatter->legs + scatter->legs_count; leg++) {
         struct inlet *inlet = inlet_find(connection, leg->inlet);
         if (inlet != NULL) {
-            inlet->is_ahead = is_full && !scatter->has_failed && leg->count > 0 &&
+            inlet->is_ahead =
+                is_full && !scatter->has_failed && leg->count > 0 &&
                 scatter->shares[leg->first].request != scatter->shares[scatter->first_open].request;
         }
     }

@@ -130,7 +130,8 @@ static void measure_memory(struct node *node) {
     uint64_t own = totals.own + (own_before > own_after ? own_before : own_after);
     uint64_t other = totals.allocated > held ? totals.allocated - held : 0;
     atomic_store_explicit(&node->counters.memory_other_bytes, other, memory_order_relaxed);
-    atomic_store_explicit(&node->counters.memory_counted_bytes, without_transit(node, other > own ? other - own : 0, transit_before),
+    atomic_store_explicit(&node->counters.memory_counted_bytes,
+                          without_transit(node, other > own ? other - own : 0, transit_before),
                           memory_order_relaxed);
     /* Last, since these two make others believe the figures. */
     atomic_store_explicit(&node->counters.memory_measured_thread, thread, memory_order_release);

@@ -158,9 +158,9 @@ enum node_flag {
 struct node_counters {
     atomic_uint lock_waiters; /* workers that wait for the end of another one's group: locks.h */
     atomic_uint_least64_t next_client_id;
-    atomic_uint_least32_t clients; /* connected */
+    atomic_uint_least32_t clients;          /* connected */
     atomic_uint_least32_t sentinel_clients; /* not part of `clients`: budgets.h */
-    atomic_uint_least32_t link_candidates; /* likewise */
+    atomic_uint_least32_t link_candidates;  /* likewise */
     atomic_uint_least64_t connections_received;
     atomic_uint_least64_t connections_rejected;
     atomic_uint_least32_t monitors;             /* connections in MONITOR mode */
@@ -185,7 +185,7 @@ struct node_counters {
     atomic_int_least64_t memory_measured_thread; /* ... the workers' thread_bytes at that time */
     atomic_int_least64_t memory_quiet_ms[2];     /* when each memory warning may be repeated */
     atomic_uint_least64_t cutting_bytes;         /* of images, until they are stored or sent */
-    atomic_uint_least64_t transit_bound; /* in bytes, of all connections: transit.h */
+    atomic_uint_least64_t transit_bound;         /* in bytes, of all connections: transit.h */
     atomic_uint_least64_t former_log_bytes;      /* of a replaced log, until it is closed */
     atomic_uint_least64_t leftover_files; /* in divergence/, with keys of slots that were lost */
     atomic_uint_least64_t leftover_keys;

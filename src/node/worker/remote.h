@@ -68,11 +68,11 @@ struct remote_client {
     /* In a tunnel. These fields travel with the connection. */
     bool only_counts;            /* PUBLISH counts subscribers, but delivers nothing */
     struct remote_wait *resumed; /* for the next blocking command, which clears it; or NULL */
-    struct buffer *messages; /* the worker adds returned_messages.h here; NULL: none return */
-    uint32_t queue_index; /* set by the worker: the command of EXEC that is running */
+    struct buffer *messages;     /* the worker adds returned_messages.h here; NULL: none return */
+    uint32_t queue_index;        /* set by the worker: the command of EXEC that is running */
 
     /* Memory, on both sides. These fields travel with the connection. */
-    size_t arriving_bytes; /* taken from links, and not yet a whole reply or request */
+    size_t arriving_bytes;  /* taken from links, and not yet a whole reply or request */
     size_t operation_bytes; /* replies and large requests that the operation keeps */
     uint64_t transit_bound; /* belongs to node/worker/connection/transit.h */
 

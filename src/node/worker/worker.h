@@ -246,8 +246,8 @@ struct worker {
     atomic_uint_least64_t connections_bytes; /* of all connections that are at home */
     atomic_uint_least64_t evictable_bytes;   /* of the largest that may be evicted */
     /* For node_used_memory() and its like, published per tick. */
-    atomic_uint_least64_t batch_bytes; /* the room of batch, for the log */
-    atomic_int_least64_t thread_bytes; /* memory_thread_bytes() */
+    atomic_uint_least64_t batch_bytes;  /* the room of batch, for the log */
+    atomic_int_least64_t thread_bytes;  /* memory_thread_bytes() */
     atomic_bool has_undeclared_transit; /* transit.h */
     /* Counters as others may read them at any time: published per housekeeping period. */
     atomic_uint_least64_t commands_seen;

@@ -181,7 +181,8 @@ void handshakes_set_timeout(struct handshakes *handshakes, uint64_t timeout_ms) 
 void handshakes_add(struct handshakes *handshakes, int fd, handshake_done done, void *context) {
     struct handshake_thread *thread = &handshakes->threads[handshakes->next_thread];
     handshakes->next_thread = (handshakes->next_thread + 1) % handshakes->thread_count;
-    struct handshake handshake = {.thread = thread, .timeout_ms = handshakes->timeout_ms, .done = done, .context = context};
+    struct handshake handshake = {
+        .thread = thread, .timeout_ms = handshakes->timeout_ms, .done = done, .context = context};
     transport_open(&handshake.transport, fd);
     atomic_fetch_add(&handshakes->count, 1);
     inbox_send(&thread->arrivals, begin, &handshake, sizeof(handshake));

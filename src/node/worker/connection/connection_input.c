@@ -489,7 +489,8 @@ bool connection_parse(struct connection *connection) {
         }
     }
     connection->turn += list->count;
-    return list->count > 0 && (LIKELY(connection->candidate == NULL) || link_candidate_screen(connection));
+    return list->count > 0 &&
+           (LIKELY(connection->candidate == NULL) || link_candidate_screen(connection));
 }
 
 void connection_requests_done(struct connection *connection) {
@@ -540,7 +541,8 @@ bool connection_buffer_input(struct connection *connection, size_t bytes_max) {
         transit_declare(connection, 2 * length);
         input_move(connection, 2 * length < bytes_max ? 2 * length : bytes_max);
     }
-    const struct network_result result = transport_read(&connection->transport, connection->input + length, connection->input_capacity - length);
+    const struct network_result result = transport_read(
+        &connection->transport, connection->input + length, connection->input_capacity - length);
     if (result.status != NETWORK_MOVED) {
         return result.status == NETWORK_WOULD_BLOCK;
     }

@@ -15,7 +15,7 @@ struct adoption {
     struct listener_face face;
     struct worker *target;
     uint64_t candidates_max; /* the budget, if the connection is a link candidate; otherwise 0 */
-    const char *refusal; /* what a TLS client is told after its handshake; NULL: it is let in */
+    const char *refusal;     /* what a TLS client is told after its handshake; NULL: it is let in */
 };
 
 static const struct listener_face own_face = {.face = FACE_OWN};
@@ -111,7 +111,8 @@ static struct adoption *admit(const struct listener *listener, int fd) {
                                   .target = node->workers[listeners->next_worker],
                                   .refusal = denial_of(node, fd, is_unix)};
     if (is_full(listener, fd)) {
-        if (adoption->refusal == NULL && takes_links(listener) && has_place_for_candidate(listeners)) {
+        if (adoption->refusal == NULL && takes_links(listener) &&
+            has_place_for_candidate(listeners)) {
             adoption->candidates_max = listeners->budgets.candidates;
         } else {
             adoption->refusal = MAXCLIENTS_ERROR;
@@ -174,7 +175,8 @@ static void welcome_tls(const struct listener *listener, int fd) {
     struct listeners *listeners = listener->owner;
     struct node *node = listeners->worker->node;
     struct adoption *adoption = admit(listener, fd);
-    if (adoption->refusal != NULL && handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
+    if (adoption->refusal != NULL &&
+        handshakes_count(listeners->handshakes) >= LISTENERS_REFUSALS_MAX) {
         network_close(fd);
         atomic_fetch_add(&node->counters.connections_rejected, 1);
         memory_free(adoption);
@@ -223,7 +225,8 @@ static bool pause_for_candidates(struct listener *listener) {
     }
     listeners->is_paused = true;
     loop_watch_change(worker->loop, &listener->watch, 0);
-    loop_timer_start(worker->loop, &listeners->retry_timer, LISTENERS_RETRY_MS, 0, retry_is_due, listeners);
+    loop_timer_start(worker->loop, &listeners->retry_timer, LISTENERS_RETRY_MS, 0, retry_is_due,
+                     listeners);
     return true;
 }
 

@@ -31,8 +31,8 @@ struct worker;
 enum notice {
     NOTICE_MESSAGE,      /* a keyspace event, for pubsub_deliver_event() */
     NOTICE_LOGGED_EVENT, /* likewise, from the log of a primary */
-    NOTICE_PUBLISH, /* a message of returned_messages.h, for pubsub_deliver() */
-    NOTICE_SPUBLISH, /* likewise, for a shard channel */
+    NOTICE_PUBLISH,      /* a message of returned_messages.h, for pubsub_deliver() */
+    NOTICE_SPUBLISH,     /* likewise, for a shard channel */
     NOTICE_MONITOR_LINE, /* for monitor_deliver(); it has no channel */
     NOTICE_INVALIDATION, /* a key and its readers, for invalidation_deliver() */
     NOTICE_BROADCAST,    /* a key and its author, for broadcast_collect() */

@@ -5,7 +5,8 @@
 
 bool returned_messages_fit(const struct session *session) {
     const struct connection *connection = session->connection;
-    const size_t bytes = MESSAGE_BATCH_HEADER_BYTES + session->args[1].length + session->args[2].length;
+    const size_t bytes =
+        MESSAGE_BATCH_HEADER_BYTES + session->args[1].length + session->args[2].length;
     /* Outside of transactions and scripts, PUBLISH always runs on the entry node. */
     return connection->remote.messages != NULL && (connection->flags & CONNECTION_IN_GROUP) != 0 &&
            connection->remote.messages->length + bytes <= MUX_MESSAGES_BYTES_MAX;
@@ -24,12 +25,14 @@ void returned_messages_publish(struct worker *worker, struct span *batch, size_t
     const struct node *node = worker->node;
     for (struct batched_message message; message_batch_take(batch, commands_count, &message);) {
         if (node_is_stopped(node)) {
-            notices_exchange(node); /* Another worker may still hold the client's earlier messages. */
+            notices_exchange(
+                node); /* Another worker may still hold the client's earlier messages. */
         }
         pubsub_deliver(worker, message.is_sharded ? PUBSUB_SHARD_CHANNEL : PUBSUB_CHANNEL,
                        message.channel, message.text);
         notices_add(worker, atomic_load(&node->counters.subscriber_workers),
-                    message.is_sharded ? NOTICE_SPUBLISH : NOTICE_PUBLISH, message.channel, message.text);
+                    message.is_sharded ? NOTICE_SPUBLISH : NOTICE_PUBLISH, message.channel,
+                    message.text);
         node->publish(worker, message.is_sharded, message.channel, message.text);
     }
 }

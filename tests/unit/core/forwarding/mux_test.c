@@ -1,4 +1,5 @@
 #include "base/bytes.h"
+#include "core/forwarding/message_batch.h"
 #include "tests/unit/core/forwarding/ends.h"
 #include "tests/unit/unit.h"
 
@@ -131,6 +132,76 @@ START_TEST(large_values_fill_one_queue_and_a_small_request_passes_them) {
 }
 END_TEST
 
+/* Appends the texts of a batch's messages to what the end's first tunnel has taken. */
+static void take_messages(struct mux *mux, struct tunnel *tunnel, struct span batch) {
+    (void)tunnel;
+    for (struct batched_message message; message_batch_take(&batch, MESSAGE_BATCH_ALL, &message);) {
+        buffer_append_span(&LIST_ENTRY(mux, struct end, mux)->tunnels[0].taken, message.text);
+    }
+}
+
+/* Makes two ends with one tunnel, and lets them negotiate the extensions. */
+static struct tunnel *open_extended(struct end *front, struct end *owner) {
+    static const struct mux_functions functions = {.take = end_take,
+                                                   .ended = end_ended,
+                                                   .has_room = end_has_room,
+                                                   .take_messages = take_messages};
+    ends_init(front, owner);
+    front->mux.functions = &functions;
+    struct tunnel *tunnel = &end_open(front)->tunnel;
+    end_carry(front, owner, WHOLE);
+    mux_set_paused(tunnel, true);
+    ck_assert_uint_eq(front->out.length, 0); /* The owner may still be an earlier version. */
+    end_carry(owner, front, WHOLE);
+    return tunnel;
+}
+
+START_TEST(a_pause_holds_back_only_the_replies_of_its_tunnel) {
+    struct end front;
+    struct end owner;
+    struct reply reply;
+    reply_init(&reply, 2);
+    reply_ok(&reply);
+    struct tunnel *paused = open_extended(&front, &owner);
+    end_open(&front);
+    mux_set_paused(paused, true);
+    mux_write(paused, span_of_string("request"));
+    end_carry(&front, &owner, WHOLE);
+    ck_assert(has_taken(&owner.tunnels[0], "request"));
+    for (size_t i = 0; i < 2; i++) {
+        outbox_send(&owner.tunnels[i].outbox, &owner.tunnels[i].tunnel, &reply);
+    }
+    end_carry(&owner, &front, WHOLE);
+    ck_assert(has_taken(&front.tunnels[0], ""));
+    ck_assert(has_taken(&front.tunnels[1], "+OK\r\n"));
+    mux_set_paused(paused, false);
+    end_carry(&front, &owner, WHOLE);
+    end_carry(&owner, &front, WHOLE);
+    ck_assert(has_taken(&front.tunnels[0], "+OK\r\n"));
+    reply_free(&reply);
+    ends_free(&front, &owner);
+}
+END_TEST
+
+START_TEST(complete_messages_arrive_although_their_tunnel_was_closed) {
+    static const char channel[MUX_FRAME_BYTES_MAX];
+    struct end front;
+    struct end owner;
+    struct buffer batch = BUFFER_EMPTY;
+    mux_close(open_extended(&front, &owner), MUX_CLOSE);
+    for (size_t i = 0; i < 3; i++) {
+        message_batch_add(&batch,
+                          &(struct batched_message){.channel = span_of(channel, sizeof(channel)),
+                                                    .text = span_of(&"abc"[i], 1)});
+    }
+    mux_send_messages(&owner.tunnels[0].tunnel, span_of(batch.bytes, batch.length - 1));
+    end_carry(&owner, &front, MUX_HEADER_BYTES - 1);
+    ck_assert(has_taken(&front.tunnels[0], "ab"));
+    buffer_free(&batch);
+    ends_free(&front, &owner);
+}
+END_TEST
+
 START_TEST(a_ping_gets_one_pong) {
     struct end front;
     struct end owner;
@@ -153,6 +224,8 @@ START_TEST(frames_that_break_the_format_are_refused) {
         uint32_t length;
     } cases[] = {
         {.frame = MUX_FRAMES},
+        {.frame = MUX_PAUSE}, /* without negotiation */
+        {.is_for_front = true, .frame = MUX_MESSAGES},
         {.frame = MUX_DATA, .length = MUX_FRAME_BYTES_MAX + 1},
         {.frame = MUX_DATA, .id = 1},
         {.frame = MUX_CLOSE, .id = UINT32_MAX},
@@ -186,6 +259,8 @@ int main(void) {
         a_tunnel_that_the_owner_refuses_breaks,
         a_link_has_a_limited_number_of_tunnels,
         large_values_fill_one_queue_and_a_small_request_passes_them,
+        a_pause_holds_back_only_the_replies_of_its_tunnel,
+        complete_messages_arrive_although_their_tunnel_was_closed,
         a_ping_gets_one_pong,
         frames_that_break_the_format_are_refused,
     };

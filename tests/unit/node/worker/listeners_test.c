@@ -112,6 +112,26 @@ START_TEST(who_comes_beyond_maxclients_is_told_and_closed) {
 }
 END_TEST
 
+START_TEST(budgets_fit_the_descriptor_limit_and_leave_some_for_links) {
+    struct budgets_demand demand = {
+        .clients = 10000, .sentinel_clients = 10000, .nodes = 3, .workers = 2};
+    for (demand.descriptors = 128; demand.descriptors < 30000; demand.descriptors *= 2) {
+        const struct budgets budgets = budgets_divide(&demand);
+        ck_assert_uint_gt(budgets.sentinel_clients, 0);
+        ck_assert_uint_lt(BUDGETS_FILES + budgets.clients + budgets.sentinel_clients +
+                              budgets.candidates,
+                          demand.descriptors);
+    }
+    demand.descriptors = budgets_descriptors(&demand);
+    ck_assert_uint_eq(budgets_divide(&demand).clients, 10000);
+    ck_assert_uint_eq(budgets_divide(&demand).sentinel_clients, 10000);
+    ck_assert_uint_eq(budgets_divide(&demand).candidates, BUDGETS_CANDIDATES_MAX);
+    /* Without a cluster, maxclients is lowered as in Redis. */
+    demand = (struct budgets_demand){.descriptors = 1024, .clients = 10000, .workers = 1};
+    ck_assert_uint_eq(budgets_divide(&demand).clients, 992);
+}
+END_TEST
+
 static void set_descriptors_max(rlim_t count) {
     struct rlimit limit;
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &limit), 0);
@@ -173,6 +193,7 @@ int main(void) {
         several_listeners_share_what_a_tick_accepts,
         workers_get_connections_in_turn,
         who_comes_beyond_maxclients_is_told_and_closed,
+        budgets_fit_the_descriptor_limit_and_leave_some_for_links,
         without_descriptors_it_pauses_until_the_next_period,
         the_unix_socket_stays_when_tcp_listeners_are_exchanged,
     };
