@@ -32,7 +32,7 @@ START_TEST(sentinel_clients_have_their_own_limit) {
         redisFree(clients[i]);
     }
     const struct server sentinel = sentinel_of(&node);
-    node_expect_soon(&sentinel, "+PONG", "PING");
+    eventually_part(node_ask(&sentinel, "PING").bytes, "+PONG");
     redisFree(admin);
     server_stop(&node);
 }

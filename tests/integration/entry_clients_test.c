@@ -172,7 +172,8 @@ static void check_blind_writer(redisContext *client) {
 }
 
 START_TEST(large_forwarded_replies_are_paced_and_evict_nothing) {
-    redisContext *client = begin("--workers 2 --maxmemory-policy allkeys-lru");
+    redisContext *client =
+        begin("--workers 2 --maxmemory-policy allkeys-lru --cluster-node-timeout 10000");
     redisContext *admin = server_connect(&nodes[0]);
     client_ask_with(client, "SET a", MIB);
     client_ask_with(client, "SET c", MIB);

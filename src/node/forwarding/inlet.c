@@ -182,9 +182,6 @@ void inlet_send(struct inlet *inlet) {
     inlet->sent_us = is_timed ? clock_monotonic_us() : 0;
     const size_t bytes = reply_bytes(requests_of(inlet));
     if (UNLIKELY(bytes >= TRANSIT_BYTES_MIN)) {
-        struct remote_client *remote = &inlet->connection->remote;
-        remote->operation_bytes +=
-            remote->operation == NULL ? 0 : requests_of(inlet)->buffer.length;
         transit_declare(inlet->connection, bytes);
     }
     inlet_send_words(inlet);

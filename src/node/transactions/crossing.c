@@ -10,6 +10,7 @@
 #include "node/transactions/carrying.h"
 #include "node/transactions/step_sending.h"
 #include "node/worker/access/permission.h"
+#include "node/worker/connection/transit.h"
 #include "node/worker/pubsub/returned_messages.h"
 #include "node/worker/session/transactions.h"
 
@@ -275,10 +276,24 @@ static bool has_all_slots(const struct crossing *crossing) {
     return count == crossing->plan.map->slots_owned;
 }
 
+/* Declares the memory of the values and replies that carrying has put into the plan. */
+static void declare_carried(const struct crossing *crossing) {
+    const struct plan *plan = &crossing->plan;
+    struct remote_client *remote = &crossing->connection->remote;
+    for (uint32_t i = 0; i < plan->parts_count; i++) {
+        remote->operation_bytes += plan->parts[i].commands.buffer.length;
+    }
+    for (uint32_t i = 0; i < plan->commands_count; i++) {
+        remote->operation_bytes += reply_bytes(&plan->commands[i].fixed);
+    }
+    transit_declare(crossing->connection, 0);
+}
+
 /* Plans the next look, or the final parts, of a request that carries data. */
 static void replan(struct crossing *crossing) {
     const struct plan *plan = &crossing->plan;
     const enum carrying_outcome outcome = carrying_step(crossing->carrying);
+    declare_carried(crossing);
     if (outcome == CARRYING_REFUSES) {
         crossing->connection->home->forwarding->figures.crossings++;
         buffer_format(&crossing->error, "%s%c", plan->error, '\0');

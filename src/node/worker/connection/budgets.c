@@ -32,6 +32,8 @@ struct budgets budgets_divide(const struct budgets_demand *demand) {
 
     const uint64_t spare = usable - budgets.clients - budgets.sentinel_clients;
     budgets.candidates = least(BUDGETS_CANDIDATES_MIN + spare / 4, BUDGETS_CANDIDATES_MAX);
-    budgets.first_reserved_fd = limit - least(budgets.candidates + links_of(demand), limit / 2);
+    budgets.first_reserved_fd =
+        demand->nodes == 0 ? limit
+                           : limit - least(budgets.candidates + links_of(demand), limit / 2);
     return budgets;
 }
