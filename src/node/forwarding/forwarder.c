@@ -538,6 +538,11 @@ void forwarder_depart(struct connection *connection) {
         forwarder_refuse(connection, DISMISSAL_ERROR, false);
         return;
     }
+    /* A command inside MULTI departs only to be refused. The node has recovered since then. */
+    if (UNLIKELY(request_is_queued(connection, request))) {
+        forwarder_go_on(connection);
+        return;
+    }
     if (UNLIKELY(destination.kind == DESTINATION_FANOUT)) {
         fanout_start(connection, destination.fanout);
         return;
