@@ -18,6 +18,7 @@ enum {
 #include "base/logger.h"
 
 #include "base/assertion.h"
+#include "base/logger_sink.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -42,6 +43,7 @@ static struct {
     atomic_uint lost;           /* lines since then */
     atomic_bool syslog_enabled;
     atomic_char role;
+    _Atomic(logger_sink) sink;
 } logger = {
     .level = LOG_NOTICE,
     .descriptor = STDERR_FILENO,
@@ -173,35 +175,71 @@ static size_t prefix_format(char *line, size_t line_bytes, enum log_level level)
     return (size_t)length;
 }
 
-void log_write(enum log_level level, const char *format, ...) {
+/* Formats a line. A message that is too long is truncated. */
+__attribute__((format(printf, 3, 0))) static void
+line_format(struct log_line *line, enum log_level level, const char *format, va_list arguments) {
+    line->level = level;
+    line->prefix_length = prefix_format(line->text, sizeof(line->text), level);
+    /* One byte stays for the end of the line, where vsnprintf has put its zero. */
+    size_t room = sizeof(line->text) - line->prefix_length;
+    int wanted = vsnprintf(line->text + line->prefix_length, room, format, arguments);
+    size_t message = wanted < 0 ? 0 : (size_t)wanted;
+    line->length = line->prefix_length + (message < room ? message : room - 1);
+    line->text[line->length++] = '\n';
+}
+
+/* Writes a line to syslog and to the log's descriptor. Returns false if the line is lost. */
+static bool line_write(const struct log_line *line) {
     static const int priorities[] = {PRIORITY_DEBUG, PRIORITY_VERBOSE, PRIORITY_NOTICE,
                                      PRIORITY_WARNING};
+    if (atomic_load_explicit(&logger.syslog_enabled, memory_order_relaxed)) {
+        syslog(priorities[line->level], "%.*s", (int)(line->length - line->prefix_length - 1),
+               line->text + line->prefix_length);
+    }
+    const bool is_written = text_write(line->text, line->length);
+    atomic_fetch_add(&logger.lost, !is_written);
+    return is_written;
+}
+
+/* Writes a warning on the calling thread, which may be the sink's own. */
+__attribute__((format(printf, 1, 2))) static void warn_directly(const char *format, ...) {
+    struct log_line line;
+    va_list arguments;
+    va_start(arguments, format);
+    line_format(&line, LOG_WARNING, format, arguments);
+    va_end(arguments);
+    line_write(&line);
+}
+
+void logger_set_sink(logger_sink sink) {
+    atomic_store(&logger.sink, sink);
+}
+
+void logger_deliver(const struct log_line *line) {
+    if (line_write(line) && UNLIKELY(atomic_load(&logger.lost) != 0)) {
+        warn_directly("Dropped %u server log lines because nobody read the log output. Check the "
+                      "process that collects it, or the disk that stores it.",
+                      atomic_exchange(&logger.lost, 0));
+    }
+}
+
+/* Formats the line, and passes it to the sink or writes it. Preserves errno. */
+void log_write(enum log_level level, const char *format, ...) {
     ASSERT(level < LOG_NOTHING);
     if (level < logger_level()) {
         return;
     }
     int reason = errno;
-    char line[LOGGER_LINE_BYTES_MAX];
-    size_t prefix = prefix_format(line, sizeof(line), level);
-    /* One byte stays for the end of the line, where vsnprintf has put its zero. */
-    size_t room = sizeof(line) - prefix;
+    struct log_line line;
     va_list arguments;
     va_start(arguments, format);
-    int wanted = vsnprintf(line + prefix, room, format, arguments);
+    line_format(&line, level, format, arguments);
     va_end(arguments);
-    size_t message = wanted < 0 ? 0 : (size_t)wanted;
-    message = message < room ? message : room - 1;
-    if (atomic_load_explicit(&logger.syslog_enabled, memory_order_relaxed)) {
-        syslog(priorities[level], "%.*s", (int)message, line + prefix);
-    }
-    line[prefix + message] = '\n';
-    if (!text_write(line, prefix + message + 1)) {
+    const logger_sink sink = atomic_load(&logger.sink);
+    if (sink == NULL) {
+        logger_deliver(&line);
+    } else if (!sink(&line)) {
         atomic_fetch_add(&logger.lost, 1);
-    } else if (UNLIKELY(atomic_load(&logger.lost) != 0)) {
-        unsigned lost = atomic_exchange(&logger.lost, 0);
-        log_warning("Dropped %u server log lines because nobody read the log output. Check the "
-                    "process that collects it.",
-                    lost);
     }
     errno = reason;
 }

@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/hash/hash.h"
+#include "base/io/disk_watch.h"
 #include "base/io/files.h"
 #include "base/io/mutex_ranks.h"
 #include "base/logger.h"
@@ -13,6 +14,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -28,6 +30,8 @@ struct disk_file {
     int fd;
     void *mapping; /* or NULL */
     size_t mapped_bytes;
+    atomic_bool is_direct;
+    atomic_uint_least64_t dirty_bytes; /* buffered since the last sync; an estimate */
 };
 
 struct folder {
@@ -36,13 +40,34 @@ struct folder {
     int lock_fd; /* -1: not claimed */
 };
 
+/* Ends the operation that disk_watch_begin() announced. Converts the result of its system call to 0
+ * or a negative errno. */
+static int finish(int result) {
+    disk_watch_end();
+    return result == 0 ? 0 : -errno;
+}
+
+/* openat() under the disk watch. */
+static int open_watched(int directory, const char *name, int flags) {
+    disk_watch_begin(0);
+    const int fd = openat(directory, name, flags, 0644);
+    disk_watch_end();
+    return fd;
+}
+
+/* fstat() under the disk watch. Returns 0 or a negative errno. */
+static int stat_watched(int fd, struct stat *status) {
+    disk_watch_begin(0);
+    return finish(fstat(fd, status));
+}
+
 static struct disk_file *file_open(void *context, const char *name, bool create, int *error) {
     const struct folder *folder = context;
     int flags = O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0);
-    int fd = openat(folder->fd, name, flags, 0644);
+    int fd = open_watched(folder->fd, name, flags);
     /* Who only reads a file needs no right to write to it. */
     if (fd < 0 && !create && (errno == EACCES || errno == EROFS)) {
-        fd = openat(folder->fd, name, O_RDONLY | O_CLOEXEC);
+        fd = open_watched(folder->fd, name, O_RDONLY | O_CLOEXEC);
     }
     if (fd < 0) {
         *error = -errno;
@@ -58,10 +83,12 @@ static struct disk_file *file_open(void *context, const char *name, bool create,
 
 /* Closes the file, and ends its mapping. */
 static void file_close(struct disk_file *file) {
+    disk_watch_begin(0);
     if (file->mapping != NULL) {
         munmap(file->mapping, file->mapped_bytes);
     }
     close(file->fd);
+    disk_watch_end();
     memory_free(file);
 }
 
@@ -101,25 +128,37 @@ static int write_some(int fd, const struct iovec *parts, size_t count, uint64_t 
     return 0;
 }
 
+/* Writes the parts in groups. Buffered bytes count as a transfer only when they are synced. */
 static int file_write(struct disk_file *file, const struct iovec *parts, size_t count,
                       uint64_t offset) {
     for (size_t i = 0; i < count; i += DISK_PARTS_AT_ONCE) {
         size_t now = count - i < DISK_PARTS_AT_ONCE ? count - i : DISK_PARTS_AT_ONCE;
+        uint64_t size_bytes = 0;
+        for (size_t j = 0; j < now; j++) {
+            size_bytes += parts[i + j].iov_len;
+        }
+        const bool is_direct = atomic_load_explicit(&file->is_direct, memory_order_relaxed);
+        disk_watch_begin(is_direct ? size_bytes : 0);
         int status = write_some(file->fd, parts + i, now, offset);
+        disk_watch_end();
         if (status != 0) {
             return status;
         }
-        for (size_t j = 0; j < now; j++) {
-            offset += parts[i + j].iov_len;
+        if (!is_direct) {
+            atomic_fetch_add_explicit(&file->dirty_bytes, size_bytes, memory_order_relaxed);
         }
+        offset += size_bytes;
     }
     return 0;
 }
 
+/* Reads until the length or the end of the file. Only a direct read is sure to reach the device. */
 static int64_t file_read(struct disk_file *file, void *bytes, size_t length, uint64_t offset) {
     size_t got = 0;
     while (got < length) {
+        disk_watch_begin(atomic_load(&file->is_direct) ? length - got : 0);
         ssize_t now = pread(file->fd, (char *)bytes + got, length - got, (off_t)(offset + got));
+        disk_watch_end();
         if (now < 0 && errno == EINTR) {
             continue;
         }
@@ -134,35 +173,36 @@ static int64_t file_read(struct disk_file *file, void *bytes, size_t length, uin
     return (int64_t)got;
 }
 
-static int status_of(int result) {
-    return result == 0 ? 0 : -errno;
-}
-
+/* Makes the file durable, which transfers its buffered bytes. */
 static int file_sync(struct disk_file *file) {
-    return status_of(fdatasync(file->fd));
+    disk_watch_begin(atomic_exchange(&file->dirty_bytes, 0));
+    return finish(fdatasync(file->fd));
 }
 
 static int file_allocate(struct disk_file *file, uint64_t size) {
     /* Not posix_fallocate(): where the file system cannot, that one writes zeros. */
     int result;
+    disk_watch_begin(0);
     do {
         result = fallocate(file->fd, 0, 0, (off_t)size);
     } while (result != 0 && errno == EINTR);
+    disk_watch_end();
     return result != 0 && errno != EOPNOTSUPP ? -errno : 0;
 }
 
 static int file_truncate(struct disk_file *file, uint64_t size) {
-    return status_of(ftruncate(file->fd, (off_t)size));
+    disk_watch_begin(0);
+    return finish(ftruncate(file->fd, (off_t)size));
 }
 
 static int64_t file_size(struct disk_file *file) {
     struct stat status;
-    return fstat(file->fd, &status) == 0 ? (int64_t)status.st_size : -errno;
+    return stat_watched(file->fd, &status) == 0 ? (int64_t)status.st_size : -errno;
 }
 
 static bool file_identify(struct disk_file *file, struct disk_identity *identity) {
     struct stat status;
-    if (fstat(file->fd, &status) != 0) {
+    if (stat_watched(file->fd, &status) != 0) {
         return false;
     }
     identity->inode = status.st_ino;
@@ -174,7 +214,8 @@ static bool file_identify(struct disk_file *file, struct disk_identity *identity
 static int file_set_direct(struct disk_file *file, bool is_direct) {
     struct statfs system;
     int flags = fcntl(file->fd, F_GETFL);
-    if (flags < 0 || fstatfs(file->fd, &system) != 0) {
+    disk_watch_begin(0);
+    if (finish(fstatfs(file->fd, &system)) != 0 || flags < 0) {
         return -errno;
     }
     if (system.f_type != EXT4_SUPER_MAGIC && system.f_type != XFS_SUPER_MAGIC) {
@@ -182,10 +223,12 @@ static int file_set_direct(struct disk_file *file, bool is_direct) {
     }
     /* A read that updates the access time can wait for the journal, even in a read queue. Only the
      * file's owner may switch that off. */
-    if (is_direct && fcntl(file->fd, F_SETFL, flags | O_DIRECT | O_NOATIME) == 0) {
+    if ((is_direct && fcntl(file->fd, F_SETFL, flags | O_DIRECT | O_NOATIME) == 0) ||
+        fcntl(file->fd, F_SETFL, is_direct ? flags | O_DIRECT : flags & ~O_DIRECT) == 0) {
+        atomic_store(&file->is_direct, is_direct);
         return 0;
     }
-    return status_of(fcntl(file->fd, F_SETFL, is_direct ? flags | O_DIRECT : flags & ~O_DIRECT));
+    return -errno;
 }
 
 /* The mapping is shared, so it shows later writes to the file. */
@@ -219,13 +262,16 @@ static uint64_t file_cache_id(struct disk_file *file) {
 /* Linux reports the error of any page of the file, whatever the range. A range behind the mapping
  * has no page to wait for. */
 static int file_check_write_back(struct disk_file *file) {
-    return status_of(
+    disk_watch_begin(0);
+    return finish(
         sync_file_range(file->fd, (off_t)file->mapped_bytes, 1, SYNC_FILE_RANGE_WAIT_BEFORE));
 }
 
 /* Only a hint, so a failure does not matter. */
 static void file_read_ahead(struct disk_file *file, uint64_t offset, uint64_t length) {
+    disk_watch_begin(0);
     (void)posix_fadvise(file->fd, (off_t)offset, (off_t)length, POSIX_FADV_WILLNEED);
+    disk_watch_end();
 }
 
 static int file_descriptor(const struct disk_file *file) {
@@ -234,28 +280,33 @@ static int file_descriptor(const struct disk_file *file) {
 
 static int folder_rename(void *context, const char *from, const char *to) {
     const struct folder *folder = context;
-    return status_of(renameat(folder->fd, from, folder->fd, to));
+    disk_watch_begin(0);
+    return finish(renameat(folder->fd, from, folder->fd, to));
 }
 
 static void folder_uncache(void *context, const char *name) {
     const struct folder *folder = context;
-    int fd = openat(folder->fd, name, O_RDONLY | O_CLOEXEC);
+    int fd = open_watched(folder->fd, name, O_RDONLY | O_CLOEXEC);
     if (fd >= 0) {
+        disk_watch_begin(0);
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
         close(fd);
+        disk_watch_end();
     }
 }
 
 static int folder_remove(void *context, const char *name) {
     const struct folder *folder = context;
-    return status_of(unlinkat(folder->fd, name, 0));
+    disk_watch_begin(0);
+    return finish(unlinkat(folder->fd, name, 0));
 }
 
 static int folder_link(void *context, const char *name, const struct disk *target,
                        const char *target_name) {
     const struct folder *folder = context;
     const struct folder *other = target->context;
-    return status_of(linkat(folder->fd, name, other->fd, target_name, AT_SYMLINK_FOLLOW));
+    disk_watch_begin(0);
+    return finish(linkat(folder->fd, name, other->fd, target_name, AT_SYMLINK_FOLLOW));
 }
 
 static int folder_sync(void *context) {
@@ -263,9 +314,17 @@ static int folder_sync(void *context) {
     return -file_sync_open_directory(folder->fd);
 }
 
+/* readdir() under the disk watch. */
+static const struct dirent *next_watched(DIR *names) {
+    disk_watch_begin(0);
+    const struct dirent *entry = readdir(names);
+    disk_watch_end();
+    return entry;
+}
+
 static int folder_list(void *context, disk_found found, void *found_context) {
     const struct folder *folder = context;
-    int fd = openat(folder->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open_watched(folder->fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *names = fd < 0 ? NULL : fdopendir(fd);
     if (names == NULL) {
         int error = -errno;
@@ -276,7 +335,7 @@ static int folder_list(void *context, disk_found found, void *found_context) {
     }
     /* readdir() answers NULL at the end of the folder, and when it fails. */
     const struct dirent *entry;
-    while (errno = 0, (entry = readdir(names)) != NULL) {
+    while (errno = 0, (entry = next_watched(names)) != NULL) {
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
             found(found_context, entry->d_name);
         }
@@ -292,7 +351,7 @@ static bool has_no_locks(int error) {
 }
 
 static int lock_take(const struct folder *folder) {
-    int fd = openat(folder->fd, DISK_LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    int fd = open_watched(folder->fd, DISK_LOCK_NAME, O_RDWR | O_CREAT | O_CLOEXEC);
     if (fd < 0) {
         return -errno;
     }
@@ -328,7 +387,7 @@ static int folder_lock(void *context) {
 
 /* The name of a folder that was just made, in the folder above it. */
 static int made_sync(int fd) {
-    int above = openat(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int above = open_watched(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (above < 0) {
         return -errno;
     }
@@ -380,7 +439,7 @@ static void open_folder(struct disk *disk, int fd) {
 /* A path from the folder `above` on. */
 static int open_path(struct disk *disk, int above, const char *path) {
     struct stat status;
-    int fd = openat(above, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open_watched(above, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd >= 0) {
         open_folder(disk, fd);
         return 0;
@@ -391,7 +450,8 @@ static int open_path(struct disk *disk, int above, const char *path) {
 }
 
 static int make_path(struct disk *disk, int above, const char *path) {
-    bool is_made = mkdirat(above, path, 0755) == 0;
+    disk_watch_begin(0);
+    bool is_made = finish(mkdirat(above, path, 0755)) == 0;
     if (!is_made && errno != EEXIST) {
         return -errno;
     }
@@ -414,7 +474,8 @@ static int folder_open_inside(void *context, const char *name, bool makes, struc
 
 static int folder_remove_inside(void *context, const char *name) {
     const struct folder *folder = context;
-    return status_of(unlinkat(folder->fd, name, AT_REMOVEDIR));
+    disk_watch_begin(0);
+    return finish(unlinkat(folder->fd, name, AT_REMOVEDIR));
 }
 
 static void folder_end(void *context) {

@@ -2,6 +2,7 @@
 
 #include "base/io/files.h"
 
+#include "base/io/disk_watch.h"
 #include "base/memory.h"
 
 #include <dirent.h>
@@ -22,7 +23,9 @@ static enum file_status read_to_end(int fd, size_t length_max, struct buffer *co
     size_t length_before = content->length;
     for (;;) {
         char *room = buffer_reserve(content, READ_BYTES);
+        disk_watch_begin(0);
         ssize_t count = read(fd, room, READ_BYTES);
+        disk_watch_end();
         if (count == -1 && errno == EINTR) {
             continue;
         }
@@ -46,7 +49,9 @@ enum file_status file_read_descriptor(int fd, size_t length_max, struct buffer *
 }
 
 enum file_status file_read_whole(const char *path, size_t length_max, struct buffer *content) {
+    disk_watch_begin(0);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
+    disk_watch_end();
     if (fd == -1) {
         return FILE_FAILED;
     }
@@ -134,7 +139,8 @@ static int sync_directory_of(const char *path) {
     return error;
 }
 
-int file_replace(const char *path, struct span content, mode_t mode) {
+/* Does the work of file_replace(). */
+static int replace(const char *path, struct span content, mode_t mode) {
     char target[PATH_MAX];
     if (realpath(path, target) == NULL) {
         if (errno != ENOENT) {
@@ -164,8 +170,18 @@ int file_replace(const char *path, struct span content, mode_t mode) {
     return error;
 }
 
+int file_replace(const char *path, struct span content, mode_t mode) {
+    disk_watch_begin(0);
+    const int error = replace(path, content, mode);
+    disk_watch_end();
+    return error;
+}
+
 int file_sync_open_directory(int fd) {
-    return fsync(fd) == 0 || errno == EINVAL || errno == EBADF ? 0 : errno;
+    disk_watch_begin(0);
+    const int result = fsync(fd);
+    disk_watch_end();
+    return result == 0 || errno == EINVAL || errno == EBADF ? 0 : errno;
 }
 
 int file_sync_directory(const char *path) {
@@ -210,7 +226,9 @@ static int names_size(DIR *names, uint64_t *bytes) {
 }
 
 int folder_size(const char *path, uint64_t *bytes) {
+    disk_watch_begin(0);
     DIR *names = opendir(path);
+    disk_watch_end();
     if (names == NULL) {
         *bytes = errno == ENOENT ? 0 : *bytes;
         return errno == ENOENT ? 0 : errno;
@@ -220,13 +238,21 @@ int folder_size(const char *path, uint64_t *bytes) {
     return error;
 }
 
+/* statvfs() under the disk watch. Returns false if it fails. */
+static bool measure(const char *path, struct statvfs *status) {
+    disk_watch_begin(0);
+    const int result = statvfs(path, status);
+    disk_watch_end();
+    return result == 0;
+}
+
 uint64_t file_system_size(const char *path) {
     struct statvfs status;
-    return statvfs(path, &status) == 0 ? (uint64_t)status.f_blocks * status.f_frsize : 0;
+    return measure(path, &status) ? (uint64_t)status.f_blocks * status.f_frsize : 0;
 }
 
 uint64_t file_system_free(const char *path) {
     struct statvfs status;
-    bool is_known = statvfs(path, &status) == 0 && status.f_blocks != 0;
+    bool is_known = measure(path, &status) && status.f_blocks != 0;
     return is_known ? (uint64_t)status.f_bavail * status.f_frsize : INT64_MAX;
 }

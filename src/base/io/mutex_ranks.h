@@ -61,7 +61,10 @@
     ROW(LOOKUP,          "which lookup or attempt to connect is still wanted, and its result")     \
     ROW(TLS_SWAPPING,    "the TLS contexts that new connections get")                              \
     ROW(FOLDER_LOCK,     "the lock file of a directory")                                           \
-    ROW(MEMORY_DISK,     "the names and sizes of the files of a disk in memory")
+    ROW(MEMORY_DISK,     "the names and sizes of the files of a disk in memory")                   \
+    ROW(OFFLOAD,         "the job of one helper thread")                                           \
+    /* A thread may log while it holds any other mutex. */                                         \
+    ROW(LOGGER,          "the lines that wait to be written to the server log")
 /* clang-format on */
 
 #define MUTEX_RANK_CONSTANT(name, guards) MUTEX_##name,

@@ -3,6 +3,7 @@
 #include "base/io/read_queue.h"
 
 #include "base/assertion.h"
+#include "base/io/disk_watch.h"
 #include "base/memory.h"
 
 #include <errno.h>
@@ -83,7 +84,9 @@ size_t read_queue_start(struct read_queue *queue, struct queued_read *const *rea
         };
         pointers[i] = &blocks[i];
     }
+    disk_watch_begin(0);
     const long started = syscall(SYS_io_submit, queue->context, (long)count, pointers);
+    disk_watch_end();
     return started < 0 ? 0 : (size_t)started;
 }
 

@@ -1,6 +1,7 @@
 #include "base/io/thread.h"
 
 #include "base/assertion.h"
+#include "base/io/disk_watch.h"
 #include "base/io/signals.h"
 #include "base/memory.h"
 
@@ -46,7 +47,11 @@ static void *thread_main(void *argument) {
     if (has_trait(thread->kind, THREAD_NICE)) {
         (void)setpriority(PRIO_PROCESS, 0, THREAD_NICENESS); /* On Linux: this thread alone. */
     }
+    disk_watch_attach(has_trait(thread->kind, THREAD_URGENT)      ? DISK_BLOCKING
+                      : has_trait(thread->kind, THREAD_SYNCS_WAL) ? DISK_WAL_SYNC
+                                                                  : DISK_BACKGROUND);
     thread->run(thread->context);
+    disk_watch_detach();
     return NULL;
 }
 

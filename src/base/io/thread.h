@@ -30,6 +30,8 @@ enum thread_trait {
     THREAD_DETACHED = 1 << 2,   /* nobody joins it */
     THREAD_NUMBERED = 1 << 3,   /* its name ends with "-" and the number in its struct thread */
     THREAD_KEEPS_MASK = 1 << 4, /* blocks the signals that its starter blocks, and no others */
+    THREAD_URGENT = 1 << 5,     /* requests wait for its disk operations (disk_watch.h) */
+    THREAD_SYNCS_WAL = 1 << 6,  /* requests may wait for them, depending on appendfsync */
 };
 
 /* A row: the kind, the name that top and gdb show, the traits, what the thread owns, and whom it
@@ -57,13 +59,13 @@ enum thread_trait {
     ROW(SNAPSHOT, "snapshot", THREAD_APART | THREAD_NICE,                                          \
         "the snapshot file that is being written",                                                 \
         "replicator (for the turn to cut an image), workers, log-writer, log-syncer")              \
-    ROW(REPLICATOR, "replicator", THREAD_APART,                                                    \
+    ROW(REPLICATOR, "replicator", THREAD_APART | THREAD_URGENT,                                    \
         "the links to replicas and to the primary, slot moves, anti-entropy",                      \
         "a stop of the workers, cold-reader; at the end the workers' work, redis files (5)")       \
-    ROW(CLUSTER, "cluster", THREAD_APART,                                                          \
+    ROW(CLUSTER, "cluster", THREAD_APART | THREAD_URGENT,                                          \
         "the cluster bus, the Raft state and its files, the balancer",                             \
-        "a stop of the workers, only when the node gives up its lease")                            \
-    ROW(WORKER, "worker", THREAD_NUMBERED | THREAD_KEEPS_MASK,                                     \
+        "raft-writer; a stop of the workers, only when the node gives up its lease")               \
+    ROW(WORKER, "worker", THREAD_NUMBERED | THREAD_KEEPS_MASK | THREAD_URGENT,                     \
         "its connections; a store, while it has the lock; the whole node, in a stop",              \
         "web, log-writer, log-syncer, cold threads, other workers (1), import (2), undo (3)")      \
     ROW(WEB, "web", THREAD_APART,                                                                  \
@@ -78,21 +80,30 @@ enum thread_trait {
     ROW(LOG_CHECK, "log-check", THREAD_KEEPS_MASK,                                                 \
         "the log's files at the start, before anything is loaded",                                 \
         "the disk")                                                                                \
-    ROW(LOG_WRITER, "log-writer", THREAD_PLAIN,                                                    \
+    ROW(LOG_WRITER, "log-writer", THREAD_URGENT,                                                   \
         "the writing of one log's pending frames, and the making of its segments",                 \
         "the disk")                                                                                \
-    ROW(LOG_SYNCER, "log-syncer", THREAD_PLAIN,                                                    \
+    ROW(LOG_SYNCER, "log-syncer", THREAD_SYNCS_WAL,                                                \
         "the syncing of one log",                                                                  \
         "the disk")                                                                                \
-    ROW(COLD_READER, "cold-reader", THREAD_APART,                                                  \
+    ROW(COLD_READER, "cold-reader", THREAD_APART | THREAD_URGENT,                                  \
         "one job that reads cold values",                                                          \
         "the disk")                                                                                \
-    ROW(COLD_WRITER, "cold-writer", THREAD_APART,                                                  \
+    ROW(COLD_WRITER, "cold-writer", THREAD_APART | THREAD_URGENT,                                  \
         "the writing and removing of the files of cold values",                                    \
         "the disk")                                                                                \
     ROW(BACKGROUND, "background", THREAD_PLAIN,                                                    \
         "large values that are being freed, and other submitted jobs",                             \
         "the disk")                                                                                \
+    ROW(RAFT_WRITER, "raft-writer", THREAD_APART | THREAD_URGENT,                                  \
+        "the file of the Raft log, during one save",                                               \
+        "the disk")                                                                                \
+    ROW(DISK_PROBE, "disk-probe", THREAD_PLAIN,                                                    \
+        "one measurement of the free disk space",                                                  \
+        "the disk")                                                                                \
+    ROW(LOGGER, "logger", THREAD_PLAIN,                                                            \
+        "the writing of the server log. Any thread may wait for it, with a time limit",            \
+        "the disk, syslog")                                                                        \
     ROW(LOOKUP, "lookup", THREAD_DETACHED,                                                         \
         "one lookup of a host name, or one attempt to connect",                                    \
         "the name server, the peer")

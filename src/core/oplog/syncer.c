@@ -2,6 +2,7 @@
 
 #include "base/assertion.h"
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "base/logger.h"
 #include "base/memory.h"
 
@@ -151,6 +152,7 @@ bool syncer_step(struct oplog *oplog) {
     oplog->is_syncing = true;
     oplog->sync_began_us = clock_monotonic_us();
     mutex_unlock(&oplog->mutex);
+    disk_watch_await_sync(oplog_syncs_always(oplog));
     int status = sync_files(oplog, &work);
     int64_t took_us = clock_monotonic_us() - oplog->sync_began_us;
     mutex_lock(&oplog->mutex);

@@ -4,6 +4,7 @@
 
 #include "base/assertion.h"
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "base/io/files.h"
 #include "base/io/own_file.h"
 #include "base/logger.h"
@@ -648,6 +649,9 @@ void writer_main(void *context) {
     struct oplog *oplog = context;
     mutex_lock(&oplog->mutex);
     while (!oplog->is_stopping) {
+        /* Even without appendfsync always, writes wait once too much of the WAL is unsynced. */
+        disk_watch_await_sync(!oplog->is_writing && !list_is_empty(&oplog->pending) &&
+                              !may_write(oplog));
         if (oplog->write_error != 0 && clock_monotonic_us() < oplog->retry_at_us) {
             clock_condition_wait(&oplog->writer_wake, &oplog->mutex, oplog->retry_at_us);
         } else if (!writer_step(oplog)) {

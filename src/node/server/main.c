@@ -1,6 +1,7 @@
 /* tarn-server: reads its configuration, starts, serves until told to stop, stops. */
 #include "base/build_commit.h"
 #include "base/io/files.h"
+#include "base/io/logger_thread.h"
 #include "base/io/signals.h"
 #include "base/logger.h"
 #include "core/commands/redis_version.h"
@@ -111,6 +112,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
     }
     signals_init();
     signals_report_crashes("tarn-server " SERVER_VERSION);
+    logger_thread_start();
     log_notice("oO0OoO0OoO0Oo Tarn is starting oO0OoO0OoO0Oo");
     log_notice("Tarn version=%s, behaves as Redis version=%s, bits=64, pid=%d, just started",
                SERVER_VERSION, REDIS_VERSION, (int)getpid());
@@ -126,6 +128,7 @@ static int serve(struct config *config, struct options *options, struct buffer *
         code = server_stop(server);
     }
     server_free(server);
+    logger_thread_stop();
     return code == SERVER_ENDED ? EX_OK : code;
 }
 

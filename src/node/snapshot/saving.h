@@ -160,7 +160,7 @@ struct saving_undo_figures {
 
 /* The disk's free bytes with those of the undo window, which gives way when room is short. Any
  * thread; saving may be NULL. */
-uint64_t saving_free_bytes(struct saving *saving);
+uint64_t saving_free_bytes(struct saving *saving, uint64_t file_system_free_bytes);
 
 struct saving_status {
     struct saving_tally snapshots;

@@ -354,8 +354,8 @@ bool saving_undo_takes_room(struct saving *saving, const char *dir) {
     return answer;
 }
 
-uint64_t saving_free_bytes(struct saving *saving) {
-    uint64_t bytes = file_system_free(".");
+uint64_t saving_free_bytes(struct saving *saving, uint64_t file_system_free_bytes) {
+    uint64_t bytes = file_system_free_bytes;
     if (saving != NULL) {
         mutex_lock(&saving->mutex);
         bytes += saving->undo.figures.bytes;

@@ -6,6 +6,7 @@
 #ifndef TARN_SERVER_EXPOSITION_H
 #define TARN_SERVER_EXPOSITION_H
 
+#include "base/io/disk_probe.h"
 #include "node/server/info/survey.h"
 #include "node/server/metrics/metric_table.h"
 
@@ -18,6 +19,7 @@ struct metric_input {
     const struct survey *survey;
     const struct user *user; /* who asks */
     const struct disk_trend *disk_trend;
+    struct disk_space disk_space;
 };
 
 /* Appends all metrics that have samples. */

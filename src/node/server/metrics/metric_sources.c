@@ -1,7 +1,6 @@
 #include "node/server/metrics/metric_sources.h"
 
 #include "base/io/clock.h"
-#include "base/io/files.h"
 #include "base/io/tls/tls.h"
 #include "base/numbers.h"
 #include "base/units.h"
@@ -308,22 +307,23 @@ void source_hot_key_shares(struct exposition *exposition) {
 
 /* The working directory is the option dir. Some file systems do not tell their size. */
 static void add_of_disk(struct exposition *exposition, double value) {
-    if (file_system_size(".") != 0) {
+    if (exposition->input->disk_space.size_bytes != 0) {
         exposition_add_value(exposition, value);
     }
 }
 
 void source_disk_size(struct exposition *exposition) {
-    add_of_disk(exposition, (double)file_system_size("."));
+    add_of_disk(exposition, (double)exposition->input->disk_space.size_bytes);
 }
 
 void source_disk_free(struct exposition *exposition) {
-    add_of_disk(exposition, (double)file_system_free("."));
+    add_of_disk(exposition, (double)exposition->input->disk_space.free_bytes);
 }
 
 void source_disk_seconds_left(struct exposition *exposition) {
     const struct metric_input *input = exposition->input;
-    uint64_t free_bytes = saving_free_bytes(atomic_load(&input->node->server->saving));
+    uint64_t free_bytes =
+        saving_free_bytes(atomic_load(&input->node->server->saving), input->disk_space.free_bytes);
     add_of_disk(exposition, disk_trend_seconds_left(input->disk_trend, free_bytes));
 }
 

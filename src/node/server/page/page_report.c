@@ -1,11 +1,12 @@
 #include "node/server/page/page_report.h"
 
 #include "base/io/clock.h"
-#include "base/io/files.h"
+#include "base/io/disk_watch.h"
 #include "base/memory.h"
 #include "base/units.h"
 #include "core/cluster/map/map.h"
 #include "node/server/page/json.h"
+#include "node/server/web/web.h"
 #include "node/server/web/web_login.h"
 #include "node/snapshot/replication.h"
 #include "node/worker/session/slow_commands.h"
@@ -73,16 +74,16 @@ static void write_info(const struct page_viewer *viewer, struct buffer *out) {
 
 /* Writes the room in `dir`, and the time of the snapshot. The file tells that time: LASTSAVE begins
  * anew at each start, and leaves out the snapshots that the log's growth causes. */
-static void write_disk(const struct survey *survey, struct buffer *out) {
-    const uint64_t size_bytes = file_system_size(".");
-    if (size_bytes != 0) {
+static void write_disk(const struct page_viewer *viewer, struct buffer *out) {
+    const struct disk_space space = web_disk_space(viewer->server->web);
+    if (space.size_bytes != 0) {
         json_open(out, "disk", '{');
-        json_number(out, "size_bytes", size_bytes);
-        json_number(out, "free_bytes", file_system_free("."));
+        json_number(out, "size_bytes", space.size_bytes);
+        json_number(out, "free_bytes", space.free_bytes);
         json_close(out, '}');
     }
     struct stat file;
-    const bool exists = stat(survey->snapshot_name, &file) == 0;
+    const bool exists = !disk_watch_is_hung() && stat(viewer->survey->snapshot_name, &file) == 0;
     json_number(out, "snapshot_ms", exists ? (uint64_t)file.st_mtime * MS_PER_SECOND : 0);
 }
 
@@ -177,7 +178,7 @@ void page_report_node(const struct page_viewer *viewer, const struct page_histor
     json_number(out, "now_ms", (uint64_t)clock_wall_ms());
     if (web_may_run(viewer->server, viewer->user, "info")) { /* As for /metrics. */
         write_info(viewer, out);
-        write_disk(survey, out);
+        write_disk(viewer, out);
         page_history_write_samples(history, samples, out);
         write_replicas(viewer->server->replication, out);
         write_hot_keys(viewer, out);

@@ -1,6 +1,7 @@
 #include "node/server/web/health.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "base/protocol/http.h"
 #include "node/cluster/cluster.h"
 #include "node/forwarding/connectivity.h"
@@ -24,6 +25,7 @@ enum condition {
     WITHOUT_SHARD,
     STOPPING,
     STUCK,
+    DISK_HUNG,
 };
 
 /* Probes may match the released response bodies, so do not reword them. */
@@ -41,6 +43,7 @@ static const char *const sentences[] = {
     [WITHOUT_SHARD] = "The node cannot reach a shard that other nodes can serve.",
     [STOPPING] = "The node shuts down.",
     [STUCK] = "A long command or script holds a worker.",
+    [DISK_HUNG] = "The disk is not responding.",
 };
 
 /* The condition of a replica whose map shows it in sync. Without a leader that map may be out of
@@ -121,6 +124,8 @@ void health_serve_ready(struct web_request *request) {
     enum condition condition = condition_of(request->server);
     if (web_phase(request->server->web) == WEB_STOPPING) {
         condition = STOPPING;
+    } else if (disk_watch_is_hung()) {
+        condition = DISK_HUNG;
     } else if (condition != LOADING && survey_stuck_ms(request->survey) >= HEALTH_STUCK_MS) {
         condition = STUCK;
     }

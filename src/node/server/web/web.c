@@ -49,6 +49,7 @@ struct web {
     bool is_survey_due;
     int64_t survey_began_ms;
     struct disk_trend disk_trend;
+    struct disk_probe *disk_probe;
 };
 
 /* ---- the thread ---- */
@@ -86,8 +87,9 @@ static void period_is_over(void *context) {
     }
     web->is_survey_due |= web->port != 0;
     advise_on_hosts(web);
-    disk_trend_add(&web->disk_trend, clock_monotonic_us() / US_PER_MS,
-                   saving_free_bytes(atomic_load(&web->server->saving)));
+    disk_trend_add(
+        &web->disk_trend, clock_monotonic_us() / US_PER_MS,
+        saving_free_bytes(atomic_load(&web->server->saving), web_disk_space(web).free_bytes));
 }
 
 static void survey_ended(struct web *web) {
@@ -129,6 +131,10 @@ struct page *web_page(const struct web *web) {
 
 const struct disk_trend *web_disk_trend(const struct web *web) {
     return &web->disk_trend;
+}
+
+struct disk_space web_disk_space(struct web *web) {
+    return disk_probe_measure(web->disk_probe);
 }
 
 enum web_phase web_phase(const struct web *web) {
@@ -262,6 +268,7 @@ static bool open_loop(struct web *web) {
     inbox_init(&web->inbox, web->loop, web->server);
     web->surveyor = surveyor_new(web->server, web->loop);
     web->exchanges = exchanges_new(web->server, web->loop, surveyor_newest(web->surveyor));
+    web->disk_probe = disk_probe_new();
     web->page = page_new(web->server, web->loop);
     web->is_survey_due = true; /* So there are figures even if the first request finds no worker. */
     loop_timer_start(web->loop, &web->period, 0, WEB_SURVEY_PERIOD_MS, period_is_over, web);
@@ -340,6 +347,7 @@ void web_end(struct web *web) {
         close_listeners(web);
         loop_timer_stop(web->loop, &web->period);
         page_free(web->page);
+        disk_probe_free(web->disk_probe);
         exchanges_free(web->exchanges);
         surveyor_end(web->surveyor);
     }

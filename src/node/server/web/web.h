@@ -14,6 +14,7 @@
 #ifndef TARN_SERVER_WEB_H
 #define TARN_SERVER_WEB_H
 
+#include "base/io/disk_probe.h"
 #include "base/io/inbox.h"
 #include "node/config/parts.h"
 
@@ -53,6 +54,8 @@ bool web_send(struct web *web, inbox_function function, const void *argument, si
 /* For routes, on the thread. */
 struct page *web_page(const struct web *web);
 const struct disk_trend *web_disk_trend(const struct web *web);
+/* Measures the data directory's file system without blocking the HTTP thread on a hung disk. */
+struct disk_space web_disk_space(struct web *web);
 /* False: only metrics-allow is set, or nothing. Then no surveys are taken unasked. */
 bool web_has_port(const struct web *web);
 /* Counts a wrong password, and notes it in ACL LOG. */

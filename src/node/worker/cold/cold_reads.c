@@ -1,6 +1,7 @@
 #include "node/worker/cold/cold_reads.h"
 
 #include "base/io/clock.h"
+#include "base/io/disk_watch.h"
 #include "base/io/read_queue.h"
 #include "base/logger.h"
 #include "node/worker/worker.h"
@@ -17,6 +18,8 @@
 /* A new record is compared with so many earlier ones. So a transaction that uses a few large values
  * many times does not seem large. */
 #define RECENT_RECORDS 8
+/* From this age on, each tick reports a queued read to the disk watch. */
+#define SLOW_READ_US 500000
 
 struct cold_batch {
     struct list link; /* in cold_reads.batches while the batch wants a lane */
@@ -38,7 +41,7 @@ struct cold_batch {
 
 /* One read of the disk, for neighbouring records of one batch. */
 struct lane {
-    struct list link; /* in cold_reads.free_lanes */
+    struct list link; /* in cold_reads.free_lanes or queued_lanes */
     struct worker *worker;
     struct cold_batch *batch; /* NULL: the lane is free */
     struct cold_read *reads;
@@ -53,6 +56,8 @@ struct cold_reads {
     struct cold_space *space;
     struct list batches;
     struct list free_lanes;
+    struct list queued_lanes; /* being read by the kernel, oldest first */
+    int64_t advanced_us;      /* when the first of them became the oldest */
     struct read_queue *queue; /* NULL: reader threads do all reads */
     struct loop_watch watch;
     bool has_results;
@@ -336,6 +341,7 @@ static struct cold_reads *reads_new(struct worker *worker) {
     memory_map_huge(reads->buffers, LANES * LANE_BYTES, false);
     list_init(&reads->batches);
     list_init(&reads->free_lanes);
+    list_init(&reads->queued_lanes);
     for (size_t i = 0; i < LANES; i++) {
         reads->lanes[i] = (struct lane){.worker = worker,
                                         .direct.bytes = reads->buffers + i * LANE_BYTES,
@@ -400,6 +406,10 @@ void cold_reads_submit(struct worker *worker) {
         batch_advance(worker, batch);
     }
     const size_t started = count == 0 ? 0 : read_queue_start(reads->queue, direct, count);
+    reads->advanced_us = list_is_empty(&reads->queued_lanes) ? now_us : reads->advanced_us;
+    for (size_t i = 0; i < started; i++) {
+        list_push_back(&reads->queued_lanes, &LIST_ENTRY(direct[i], struct lane, direct)->link);
+    }
     for (size_t i = started; i < count; i++) {
         cold_space_submit(reads->space, &LIST_ENTRY(direct[i], struct lane, direct)->job);
     }
@@ -408,22 +418,36 @@ void cold_reads_submit(struct worker *worker) {
     }
 }
 
-void cold_reads_collect(struct worker *worker) {
-    struct cold_reads *reads = worker->cold_reads;
-    if (!reads->has_results) {
-        return;
-    }
+/* Returns how long the oldest read in the kernel's queue has been the oldest. */
+static int64_t queue_stall_us(const struct cold_reads *reads) {
+    return list_is_empty(&reads->queued_lanes) ? 0 : clock_coarse_us() - reads->advanced_us;
+}
+
+/* Ends the reads that the kernel has completed. A reader thread repeats those that failed. */
+static void collect_results(struct cold_reads *reads) {
     reads->has_results = reads->is_unwatched;
     struct queued_read *ended[READ_QUEUE_DEPTH];
     const size_t count = read_queue_collect(reads->queue, ended);
     const int64_t now_us = clock_monotonic_us();
     for (size_t i = 0; i < count; i++) {
         struct lane *lane = LIST_ENTRY(ended[i], struct lane, direct);
+        reads->advanced_us = reads->queued_lanes.next == &lane->link ? now_us : reads->advanced_us;
+        list_remove(&lane->link);
         if (lane_unpack(lane, &reads->space->figures)) {
             lane_end(lane, now_us);
         } else {
             cold_space_submit(reads->space, &lane->job);
         }
+    }
+}
+
+/* Also reports reads that do not complete. The kernel is asked first, because this worker may just
+ * have been too busy to notice their results. */
+void cold_reads_collect(struct worker *worker) {
+    struct cold_reads *reads = worker->cold_reads;
+    if (reads->has_results || queue_stall_us(reads) >= SLOW_READ_US) {
+        collect_results(reads);
+        disk_watch_set_queue_stall(queue_stall_us(reads));
     }
 }
 
@@ -437,6 +461,7 @@ void cold_reads_free(struct worker *worker) {
     read_queue_free(reads->queue);
     for (size_t i = 0; i < LANES; i++) {
         if (reads->lanes[i].batch != NULL) {
+            list_remove(&reads->lanes[i].link);
             lane_end(&reads->lanes[i], clock_monotonic_us());
         }
     }
